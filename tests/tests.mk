@@ -129,7 +129,7 @@ $(large_o): $(BUILD)/large/%.o: %.c $(BUILD)/flags | $(gen_h)
 
 # The simulator on a core with deliberate bugs, whose assertions only count.
 SIM_MUTANTS := $(BUILD)/sim-mutants
-mutated_c   := $(wildcard raft/*.c) $(pure_c) fs/membership/cluster_hello.c tests/sim/mutants.c
+mutated_c   := $(wildcard raft/*.c) $(pure_c) $(wildcard fs/membership/*.c) tests/sim/mutants.c
 mutants_o   := $(patsubst %.c,$(BUILD)/mutants/%.o,$(mutated_c))
 $(SIM_MUTANTS): $(filter-out $(BUILD)/tests/sim/mutants.o,$(sim_o)) $(mutants_o) $(testlib) $(core)
 	$(link_program)

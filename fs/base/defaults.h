@@ -8,6 +8,14 @@
 /* The TCP port of a node whose options name none. */
 enum { DEFAULT_PORT = 7101 };
 
+/* The times of a cluster and of a daemon whose options name none. */
+enum {
+    DEFAULT_ELECTION_MS = 500,
+    DEFAULT_HEARTBEAT_MS = 100,
+    DEFAULT_TTL_MS = 10 * 1000,
+    DEFAULT_OP_TIMEOUT_MS = 5 * 1000,
+};
+
 /* The name of the guard in /proc/self/mountinfo and mount(8). */
 #define GUARD_SOURCE "lockfs-guard"
 

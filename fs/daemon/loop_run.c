@@ -15,7 +15,7 @@
 static void check_name(const struct daemon *daemon)
 {
     const char *wanted = daemon->config->name;
-    const char *name = lock_table_member_name(node_table(daemon->node), daemon->cluster.id);
+    const char *name = lock_table_member_name(node_table(daemon->node), daemon->cluster->id);
     if (name && strncmp(name, wanted, strlen(wanted)) != 0)
         report_warning("--name %s has no effect: this node keeps the name %s", wanted, name);
 }
@@ -32,7 +32,7 @@ static void check_fence(const struct daemon *daemon)
 
 static void save_losers(const struct daemon *daemon)
 {
-    if (!daemon->node || !(daemon->cluster.removed || daemon->starts_over ||
+    if (!daemon->node || !(daemon->cluster->removed || membership_starts_over(daemon->membership) ||
                            data_dir_is_invited(daemon->data_dir.directory)))
         return;
     const int error = losers_save(daemon->data_dir.directory, daemon->node);
@@ -45,13 +45,13 @@ static void save_losers(const struct daemon *daemon)
 /* Uses _exit(2) if a name lookup hangs, because exit(3) would wait for libuv's threads. */
 static enum exit_code end(struct daemon *daemon, enum exit_code code)
 {
-    const bool joins_anew = loop__joins_anew(daemon);
+    const bool joins_anew = membership_joins_anew(daemon->membership);
     save_losers(daemon);
     loop__finish(daemon);
-    if (joins_anew && !daemon->cluster_writer.has_failed) {
+    if (joins_anew && membership_is_stored(daemon->membership)) {
         report_info("starting over, to join again with the invitation");
         code = LOOP_TRY_AGAIN;
-    } else if (daemon->starts_over && daemon->drain == DRAIN_NONE) {
+    } else if (membership_starts_over(daemon->membership) && daemon->drain == DRAIN_NONE) {
         code = LOOP_TRY_AGAIN;
     } else if (daemon->serves && !daemon->config->unguarded) {
         report_info("stopped; the guard stays on %s, 'lockfsd --remove-guard %s' takes it away",
@@ -70,16 +70,18 @@ static enum exit_code end(struct daemon *daemon, enum exit_code code)
 
 enum exit_code loop_run(const struct config *config, void (*ready)(void *context), void *context)
 {
-    /* A process calls this only once. The struct is static, so that the unused part of its member
-     * arrays takes no memory. */
+    /* A process calls this only once. The struct may outlive the call, like the threads of libuv.
+     */
     static struct daemon daemon;
     assert(!daemon.config);
     daemon.config = config;
     daemon.exit_code = EXIT_DONE;
     signal(SIGPIPE, SIG_IGN);
     signal(SIGCHLD, SIG_DFL); /* with SIG_IGN, the exit status of a snapshot's child is lost */
-    int error = uv_mutex_init(&daemon.cluster_writer.mutex);
-    assert(!error);
+    daemon.inherits = supervised_inherited(&daemon.inherited.fuse, &daemon.inherited.shared,
+                                           &daemon.inherited.data_lock);
+    if (!loop__init_membership(&daemon))
+        return EXIT_UNAVAILABLE;
     if (!loop__start(&daemon)) {
         loop__leave_if_asked(&daemon);
         if (daemon.inherits && !daemon.stopping)
@@ -97,7 +99,7 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
                 config->data);
     bool looked = false;
     while (!daemon.stopping) {
-        if (daemon.session != DAEMON_NO_SESSION && !looked) {
+        if (daemon.has_session && !looked) {
             looked = true;
             loop__check_lost_processes(&daemon);
             check_name(&daemon);
@@ -107,6 +109,6 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
         uv_run(&daemon.loop, UV_RUN_DEFAULT);
     }
     loop__leave_if_asked(&daemon);
-    loop__report_votes_at_stop(&daemon);
+    membership_report_votes(daemon.membership);
     return end(&daemon, daemon.exit_code);
 }

@@ -30,7 +30,7 @@ enum { LOG_AHEAD_BYTES = 2 << 20 };
  * early. */
 void loop__arm_timer(const struct daemon *daemon)
 {
-    const int64_t whole_ns = 4000000LL * daemon->cluster.settings.election_ms;
+    const int64_t whole_ns = 4000000LL * daemon->cluster->settings.election_ms;
     const int64_t left_ns = (int64_t)(daemon->timer_at_ms * 1000000 - clock_ns());
     const int64_t wait_ns = left_ns > whole_ns ? left_ns / 10 * 9
                             : left_ns > 0      ? left_ns + left_ns / 1000
@@ -59,18 +59,6 @@ static void note_promise(const struct daemon *daemon, const struct node_action *
                  strerror(-error));
     report_finish();
     _exit(EXIT_FAILED);
-}
-
-static void fail(struct daemon *daemon, const struct node_action *action)
-{
-    /* A learner that is fenced may have been reverted: the daemon that has fenced it may be a later
-     * run on this same machine, which the reverted disk has forgotten. */
-    if (action->failed.fenced && cluster_is_learner(&daemon->cluster))
-        loop__roll_back(daemon);
-    if (daemon->starts_over)
-        return;
-    report_error("stopping: %s", action->failed.reason);
-    loop__stop(daemon, action->failed.fenced ? EXIT_REMOVED : EXIT_FAILED);
 }
 
 static void carry_out(void *context, const struct node_action *action)
@@ -102,12 +90,6 @@ static void carry_out(void *context, const struct node_action *action)
         wal_append_reset(daemon->wal, action->persist_reset.write, action->persist_reset.index,
                          action->persist_reset.term);
         daemon->log_reset = daemon->urgent = true;
-        break;
-    case NODE_ACTION_SEND:
-        loop__send(daemon, action->send.message);
-        break;
-    case NODE_ACTION_SEND_SESSION:
-        loop__send_session(daemon, action->send_session.to, action->send_session.bytes);
         break;
     case NODE_ACTION_SNAPSHOT_CHUNK:
         snapshot_receive_chunk(daemon->snapshots, action->snapshot_chunk.index,
@@ -145,19 +127,8 @@ static void carry_out(void *context, const struct node_action *action)
         fuse_edge_reply(daemon->fuse, &action->reply);
         break;
     case NODE_ACTION_READY:
-        if (daemon->participation.state == PARTICIPATION_COPY_CATCHES_UP) {
-            data_dir_mark_original(&daemon->data_dir);
-            daemon->cluster.is_copy = false;
-            daemon->participation.state = PARTICIPATION_ORIGINAL;
-            /* The voters learn from a new hello that this learner is the original now, and then
-             * refuse copies of it. */
-            if (cluster_is_learner(&daemon->cluster))
-                peers_reconnect(daemon->peers);
-        }
-        if (daemon->session == DAEMON_NO_SESSION)
-            daemon->session = lock_table_member_drains(node_table(daemon->node), daemon->cluster.id)
-                                  ? DAEMON_IN_LAST_SESSION
-                                  : DAEMON_IN_SESSION;
+        membership_act(daemon->membership, action, daemon->step_ns / 1000000);
+        daemon->has_session = true;
         uv_stop(&daemon->loop);
         break;
     case NODE_ACTION_TRIM:
@@ -205,24 +176,19 @@ static void carry_out(void *context, const struct node_action *action)
         notice_report(daemon->node, &action->notice, fuse_edge_callers(daemon->fuse),
                       daemon->config->mount_point);
         break;
-    case NODE_ACTION_MEMBER_TASK:
-        daemon->member_task = action->member_task;
-        break;
     case NODE_ACTION_BACKUP_TASK:
         daemon->backup_task = action->backup_task;
         break;
     case NODE_ACTION_DIGEST:
         digester_start(&daemon->digester, node_table(daemon->node), action->digest_index);
         break;
+    case NODE_ACTION_SEND:
+    case NODE_ACTION_SEND_SESSION:
+    case NODE_ACTION_MEMBER_TASK:
     case NODE_ACTION_DRAINED:
-        loop__note_leaving(daemon);
-        loop__stop(daemon, EXIT_DONE);
-        break;
     case NODE_ACTION_OUTDATED:
-        loop__give_up_data(daemon);
-        break;
     case NODE_ACTION_FAILED:
-        fail(daemon, action);
+        membership_act(daemon->membership, action, daemon->step_ns / 1000000);
         break;
     }
 }
@@ -256,22 +222,12 @@ void loop__commit(struct daemon *daemon)
     fuse_edge_commit(daemon->fuse);
 }
 
-/* Other nodes learn at once that the wall clock was set, since their dates depend on it (rule C29).
- */
-static void announce_date(struct daemon *daemon, const struct node_event *event)
-{
-    const int64_t leap_ms = event->wall_ms - (int64_t)event->now_ms - daemon->wall_origin_ms;
-    daemon->wall_origin_ms += leap_ms;
-    if (MAX(leap_ms, -leap_ms) > LIMIT_DATE_SLACK_MS && daemon->peers && !daemon->stopping)
-        loop__ping(daemon, 0);
-}
-
 void loop__step_once(struct daemon *daemon, struct node_event *event)
 {
     daemon->step_ns = clock_ns();
     event->now_ms = daemon->step_ns / 1000000;
     event->wall_ms = clock_wall_ms();
-    announce_date(daemon, event);
+    membership_before_step(daemon->membership, event);
     event->paused_ms = check_pause(daemon);
     event->log_room = daemon->wal ? wal_room(daemon->wal) : 0;
     event->log_grows = daemon->wal && !wal_is_short_of_room(daemon->wal);
@@ -360,52 +316,6 @@ void loop__drop_log(struct daemon *daemon, uint64_t index)
     wal_drop_until(daemon->wal, index);
 }
 
-void loop__answer_task(struct daemon *daemon, uint64_t handle, bool failed, const char *text)
-{
-    loop__step(daemon, &(struct node_event){.type = NODE_EVENT_MEMBER_ANSWER,
-                                            .member_answer = {handle, failed, text}});
-    daemon->turn_end_wanted = true;
-}
-
-void loop__end_lockfile_jobs(struct daemon *daemon)
-{
-    if (daemon->node && node_lockfiles_held(daemon->node))
-        loop__step(daemon, &(struct node_event){.type = NODE_EVENT_QUIT});
-}
-
-void loop__stop_as_removed(struct daemon *daemon)
-{
-    report_error("%s", loop__removed);
-    loop__end_lockfile_jobs(daemon);
-    daemon->cluster.removed = true;
-    loop__store_cluster_later(daemon);
-    loop__stop(daemon, EXIT_REMOVED);
-    /* The first drain event ends the waits, and the second one the claims. */
-    for (int i = 0; i < 2; i++)
-        loop__step(daemon, &(struct node_event){.type = NODE_EVENT_DRAIN});
-}
-
-/* Stores the cluster's format and TTL when they change, because the next start needs them. */
-static void keep_settings(struct daemon *daemon)
-{
-    struct settings_view settings;
-    lock_table_get_settings(node_table(daemon->node), &settings);
-    if (settings.format > daemon->cluster.format) {
-        if (daemon->cluster.format)
-            report_info("all nodes know format %" PRIu32 ", and use it from now on: older versions "
-                        "of lockfsd cannot take part any more",
-                        settings.format);
-        daemon->cluster.format = settings.format;
-        if (daemon->peers)
-            peers_set_format(daemon->peers, settings.format);
-    } else if (!settings.ttl_ms || settings.ttl_ms == daemon->cluster.settings.ttl_ms) {
-        return;
-    }
-    if (settings.ttl_ms)
-        daemon->cluster.settings.ttl_ms = settings.ttl_ms;
-    loop__store_cluster_later(daemon);
-}
-
 void loop__end_turn(struct daemon *daemon)
 {
     while (node_wants_turn_end(daemon->node)) {
@@ -414,12 +324,25 @@ void loop__end_turn(struct daemon *daemon)
     }
     /* Messages go out before the local write, because the followers' writes begin later and the
      * commit waits for them. */
-    loop__peers_flush(daemon);
+    if (daemon->peers)
+        peers_flush(daemon->peers);
     if (daemon->urgent)
         wal_flush(daemon->wal);
     else
         wal_resume(daemon->wal);
     daemon->urgent = false;
-    keep_settings(daemon);
-    loop__follow_members(daemon);
+    membership_end_turn(daemon->membership, daemon->step_ns / 1000000);
+}
+
+void loop__stop(struct daemon *daemon, enum exit_code exit_code)
+{
+    if (daemon->exit_code == EXIT_DONE)
+        daemon->exit_code = exit_code;
+    /* A successor would not know of the failure, and would continue from the step that failed. */
+    if (exit_code != EXIT_DONE)
+        supervised_end();
+    daemon->stopping = true;
+    membership_note_stop(daemon->membership);
+    supervised_next_step(0);
+    uv_stop(&daemon->loop);
 }

@@ -45,10 +45,19 @@ void cluster_clear(struct cluster *cluster)
     memset(cluster, 0, offsetof(struct cluster, members));
 }
 
+static size_t used_bytes(const struct cluster *cluster)
+{
+    return offsetof(struct cluster, members) + cluster->members_count * sizeof *cluster->members;
+}
+
 void cluster_copy(struct cluster *to, const struct cluster *from)
 {
-    memcpy(to, from,
-           offsetof(struct cluster, members) + from->members_count * sizeof *from->members);
+    memcpy(to, from, used_bytes(from));
+}
+
+bool cluster_has_changed(const struct cluster *cluster, const struct cluster *copy)
+{
+    return memcmp(cluster, copy, used_bytes(cluster)) != 0;
 }
 
 void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cluster *ret_excerpt)

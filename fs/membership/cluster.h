@@ -86,6 +86,8 @@ struct cluster {
 /* These two touch no unused member, as an initializer or an assignment would. */
 void cluster_clear(struct cluster *cluster);
 void cluster_copy(struct cluster *to, const struct cluster *from);
+/* Whether `cluster` was changed after `copy` was made by cluster_copy(). */
+bool cluster_has_changed(const struct cluster *cluster, const struct cluster *copy);
 /* Begins the part of `cluster` that is sent to another node: its number and its settings, as those
  * of the member `id`. The caller adds the members. */
 void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cluster *ret_excerpt);

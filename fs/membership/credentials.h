@@ -31,7 +31,7 @@ struct peer_key {
 };
 
 /* The key that a node uses, followed by the keys that were offered as its successor, sorted by
- * number. A node accepts connections with any of them: see daemon/loop_rekey.c. */
+ * number. A node accepts connections with any of them: see rekey.c. */
 struct peer_keys {
     struct peer_key items[PEER_KEYS_MAX];
     size_t count;

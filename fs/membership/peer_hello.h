@@ -19,7 +19,7 @@ struct peer_hello {
     uint64_t to;
     uint64_t identity;   /* of its data directory */
     struct span carried; /* belongs to the caller, up to LIMIT_PEER_CARRIED_BYTES */
-    /* Only of PEER_JOINING. The receiver computes `identity` from it: see invitation.h. */
+    /* Only of PEER_JOINING. The receiver computes `identity` from it: see net/invitation.h. */
     unsigned char secret[PEER_KEY_BYTES];
     bool was_reached; /* PEER_JOINING: a probe has arrived at its port */
     /* Not sent, but proven by the handshake: the number of the sender's key, or, if it is
@@ -42,8 +42,8 @@ enum peer_refusal {
     PEER_REFUSED_REMOVED = 8,    /* owner: it was a member, and has left */
     PEER_REFUSED_YET = 9,        /* owner: it is being admitted, and should ask again */
     PEER_REFUSED_COPY = 10,      /* owner: it is a copy, and its original runs */
-    /* Owner: it is invited as a voter, and no probe has reached it yet (peer_probe.h). The sentence
-     * is the address that is probed, or empty if the hello names none. */
+    /* Owner: it is invited as a voter, and no probe has reached it yet (net/peer_probe.h). The
+     * sentence is the address that is probed, or empty if the hello names none. */
     PEER_REFUSED_UNREACHED = 11,
     PEER_REFUSED_HANDSHAKE = 12, /* never sent: the TLS handshake has failed for another reason */
 };

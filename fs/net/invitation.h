@@ -1,4 +1,5 @@
-/* The secret of an invitation (credentials.h), and its text: ADDRESS:PORT,.../CODE. No I/O. */
+/* The secret of an invitation (membership/credentials.h), and its text: ADDRESS:PORT,.../CODE. No
+ * I/O. */
 #ifndef FS_NET_INVITATION_H
 #define FS_NET_INVITATION_H
 

@@ -176,11 +176,36 @@ static void free_removed(struct peers *peers)
     }
 }
 
+static void add_counts(struct peer_counts *sum, const struct peer_counts *counts)
+{
+    sum->messages_sent += counts->messages_sent;
+    sum->bytes_sent += counts->bytes_sent;
+    sum->writes += counts->writes;
+    sum->messages_dropped += counts->messages_dropped;
+    sum->messages_received += counts->messages_received;
+    sum->bytes_received += counts->bytes_received;
+    sum->connects += counts->connects;
+    sum->refusals += counts->refusals;
+    sum->accepts += counts->accepts;
+    sum->accept_refusals += counts->accept_refusals;
+    sum->overflows += counts->overflows;
+    sum->faults += counts->faults;
+}
+
+struct peer_counts peers_sum_counts(const struct peers *peers)
+{
+    struct peer_counts sum = peers->former_counts;
+    for (size_t i = 0; i < peers->peers_count; i++)
+        add_counts(&sum, &peers->peers[i]->counts);
+    return sum;
+}
+
 void peers_disconnect(struct peers *peers, uint64_t id)
 {
     size_t at = peer__lower_bound(peers, id);
     assert(peer__find(peers, id) && !peers->building && !peers->closed);
     struct peer *peer = peers->peers[at];
+    add_counts(&peers->former_counts, &peer->counts);
     for (size_t i = 0; i < peers->unflushed_count; i++)
         if (peers->unflushed[i] == peer)
             peers->unflushed[i] = peers->unflushed[--peers->unflushed_count];

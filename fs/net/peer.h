@@ -165,6 +165,9 @@ struct peer_status {
 /* Describes the other nodes, in the order of their ids. False after the last one. */
 bool peers_get_status(const struct peers *peers, size_t i, struct peer_status *ret_status);
 
+/* The sums of the counts of all peers, including former ones. */
+struct peer_counts peers_sum_counts(const struct peers *peers);
+
 /* Whether there is a connection on which messages to this node are sent. */
 bool peers_is_connected(struct peers *peers, uint64_t to);
 

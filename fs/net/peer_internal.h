@@ -153,6 +153,7 @@ struct peers {
     uint32_t strangers_count;
     int64_t learners_room; /* what is left of LIMIT_LEARNERS_QUEUE_BYTES */
     struct stranger_counts counts;
+    struct peer_counts former_counts; /* the sums of the peers that were disconnected */
     struct peer__reported reported[LIMIT_PEER_TOLD];
     struct peer__source sources[PEER__SOURCES];
     struct report_limit accept_limit;

@@ -1,4 +1,4 @@
-/* Secrets that are derived from a key: see credentials.h. */
+/* Secrets that are derived from a key: see membership/credentials.h. */
 #ifndef FS_NET_PEER_KEY_H
 #define FS_NET_PEER_KEY_H
 

@@ -239,7 +239,8 @@ static void test_foreign_server(void)
     SSL *tls = foreign_tls(context, file);
     SSL_set_accept_state(tls);
     rig_until(is_over(tls, &result) && (result <= 0 || node.refusals));
-    tap_ok(rig_until(node.refusals == 1) && node.refusal == PEER_REFUSED_KEY && !node.connects,
+    tap_ok(rig_until(node.refusals == 1) && node.refusal == PEER_REFUSED_HANDSHAKE &&
+               !node.connects,
            "a server with a certificate is no node: it %s", node.sentence);
     SSL_free(tls);
     SSL_CTX_free(context);

@@ -1,0 +1,164 @@
+/*
+ * The member's side of a join (rule C15): it checks the invitation of a new node, and admits the
+ * node. join.c describes the protocol.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "membership_internal.h"
+
+/* The answer lists the voters and this node. The new member finds all others in the log. */
+static void answer_with_cluster(struct membership *membership, const struct member_view *record,
+                                struct peer_answer *answer)
+{
+    const struct cluster *ours = &membership->cluster;
+    struct cluster *theirs = &membership->scratch;
+    cluster_begin_excerpt(ours, record->id, theirs);
+    theirs->keys = ours->keys;
+    theirs->ttl_began_ms = ours->ttl_began_ms;
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (member->id < record->id && (member->id == ours->id || is_voter(membership, member->id)))
+            theirs->members[theirs->members_count++] = *member->stored;
+    theirs->members[theirs->members_count++] = (struct cluster_member){
+        .id = record->id, .identity = record->identity, .learner = record->learner};
+    if (record->learner &&
+        !peer_keys_of_learner(&ours->keys, record->id, membership->edge->derive_learner_key,
+                              &theirs->keys))
+        return; /* the node will ask again */
+    answer->refusal = PEER_WELCOME;
+    answer->welcome.identity = data_of(membership).identity;
+    answer->welcome.carried =
+        (struct span){membership->carried,
+                      cluster_encode(theirs, membership->carried, sizeof membership->carried)};
+}
+
+/* A member that has never run may ask again with the same invitation, because the first answer may
+ * have been lost. If a member that has run asks again, it has lost its log and its votes. */
+static bool has_run(const struct membership *membership, uint64_t id)
+{
+    const struct cluster_member *known = cluster_member(&membership->cluster, id);
+    struct session_view session;
+    return (known && known->starts) || is_voter(membership, id) ||
+           lock_table_member_name(node_table(membership->node), id) ||
+           lock_table_get_session(node_table(membership->node), id, &session);
+}
+
+static const char *explain_refusal(int error)
+{
+    switch (error) {
+    case -EKEYREVOKED:
+        return "the invitation is used up: 'lockfs member add' prints a new one";
+    case -EKEYEXPIRED:
+        return "the invitation has expired: 'lockfs member add' prints a new one";
+    case -ENOKEY:
+        return "the invitation was revoked, is used up or has expired: 'lockfs member add' prints "
+               "a new one";
+    case -ENOSPC:
+        return "the cluster has as many members as it can have";
+    case -EEXIST:
+        return "its data directory has lost its files, so it must not vote again under its id: "
+               "empty the directory, and use 'lockfs member replace'";
+    default:
+        return "it does not say who it is and where it listens";
+    }
+}
+
+static void probe_port(const struct membership *membership, const struct peer_hello *hello,
+                       const char *address, struct peer_answer *answer)
+{
+    answer->refusal = PEER_REFUSED_UNREACHED;
+    snprintf(answer->sentence, sizeof answer->sentence, "%.*s", LIMIT_PEER_SENTENCE_BYTES, address);
+    if (address[0])
+        membership->edge->send_probe(membership->context, address, hello->identity);
+}
+
+/* A member that has never run can repeat its request at will, so repeated messages are limited. */
+static void report_admission(struct membership *membership, uint64_t id, const char *address)
+{
+    uint64_t left_out;
+    if (id > membership->last_admitted)
+        membership->last_admitted = id;
+    else if (!report_limit_take(&membership->repeated_admissions, read_clock_ms(membership),
+                                &left_out))
+        return;
+    membership__report(membership, MEMBERSHIP_INFO, "node %" PRIu64 " joins the cluster from %s",
+                       id, address);
+}
+
+/* Answers the hello of a node that has an invitation, and connects from the host `from`. */
+static void admit(struct membership *membership, const char *from, const struct peer_hello *hello,
+                  struct peer_answer *answer)
+{
+    const struct lock_table *table = node_table(membership->node);
+    const char *problem =
+        is_stopping(membership) ? "It is stopping." : node_log_problem(membership->node);
+    char address[CLUSTER_ADDRESS_BYTES];
+    struct member_view record = {.id = 0};
+    answer->refusal = PEER_REFUSED_YET;
+    snprintf(answer->sentence, sizeof answer->sentence, "%s", problem ? problem : "");
+    if (problem)
+        return; /* this node's lock table may be out of date */
+    snprintf(address, sizeof address, "%.*s", (int)hello->carried.len, hello->carried.data);
+    int error = lock_table_check_join(table, hello->credential, hello->identity,
+                                      node_date_ms(membership->node, read_clock_ms(membership)));
+    const bool is_learner = lock_table_joins_as_learner(table, hello->credential, hello->identity);
+    if (is_learner)
+        membership__host_of(from, address);
+    if (!hello->identity ||
+        (!is_learner && address[0] && !membership__address_of(address, from, address)))
+        error = -EINVAL;
+    else if (lock_table_find_member(table, hello->identity, &record) &&
+             (record.invitation != hello->credential || has_run(membership, record.id)))
+        error = -EEXIST;
+    if ((!error || error == -EALREADY) && !is_learner && !(address[0] && hello->was_reached)) {
+        probe_port(membership, hello, address, answer);
+    } else if (!error) {
+        const struct command command = {.type = COMMAND_JOIN,
+                                        .member.invitation = hello->credential,
+                                        .member.identity = hello->identity,
+                                        .member.address = {address, strlen(address)}};
+        step_node(membership, (struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
+                                                  .member_command = &command});
+    } else if (error == -EALREADY) {
+        report_admission(membership, record.id, address);
+        answer_with_cluster(membership, &record, answer);
+    } else if (error != -EBUSY) {
+        answer->refusal = PEER_REFUSED_INVITATION;
+        snprintf(answer->sentence, sizeof answer->sentence, "%s", explain_refusal(error));
+    }
+}
+
+void membership_stranger(struct membership *membership, const char *address,
+                         const struct peer_hello *hello, struct peer_answer *answer)
+{
+    struct cluster *theirs = &membership->scratch;
+    if (hello->from == PEER_JOINING) {
+        admit(membership, address, hello, answer);
+        return;
+    }
+    if (is_stopping(membership) || !cluster_decode(hello->carried, theirs) ||
+        theirs->id != hello->from || theirs->number != membership->cluster.number)
+        return;
+    if (!node_accepts_stranger(membership->node, hello->from)) {
+        answer->refusal = PEER_REFUSED_REMOVED;
+        snprintf(answer->sentence, sizeof answer->sentence,
+                 "node %" PRIu64 " was removed from the cluster", hello->from);
+        return;
+    }
+    if (hello->to == PEER_ANYONE) {
+        membership__answer_with_voters(membership, answer);
+        return;
+    }
+    struct cluster_member member = *cluster_member(theirs, theirs->id);
+    struct member_view record;
+    member.learner = hello->learner;
+    if (lock_table_get_member(node_table(membership->node), member.id, &record))
+        member.identity = record.identity;
+    if (member.learner)
+        membership__host_of(address, member.address);
+    if (member.learner || membership__address_of(member.address, address, member.address))
+        membership__add_member(membership, &member);
+}

@@ -1,0 +1,57 @@
+/* The lock table has a record of each member. The file `cluster` and the connections follow those
+ * records. */
+#include <string.h>
+
+#include "membership_internal.h"
+
+static void note_names(struct membership *membership)
+{
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++) {
+        const char *name = lock_table_member_name(node_table(membership->node), member->id);
+        if (!name || strcmp(name, member->stored->name.text) == 0)
+            continue;
+        strcpy(member->stored->name.text, name);
+        if (member->id != membership->cluster.id)
+            membership->edge->set_name(membership->peers, member->id, name);
+    }
+}
+
+/* Forgets the members that have left, and connects to those with ids below `below`. */
+static void follow(struct membership *membership, uint64_t below)
+{
+    const bool learns = cluster_is_learner(&membership->cluster);
+    struct member_view record = {.id = 0};
+    if (!membership->peers || is_stopping(membership))
+        return;
+    for (size_t i = membership->cluster.members_count; i-- > 0;)
+        if (membership->members[i].id != membership->cluster.id &&
+            node_member_has_left(membership->node, membership->members[i].id))
+            membership__forget_member(membership, &membership->members[i]);
+    while (lock_table_next_member(node_table(membership->node), record.id, &record) &&
+           record.id < below) {
+        struct cluster_member stored = {
+            .id = record.id, .identity = record.identity, .learner = record.learner};
+        strcpy(stored.address, record.address);
+        if (!membership__find(membership, record.id) && !(learns && record.learner))
+            membership__add_member(membership, &stored);
+    }
+    note_names(membership);
+    membership__choose_connections(membership);
+}
+
+/* A member that has just joined does not listen yet, and will connect to this node when it does. So
+ * a later member is not dialled here, except by a learner, to which nobody connects. */
+void membership__follow_changes(struct membership *membership)
+{
+    const uint64_t changes = lock_table_member_changes(node_table(membership->node));
+    if (changes != membership->member_changes)
+        follow(membership,
+               cluster_is_learner(&membership->cluster) ? UINT64_MAX : membership->cluster.id);
+    membership->member_changes = changes;
+}
+
+void membership__follow_all(struct membership *membership)
+{
+    follow(membership, UINT64_MAX);
+}

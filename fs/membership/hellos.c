@@ -1,0 +1,377 @@
+/*
+ * The connections to other members: which hellos are accepted, what follows from a refusal, and how
+ * messages reach the node.
+ */
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "membership_internal.h"
+
+/* The network names only peers, and each of those is a member. */
+static struct member *member_of(struct membership *membership, uint64_t peer)
+{
+    struct member *member = membership__find(membership, peer);
+    assert(member);
+    return member;
+}
+
+/* Reports a refusal unless it equals the last one, `told`: a refused node tries again every second.
+ * `address` is where the node connects from, or NULL. */
+static void report_refusal(const struct membership *membership, char told[REFUSAL_BYTES],
+                           const char *prefix, const char *sentence, const char *address)
+{
+    char text[REFUSAL_BYTES];
+    if (address)
+        snprintf(text, sizeof text, "%s%s (it connects from %s)", prefix, sentence, address);
+    else
+        snprintf(text, sizeof text, "%s%s", prefix, sentence);
+    /* A refusal that was reported with an address is not reported again without one. */
+    if (strncmp(told, text, address ? sizeof text : strlen(text)) == 0)
+        return;
+    strcpy(told, text);
+    membership->edge->report(membership->context, MEMBERSHIP_FREQUENT_WARNING, text);
+}
+
+/* How other members assess this node */
+
+static const char forgotten[] =
+    "This node has forgotten how it voted, and must not vote again: give the last data directory "
+    "back, or empty this one and use 'lockfs member replace'";
+
+static void resend_session_messages(const struct membership *membership)
+{
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (is_connected(membership, member->id))
+            step_node(membership,
+                      (struct node_event){.type = NODE_EVENT_CONNECTED, .connected = {member->id}});
+}
+
+/* Whether a member knows other voters than this node's log has. A copy would then wait for a
+ * majority of voters that may be gone. */
+static bool knows_other_voters(const struct membership *membership, const struct member *member,
+                               struct cluster_view view)
+{
+    return view.voters && (view.voters != membership__count_voters(membership) ||
+                           !is_voter(membership, member->id));
+}
+
+/* A learner has no vote to lose, so it acts on the assessment of a single voter or spare. */
+static void act_as_learner(struct membership *membership, const struct member *from,
+                           struct assessment assessment, const char *sentence)
+{
+    if (assessment.kind == ASSESSMENT_OUTDATED ||
+        (!participation_is_allowed(&membership->participation) &&
+         knows_other_voters(membership, from, assessment.view))) {
+        membership__roll_back(membership);
+    } else if (assessment.kind == ASSESSMENT_ORIGINAL_RUNS && membership->cluster.is_copy) {
+        membership__report(
+            membership, MEMBERSHIP_ERROR,
+            "%s. One of the two machines is a clone: empty the data directory of this "
+            "one, and let it join by an invitation",
+            sentence);
+        membership__refuse_data(membership);
+    }
+}
+
+static void update_participation(struct membership *membership, struct member *from,
+                                 struct assessment assessment)
+{
+    enum { MOST = 2 * RAFT_VOTERS_MAX }; /* those in this node's log, and the present ones */
+    struct assessment voters[MOST];
+    size_t count = 0;
+    from->assessment = assessment;
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (count < MOST &&
+            participation_counts_as_voter(&membership->participation, &member->assessment,
+                                          is_voter(membership, member->id)))
+            voters[count++] = member->assessment;
+    participation_update(&membership->participation, voters, count);
+}
+
+/* Whether this node is the only voter by its own log, and the member could have taken that vote
+ * over later, which an outdated log would not show. */
+static bool could_have_the_vote(const struct membership *membership, const struct member *member)
+{
+    return node_is_only_voter(membership->node) && !member->stored->learner;
+}
+
+/* Records how a member assesses this node's data directory, and acts on it. `sentence` is the
+ * member's reason if it refuses this node. */
+static void take_assessment(struct membership *membership, struct member *from,
+                            struct assessment assessment, const char *sentence)
+{
+    const struct participation before = membership->participation;
+    if (from->stored->learner)
+        return;
+    if (!is_stopping(membership) && cluster_is_learner(&membership->cluster))
+        act_as_learner(membership, from, assessment, sentence);
+    if (is_stopping(membership))
+        return;
+    assessment.at_ms = read_clock_ms(membership);
+    if (is_voter(membership, from->id) || before.state != PARTICIPATION_ORIGINAL)
+        update_participation(membership, from, assessment);
+    else if (assessment.kind == ASSESSMENT_OUTDATED && could_have_the_vote(membership, from))
+        participation_doubt_only_voter(&membership->participation,
+                                       assessment.view.term > node_term(membership->node));
+    if (membership->participation.state == PARTICIPATION_REFUSED) {
+        membership__report(membership, MEMBERSHIP_ERROR, "%s. %s", sentence, forgotten);
+        membership__refuse_data(membership);
+    } else if (participation_is_allowed(&membership->participation) &&
+               !participation_is_allowed(&before)) {
+        resend_session_messages(membership);
+    } else if (assessment.kind == ASSESSMENT_OUTDATED && is_voter(membership, from->id) &&
+               before.abstains_until_ms <= assessment.at_ms) {
+        membership__report(
+            membership, MEMBERSHIP_ERROR,
+            "%s. This node takes no part in elections while that voter says so, and stops "
+            "if a second one does. One of the two data directories is wrong",
+            sentence);
+    }
+}
+
+/* How this node assesses other members */
+
+/* A learner can claim a new start in each hello, and must not keep the disk of a voter busy. */
+static bool take_write_permit(const struct membership *membership, struct member *member)
+{
+    uint64_t left_out;
+    return !member->stored->learner ||
+           report_limit_take(&member->writes, read_clock_ms(membership), &left_out);
+}
+
+/* A copy relies on the voters that know its generation, so a new generation is stored before the
+ * hello is answered. Returns false if it cannot be stored now. */
+static bool take_generation(struct membership *membership, struct member *member,
+                            const struct cluster_member *said)
+{
+    struct cluster_member *stored = member->stored;
+    const struct cluster_member before = *stored;
+    if (said->generation == stored->generation)
+        return true;
+    if (!take_write_permit(membership, member))
+        return false;
+    member->is_new_copy = true;
+    stored->generation = said->generation;
+    stored->starts = said->starts;
+    stored->last_start = said->last_start;
+    if (membership__store(membership) == 0)
+        return true;
+    *stored = before;
+    return false;
+}
+
+static void take_learner(struct membership *membership, struct member *member, const char *address)
+{
+    struct peer_endpoint endpoint;
+    membership__host_of(address, member->stored->address);
+    membership__endpoint_of(member->stored, &endpoint, NULL, 0);
+    membership->edge->move(membership->peers, &endpoint);
+    /* A second connection from a connected learner may come from a clone of its whole machine,
+     * which does not know that it is a copy. */
+    if (is_connected(membership, member->id))
+        member->is_new_copy = true;
+}
+
+static void take_description(struct membership *membership, struct member *member,
+                             const struct cluster_member *said, const char *address)
+{
+    const bool has_started = said->last_start != member->stored->last_start;
+    member->stored->starts = said->starts;
+    member->stored->last_start = said->last_start;
+    if ((has_started || membership->writer.has_failed) && take_write_permit(membership, member))
+        membership__store_later(membership);
+    member->refused_by_us[0] = '\0';
+    member->peer->heard_ms = read_clock_ms(membership);
+    if (address && member->stored->learner)
+        take_learner(membership, member, address);
+    else if (address && !membership__address_of(said->address, address, member->announced_address))
+        member->announced_address[0] = '\0';
+}
+
+/* Two nodes each believe that they are the only voter. One of them was reverted to a time when it
+ * had the vote, so both must doubt their data. */
+static enum peer_refusal refuse_rival(struct membership *membership, struct member *rival,
+                                      struct cluster_view view, char *sentence, size_t size)
+{
+    snprintf(sentence, size,
+             "nodes %s and %s are each the only voter, so one has older data. If both stop, use "
+             "'lockfsd --recover' on the other one",
+             cluster_name(&membership->cluster, membership->cluster.id).text,
+             cluster_name(&membership->cluster, rival->id).text);
+    report_refusal(membership, rival->refused_by_us, "", sentence, NULL);
+    take_assessment(membership, rival,
+                    (struct assessment){.kind = ASSESSMENT_OUTDATED, .view = view}, sentence);
+    return PEER_REFUSED_OUTDATED;
+}
+
+/* Checks a member's description of itself. Returns the refusal, or PEER_WELCOME. `address` is where
+ * the node connects from, or NULL if this node has dialled it. */
+static enum peer_refusal check_hello(struct membership *membership, struct member *from,
+                                     const char *address, struct span said, char *sentence,
+                                     size_t size)
+{
+    const bool original_runs = address && from->leads_to_original &&
+                               is_connected(membership, from->id) &&
+                               is_alive(from, read_clock_ms(membership));
+    struct cluster_sender sender;
+    const enum cluster_verdict verdict =
+        cluster_check_hello(&membership->scratch, &membership->cluster, from->id, original_runs,
+                            said, &sender, sentence, size);
+    if (!address)
+        from->leads_to_original = false;
+    if (verdict == CLUSTER_FINE && sender.view.voters == 1 && could_have_the_vote(membership, from))
+        return refuse_rival(membership, from, sender.view, sentence, size);
+    if (verdict == CLUSTER_FINE && take_generation(membership, from, &sender.member)) {
+        const struct assessment assessment = {.kind = sender.knows_generation ? ASSESSMENT_KNOWS
+                                                                              : ASSESSMENT_ACCEPTS,
+                                              .view = sender.view};
+        take_description(membership, from, &sender.member, address);
+        if (!address || from->stored->learner)
+            from->leads_to_original = !sender.is_copy;
+        /* Only a welcome shows that the member has checked a hello of this node. */
+        if (!address)
+            take_assessment(membership, from, assessment, NULL);
+        return PEER_WELCOME;
+    }
+    if (verdict == CLUSTER_FINE)
+        snprintf(sentence, size, "node %s cannot write its file 'cluster' now",
+                 cluster_name(&membership->cluster, membership->cluster.id).text);
+    report_refusal(membership, from->refused_by_us, "", sentence, address);
+    if (verdict == CLUSTER_OUTDATED)
+        take_assessment(membership, from,
+                        (struct assessment){.kind = ASSESSMENT_OUTDATED, .view = sender.view},
+                        sentence);
+    return verdict == CLUSTER_REFUSED_OUTDATED ? PEER_REFUSED_OUTDATED
+           : verdict == CLUSTER_REFUSED_COPY   ? PEER_REFUSED_COPY
+                                               : PEER_REFUSED_CLUSTER;
+}
+
+static struct span describe_self(struct membership *membership, uint64_t to)
+{
+    struct cluster_view view = {.term = node_term(membership->node)};
+    if (is_voter(membership, membership->cluster.id))
+        view.voters = membership__count_voters(membership);
+    /* The log may name voters whose records have not arrived. */
+    if (view.voters == 1 && !node_is_only_voter(membership->node))
+        view.voters++;
+    return (struct span){membership->carried,
+                         cluster_encode_hello(&membership->scratch, &membership->cluster, view, to,
+                                              membership->carried)};
+}
+
+/* The handlers */
+
+void membership_make_hello(struct membership *membership, struct peer_hello *hello)
+{
+    if (membership->inquiry.kind != INQUIRY_NONE) {
+        membership__make_question(membership, hello);
+        return;
+    }
+    hello->identity = data_of(membership).identity;
+    hello->carried = describe_self(membership, hello->to);
+}
+
+void membership_hello(struct membership *membership, const char *address,
+                      const struct peer_hello *hello, struct peer_answer *answer)
+{
+    answer->refusal = check_hello(membership, member_of(membership, hello->from), address,
+                                  hello->carried, answer->sentence, sizeof answer->sentence);
+    if (answer->refusal != PEER_WELCOME)
+        return;
+    /* A learner also connects with keys that are only offered, so its key does not show which one
+     * is in use. */
+    if (!hello->learner)
+        membership__adopt_key(membership, hello->credential);
+    membership->edge->dial_now(membership->peers, hello->from);
+    answer->welcome.identity = data_of(membership).identity;
+    answer->welcome.carried = describe_self(membership, hello->from);
+}
+
+/* The connection of a question has served its purpose when the answer is there. */
+bool membership_welcomed(struct membership *membership, uint64_t peer,
+                         const struct peer_welcome *welcome)
+{
+    char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
+    if (membership->inquiry.kind != INQUIRY_NONE)
+        membership__question_welcomed(membership, welcome);
+    else if (peer == PEER_ANYONE)
+        membership__take_voters(membership, welcome->carried);
+    else
+        return check_hello(membership, member_of(membership, peer), NULL, welcome->carried,
+                           sentence, sizeof sentence) == PEER_WELCOME;
+    return false;
+}
+
+/* Nobody dials a member that has started at a new address, so refusals are its only way to learn
+ * that its data are outdated. */
+static void take_refusal(struct membership *membership, struct member *from,
+                         enum peer_refusal refusal, const char *sentence)
+{
+    char prefix[CLUSTER_ADDRESS_BYTES + LIMIT_MEMBER_NAME_BYTES + 32];
+    const struct cluster_name name = cluster_name(&membership->cluster, from->id);
+    char *told = from->refused_by_them;
+    if (peer_handshake_has_failed(refusal))
+        snprintf(prefix, sizeof prefix, "node %s (%s) ", name.text, from->stored->address);
+    else
+        snprintf(prefix, sizeof prefix, "node %s refuses this one: ", name.text);
+    report_refusal(membership, told, prefix, sentence, NULL);
+    if (refusal == PEER_REFUSED_OUTDATED)
+        take_assessment(membership, from, (struct assessment){.kind = ASSESSMENT_OUTDATED}, told);
+    else if (refusal == PEER_REFUSED_COPY)
+        take_assessment(membership, from, (struct assessment){.kind = ASSESSMENT_ORIGINAL_RUNS},
+                        told);
+}
+
+void membership_refused(struct membership *membership, uint64_t peer, enum peer_refusal refusal,
+                        const char *sentence)
+{
+    if (membership->inquiry.kind != INQUIRY_NONE) {
+        membership__question_refused(membership, refusal, sentence);
+        return;
+    }
+    if (is_stopping(membership))
+        return;
+    struct member *from = peer == PEER_ANYONE ? NULL : member_of(membership, peer);
+    if (refusal == PEER_REFUSED_KEY)
+        membership__note_other_key(membership);
+    if (refusal == PEER_REFUSED_REMOVED && !(from && from->stored->learner))
+        membership__stop_as_removed(membership);
+    else if (from)
+        take_refusal(membership, from, refusal, sentence);
+}
+
+void membership_connected(struct membership *membership, uint64_t peer)
+{
+    struct member *member = member_of(membership, peer);
+    const struct raft_message held_back = member->held_back;
+    member->held_back = (struct raft_message){.to = 0};
+    if (held_back.type)
+        membership__send(membership, &held_back, read_clock_ms(membership));
+    member->peer->up = true;
+    member->refused_by_them[0] = '\0';
+    membership->has_good_key = false;
+    /* A learner may know of no present voter but this one. */
+    if (member->stored->learner)
+        member->seeks = true;
+    /* The peer gets this node's date before anything that lets it serve (rule C29). */
+    if (!is_stopping(membership))
+        membership__ping(membership, member);
+    step_node(membership, (struct node_event){.type = NODE_EVENT_CONNECTED, .connected = {peer}});
+}
+
+void membership_message(struct membership *membership, uint64_t from, struct span bytes)
+{
+    struct member *member = membership__find(membership, from);
+    struct node_event event = {.type = NODE_EVENT_MESSAGE, .message = bytes};
+    /* The original may hold a loan of the lease, and the acknowledgements of its copy must not
+     * count for that loan. So the node learns of the copy before the copy's first message. */
+    if (!is_stopping(membership) && member && member->is_new_copy) {
+        member->is_new_copy = false;
+        step_node(membership, (struct node_event){.type = NODE_EVENT_COPIED, .copied = {from}});
+    }
+    if (!is_stopping(membership))
+        membership->edge->step(membership->context, &event);
+}

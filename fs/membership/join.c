@@ -1,0 +1,384 @@
+/*
+ * How a machine joins the cluster (rule C15). A voter makes an invitation, and the new node dials
+ * any voter or spare with that. That member proposes a member record, which uses the invitation up,
+ * and refuses the node until the record is applied. Only then does its answer contain the key. The
+ * leader does the rest.
+ *
+ * The new node asks without a port first, which is enough for a learner. Any other node is told to
+ * open a port, and gets no record before the member's probe has arrived there. This file has the
+ * new node's side, and admit.c the member's.
+ */
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fs/base/defaults.h"
+#include "membership_internal.h"
+
+/* A member that has answered may have proposed a record, so MEMBERSHIP_TRY_JOIN keeps asking for
+ * this long. */
+enum { RECORD_WAIT_MS = 30000 };
+
+/* Whom to ask */
+
+static void add_entry(struct inquiry *inquiry, const struct peer_address *address)
+{
+    for (size_t i = 0; i < inquiry->entries_count; i++)
+        if (inquiry->entries[i].port == address->port &&
+            strcmp(inquiry->entries[i].host, address->host) == 0)
+            return;
+    if (inquiry->entries_count < ENTRIES_MAX)
+        inquiry->entries[inquiry->entries_count++] = *address;
+}
+
+/* The voters that an invitation names may all have been replaced. So a former member also asks the
+ * members that it has known, beginning with the latest. */
+static void choose_entries(struct membership *membership)
+{
+    const struct invitation *invitation = membership->config.invitation;
+    const struct cluster *known = &membership->cluster;
+    struct peer_address address;
+    for (size_t i = 0; i < invitation->addresses_count; i++)
+        add_entry(&membership->inquiry, &invitation->addresses[i]);
+    if (invitation->number && known->number != invitation->cluster)
+        return;
+    for (size_t i = known->members_count; i-- > 0;)
+        if (!known->members[i].learner && known->members[i].id != known->id &&
+            peer_address_parse(known->members[i].address, &address, NULL, 0) == 0 && address.port)
+            add_entry(&membership->inquiry, &address);
+}
+
+void membership__begin_key_trial(struct membership *membership)
+{
+    membership->inquiry = (struct inquiry){.kind = INQUIRY_KEY};
+    choose_entries(membership);
+}
+
+void membership__begin_join(struct membership *membership)
+{
+    struct inquiry *inquiry = &membership->inquiry;
+    *inquiry = (struct inquiry){.kind = INQUIRY_JOIN, .answer = ANSWER_FAILED};
+    if (change_data(membership, MEMBERSHIP_BEGIN_JOIN) != 0)
+        return;
+    if (!membership->config.invitation->number) {
+        membership__report(
+            membership, MEMBERSHIP_ANSWER,
+            "cannot join: there is no invitation%s%s, or not a whole one: 'lockfs member "
+            "add' prints one on a machine of the cluster",
+            membership->config.join_file[0] ? " in " : "", membership->config.join_file);
+        return;
+    }
+    inquiry->answer = ANSWER_NONE;
+    /* A machine that comes and goes must not pile up old copies of the same cluster. */
+    inquiry->discards_old_data =
+        membership->cluster.number == membership->config.invitation->cluster;
+    /* A learner that seemed locked out may have a valid key after all. Only its next start can find
+     * that out, so this attempt has a time limit. */
+    if (inquiry->discards_old_data && !membership->cluster.removed)
+        inquiry->end_ms = read_clock_ms(membership) + RECORD_WAIT_MS;
+    choose_entries(membership);
+    /* It may still describe the cluster that this node leaves. */
+    cluster_clear(&membership->cluster);
+}
+
+/* Asking */
+
+static void note_answer(struct inquiry *inquiry, enum answer answer)
+{
+    inquiry->answer = MAX(inquiry->answer, answer);
+}
+
+/* Returns true only the first time that the present entry brings this answer. */
+static bool note_first_report(struct membership *membership, enum answer answer)
+{
+    uint8_t *reported = &membership->reported_answers[membership->inquiry.next_entry - 1];
+    const uint8_t before = *reported;
+    *reported |= (uint8_t)(1 << answer);
+    return *reported != before;
+}
+
+static void report_unreachable(struct membership *membership, const char *why)
+{
+    if (membership->inquiry.kind == INQUIRY_JOIN && note_first_report(membership, ANSWER_NONE))
+        membership__report(
+            membership, MEMBERSHIP_WARNING,
+            "the cluster at %s cannot be reached: %s. Is its lockfsd running, and that "
+            "TCP port open in the firewall? Still trying",
+            membership->inquiry.member, why);
+}
+
+static void resolve_next_entry(struct membership *membership)
+{
+    struct inquiry *inquiry = &membership->inquiry;
+    const struct peer_address *entry = &inquiry->entries[inquiry->next_entry++];
+    const char *why = "";
+    inquiry->resolved_count =
+        membership->edge->resolve(membership->context, entry, inquiry->resolved, &why);
+    inquiry->next_resolved = 0;
+    if (!inquiry->resolved_count) {
+        peer_address_format(entry, inquiry->member);
+        report_unreachable(membership, why);
+    }
+}
+
+/* Chooses the port of this node, in case the member at `address` asks for one. */
+static void choose_port(struct membership *membership, struct peer_address address)
+{
+    strcpy(membership->inquiry.listen, membership->config.listen);
+    /* The invitation may lead into a tunnel, while the members come from the network. */
+    if (peer_address_is_loopback(&address) && membership->config.address[0])
+        peer_address_parse(membership->config.address, &address, NULL, 0);
+    if (!membership->inquiry.listen[0])
+        membership__choose_listen_address(&address, DEFAULT_PORT, membership->inquiry.listen);
+}
+
+static struct peers_options options_of_question(const struct membership *membership)
+{
+    const struct cluster *cluster = &membership->cluster;
+    if (membership->inquiry.kind == INQUIRY_JOIN)
+        return (struct peers_options){.id = PEER_JOINING,
+                                      .invitation = membership->config.invitation,
+                                      .election_ms = DEFAULT_ELECTION_MS,
+                                      .heartbeat_ms = DEFAULT_HEARTBEAT_MS,
+                                      .seed = data_of(membership).identity};
+    return (struct peers_options){
+        .id = cluster->id,
+        .keys = &cluster->keys,
+        .format = cluster->format,
+        .election_ms = MAX(cluster->settings.election_ms, (uint32_t)LIMIT_PEER_JOIN_MS),
+        .heartbeat_ms = cluster->settings.heartbeat_ms};
+}
+
+/* Returns false if no connection could be begun. */
+static bool ask(struct membership *membership, const struct peer_address *address)
+{
+    struct inquiry *inquiry = &membership->inquiry;
+    const bool joins = inquiry->kind == INQUIRY_JOIN;
+    const struct peer_endpoint member = {.id = joins ? PEER_JOINING : PEER_ANYONE,
+                                         .address = *address};
+    struct peers_options options = options_of_question(membership);
+    struct peers *peers;
+    char why[REFUSAL_BYTES];
+    options.only_dials = true;
+    options.peers = &member;
+    options.peers_count = 1;
+    peer_address_format(address, inquiry->member);
+    inquiry->probe_due_ms = 0;
+    choose_port(membership, *address);
+    if (membership->edge->open(membership->context, &options, why, sizeof why, &peers) == 0)
+        return true;
+    if (joins) {
+        membership__report(membership, MEMBERSHIP_ANSWER, "cannot join: %s", why);
+        note_answer(inquiry, ANSWER_FAILED);
+    }
+    return false;
+}
+
+static bool wants_next_round(const struct membership *membership)
+{
+    const struct inquiry *inquiry = &membership->inquiry;
+    const uint64_t now_ms = read_clock_ms(membership);
+    if (inquiry->kind != INQUIRY_JOIN ||
+        (inquiry->answer != ANSWER_NONE && inquiry->answer != ANSWER_WAIT))
+        return false;
+    if (membership->start.purpose == MEMBERSHIP_TRY_JOIN &&
+        (!inquiry->answered_ms || now_ms > inquiry->answered_ms + RECORD_WAIT_MS))
+        return false;
+    return !inquiry->end_ms || now_ms <= inquiry->end_ms;
+}
+
+static int end_round(struct membership *membership)
+{
+    static const int results[] = {
+        [ANSWER_NONE] = -EHOSTUNREACH, [ANSWER_OTHER_KEY] = -ENOKEY,
+        [ANSWER_WAIT] = -EHOSTUNREACH, [ANSWER_REJECTED] = -EKEYREJECTED,
+        [ANSWER_ACCEPTED] = 0,         [ANSWER_FAILED] = -EIO,
+    };
+    struct inquiry *inquiry = &membership->inquiry;
+    if (wants_next_round(membership)) {
+        inquiry->answer = ANSWER_NONE;
+        inquiry->refusal[0] = '\0';
+        inquiry->next_entry = 0;
+        return MEMBERSHIP_PAUSES;
+    }
+    if (inquiry->kind == INQUIRY_JOIN &&
+        (inquiry->answer == ANSWER_OTHER_KEY || inquiry->answer == ANSWER_REJECTED))
+        membership__report(membership, MEMBERSHIP_ANSWER, "cannot join: %s", inquiry->refusal);
+    inquiry->kind = INQUIRY_NONE;
+    return results[inquiry->answer];
+}
+
+int membership__inquire(struct membership *membership)
+{
+    struct inquiry *inquiry = &membership->inquiry;
+    assert(inquiry->kind != INQUIRY_NONE);
+    while (inquiry->answer < ANSWER_ACCEPTED) {
+        if (inquiry->next_resolved < inquiry->resolved_count) {
+            if (ask(membership, &inquiry->resolved[inquiry->next_resolved++]))
+                return MEMBERSHIP_ASKS;
+        } else if (inquiry->next_entry < inquiry->entries_count) {
+            resolve_next_entry(membership);
+        } else {
+            break;
+        }
+    }
+    return end_round(membership);
+}
+
+/* One question. A learner tries its key by asking for the voters. */
+
+static void hang_up(struct membership *membership, enum answer answer)
+{
+    note_answer(&membership->inquiry, answer);
+    membership->edge->hang_up(membership->context);
+}
+
+void membership__make_question(struct membership *membership, struct peer_hello *hello)
+{
+    if (membership->inquiry.kind == INQUIRY_KEY) {
+        const struct cluster_view view = {.term = 0};
+        hello->identity = stored_self(membership)->identity;
+        hello->carried = (struct span){
+            membership->carried, cluster_encode_hello(&membership->scratch, &membership->cluster,
+                                                      view, hello->to, membership->carried)};
+        return;
+    }
+    const char *said =
+        membership->config.address[0] ? membership->config.address : membership->inquiry.listen;
+    const bool listens = membership->inquiry.probe_due_ms != 0;
+    hello->carried = (struct span){said, listens ? strlen(said) : 0};
+    hello->was_reached = listens && membership->edge->was_probed(membership->context);
+}
+
+/* Replaces the known address of the member by the dialled one, which works even if the operator had
+ * to correct it. If both are host names, the known name stays, since a name may later resolve
+ * differently. */
+static void correct_address(const struct inquiry *inquiry, char known[CLUSTER_ADDRESS_BYTES])
+{
+    struct peer_address address;
+    if (!peer_address_is_name(&inquiry->entries[inquiry->next_entry - 1]) ||
+        peer_address_parse(known, &address, NULL, 0) != 0 || !peer_address_is_name(&address))
+        strcpy(known, inquiry->member);
+}
+
+/* Stores the cluster that the member describes. Returns false after reporting a failure. */
+static bool take_cluster(struct membership *membership, const struct peer_welcome *welcome)
+{
+    const struct inquiry *inquiry = &membership->inquiry;
+    struct cluster *cluster = &membership->cluster;
+    if (!cluster_decode(welcome->carried, cluster) || !cluster->keys.count ||
+        cluster->id == CLUSTER_FIRST_ID ||
+        stored_self(membership)->identity != data_of(membership).identity) {
+        membership__report(membership, MEMBERSHIP_ANSWER,
+                           "cannot join: what the member at %s says of the cluster makes no sense",
+                           inquiry->member);
+        return false;
+    }
+    cluster->is_new = true;
+    if (inquiry->probe_due_ms)
+        strcpy(cluster->listen, inquiry->listen);
+    if (cluster_member(cluster, welcome->from))
+        correct_address(inquiry, cluster->members[cluster_index(cluster, welcome->from)].address);
+    int error =
+        change_data(membership, inquiry->discards_old_data ? MEMBERSHIP_FINISH_JOIN_AND_DISCARD
+                                                           : MEMBERSHIP_FINISH_JOIN);
+    if (!error)
+        error = membership__store(membership);
+    if (error)
+        membership__report(
+            membership, MEMBERSHIP_ANSWER,
+            "%s/cluster cannot be written: %s. The cluster has counted this attempt: run "
+            "'lockfs member remove %" PRIu64 "' on a voter, and join with a new "
+            "invitation",
+            membership->config.data, strerror(-error), cluster->id);
+    membership->start.has_joined = !error;
+    return !error;
+}
+
+void membership__question_welcomed(struct membership *membership,
+                                   const struct peer_welcome *welcome)
+{
+    const bool is_accepted =
+        membership->inquiry.kind == INQUIRY_KEY || take_cluster(membership, welcome);
+    hang_up(membership, is_accepted ? ANSWER_ACCEPTED : ANSWER_FAILED);
+}
+
+void membership_unreachable(struct membership *membership, const char *why)
+{
+    assert(membership->inquiry.kind != INQUIRY_NONE);
+    report_unreachable(membership, why);
+    hang_up(membership, ANSWER_NONE);
+}
+
+/* Returns false after reporting why this node cannot join. `address` is where the member sends its
+ * probe. */
+static bool await_probe(struct membership *membership, const char *address)
+{
+    struct inquiry *inquiry = &membership->inquiry;
+    if (!inquiry->probe_due_ms) {
+        const char *why_not =
+            membership->edge->listen_for_probe(membership->context, inquiry->listen);
+        if (why_not)
+            membership__report(membership, MEMBERSHIP_ANSWER, "%s; --listen names another address",
+                               why_not);
+        else
+            inquiry->probe_due_ms = read_clock_ms(membership) + LIMIT_PEER_PROBE_MS;
+        return !why_not;
+    }
+    if (membership->edge->was_probed(membership->context) ||
+        read_clock_ms(membership) < inquiry->probe_due_ms)
+        return true;
+    membership__report(
+        membership, MEMBERSHIP_ANSWER,
+        "cannot join: the member at %s cannot connect to this machine at %s, and a machine "
+        "that may vote must accept connections. Let that port through the firewall, or "
+        "name another one by --address; the invitation is still good. A learner needs no "
+        "port: 'lockfs member add --learner'",
+        inquiry->member, address);
+    return false;
+}
+
+static void take_refusal_of_join(struct membership *membership, enum peer_refusal refusal,
+                                 const char *sentence)
+{
+    struct inquiry *inquiry = &membership->inquiry;
+    if (refusal == PEER_REFUSED_YET) {
+        inquiry->answered_ms = read_clock_ms(membership);
+        if (!sentence[0])
+            return; /* there is no obstacle: the member record is being committed */
+        if (note_first_report(membership, ANSWER_WAIT))
+            membership__report(membership, MEMBERSHIP_INFO,
+                               "waiting for the member at %s, which says: %s", inquiry->member,
+                               sentence);
+        hang_up(membership, ANSWER_WAIT);
+    } else if (refusal == PEER_REFUSED_UNREACHED) {
+        if (!await_probe(membership, sentence))
+            hang_up(membership, ANSWER_FAILED);
+    } else if (peer_handshake_has_failed(refusal)) {
+        if (!inquiry->refusal[0])
+            snprintf(inquiry->refusal, sizeof inquiry->refusal,
+                     "%s %s. The invitation is mistyped, of another cluster, or older than 'lockfs "
+                     "member rekey': 'lockfs member add' prints a new one",
+                     inquiry->member, sentence);
+        hang_up(membership, ANSWER_OTHER_KEY);
+    } else {
+        snprintf(inquiry->refusal, sizeof inquiry->refusal,
+                 "the member at %s refuses this node: %s", inquiry->member, sentence);
+        hang_up(membership, ANSWER_REJECTED);
+    }
+}
+
+/* Any refusal but that of the handshake comes from a member that accepts a learner's key. */
+void membership__question_refused(struct membership *membership, enum peer_refusal refusal,
+                                  const char *sentence)
+{
+    if (membership->inquiry.kind == INQUIRY_JOIN)
+        take_refusal_of_join(membership, refusal, sentence);
+    else if (peer_handshake_has_failed(refusal))
+        hang_up(membership, refusal == PEER_REFUSED_KEY ? ANSWER_OTHER_KEY : ANSWER_NONE);
+    else
+        hang_up(membership, ANSWER_ACCEPTED);
+}

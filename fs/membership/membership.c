@@ -1,0 +1,239 @@
+/* What happens around the steps of the node, and the opening of the connections. */
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "membership_internal.h"
+
+size_t membership_size(void)
+{
+    return sizeof(struct membership);
+}
+
+struct membership *membership_init(void *memory, const struct membership_config *config,
+                                   const struct membership_edge *edge, void *context)
+{
+    struct membership *membership = memory;
+    membership->edge = edge;
+    membership->context = context;
+    membership->config = *config;
+    membership->start.has_joined = false;
+    return membership;
+}
+
+const struct cluster *membership_cluster(const struct membership *membership)
+{
+    return &membership->cluster;
+}
+
+enum participation_state membership_participation(const struct membership *membership)
+{
+    return membership->participation.state;
+}
+
+void membership_configure_node(struct membership *membership, struct node_config *config)
+{
+    const struct cluster_settings *settings = &membership->cluster.settings;
+    membership__link_members(membership);
+    config->id = membership->cluster.id;
+    config->joins = membership->cluster.id != CLUSTER_FIRST_ID;
+    config->dropped_log = data_of(membership).is_rolled_back;
+    config->election_ms = settings->election_ms;
+    config->heartbeat_ms = settings->heartbeat_ms;
+    config->max_drift_permille = settings->max_drift_permille;
+    config->ttl_ms = settings->ttl_ms;
+    config->ttl_min_ms = LIMIT_TTL_ELECTIONS * settings->election_ms;
+    config->edge_peers = membership->edge_peers;
+    config->edge_peers_count = LIMIT_MEMBERS;
+    /* After a rollback this may be a clone, so holding the lock file does not prove that the last
+     * daemon is dead. */
+    if (config->dropped_log)
+        config->file_inode = 0;
+}
+
+void membership_attach(struct membership *membership, struct node *node)
+{
+    membership->node = node;
+}
+
+/* The connections */
+
+/* After a rollback, the voters must first count this machine's previous run as silent. If this is a
+ * clone that has displaced the connections of a running original, the original has reconnected by
+ * then. */
+uint64_t membership_open_delay_ms(const struct membership *membership)
+{
+    return data_of(membership).is_rolled_back && !membership->config.takes_over
+               ? LIMIT_SILENT_MS + LIMIT_PING_MS
+               : 0;
+}
+
+int membership_open(struct membership *membership, char *message, size_t size)
+{
+    const struct cluster *cluster = &membership->cluster;
+    struct peers_options options = {
+        .id = cluster->id,
+        .only_dials = cluster_is_learner(cluster),
+        .peers = membership->endpoints,
+        .format = cluster->format,
+        .election_ms = cluster->settings.election_ms,
+        .heartbeat_ms = cluster->settings.heartbeat_ms,
+        .seed = data_of(membership).identity,
+        .keys = &cluster->keys,
+    };
+    int error = 0;
+    if (!cluster->listen[0] && !options.only_dials)
+        return 0; /* a cluster of one that does not want to grow */
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (!error && member->id != cluster->id)
+            error = membership__endpoint_of(
+                member->stored, &membership->endpoints[options.peers_count++], message, size);
+    if (!error && !options.only_dials)
+        error = peer_address_parse(cluster->listen, &options.listen, message, size);
+    if (!error)
+        error = membership->edge->open(membership->context, &options, message, size,
+                                       &membership->peers);
+    if (error)
+        return error;
+    if (!options.only_dials)
+        membership__note_own_address(membership);
+    else if (membership->config.listen[0] || membership->config.address[0])
+        membership__report(membership, MEMBERSHIP_INFO,
+                           "a learner has no port, so --listen and --address have no effect");
+    membership__choose_connections(membership);
+    membership__postpone_search(membership);
+    membership->edge->set_timer(membership->context, LIMIT_PING_MS);
+    return 0;
+}
+
+void membership_note_closed(struct membership *membership)
+{
+    membership->peers = NULL;
+}
+
+/* The node */
+
+/* Other nodes learn at once that the wall clock was set, since their dates depend on it (rule C29).
+ */
+void membership_before_step(struct membership *membership, const struct node_event *event)
+{
+    const int64_t leap_ms = event->wall_ms - (int64_t)event->now_ms - membership->wall_origin_ms;
+    membership->wall_origin_ms += leap_ms;
+    if (MAX(leap_ms, -leap_ms) > LIMIT_DATE_SLACK_MS && !is_stopping(membership))
+        membership__ping_all(membership);
+}
+
+/* A copy that has got a session has caught up with a leader. */
+static void note_session(struct membership *membership)
+{
+    if (membership->participation.state == PARTICIPATION_COPY_CATCHES_UP) {
+        change_data(membership, MEMBERSHIP_MARK_ORIGINAL);
+        membership->cluster.is_copy = false;
+        membership->participation.state = PARTICIPATION_ORIGINAL;
+        /* The voters learn from a new hello that this learner is the original now, and then refuse
+         * copies of it. */
+        if (cluster_is_learner(&membership->cluster) && membership->peers)
+            membership->edge->reconnect(membership->peers);
+    }
+    if (membership->session == SESSION_NOT_BEGUN)
+        membership->session =
+            lock_table_member_drains(node_table(membership->node), membership->cluster.id)
+                ? SESSION_BEGUN_AFTER_REMOVAL
+                : SESSION_BEGUN;
+}
+
+static void fail(struct membership *membership, const struct node_action *action)
+{
+    /* A learner that is fenced may have been reverted: the daemon that has fenced it may be a later
+     * run on this same machine, which the reverted disk has forgotten. */
+    if (action->failed.fenced && cluster_is_learner(&membership->cluster))
+        membership__roll_back(membership);
+    if (membership_starts_over(membership))
+        return;
+    membership__report(membership, MEMBERSHIP_ERROR, "stopping: %s", action->failed.reason);
+    membership__stop(membership, action->failed.fenced ? EXIT_REMOVED : EXIT_FAILED);
+}
+
+void membership_act(struct membership *membership, const struct node_action *action,
+                    uint64_t now_ms)
+{
+    switch (action->type) {
+    case NODE_ACTION_SEND:
+        membership__send(membership, action->send.message, now_ms);
+        break;
+    case NODE_ACTION_SEND_SESSION:
+        membership__send_session(membership, action->send_session.to, action->send_session.bytes,
+                                 now_ms);
+        break;
+    case NODE_ACTION_MEMBER_TASK:
+        membership->task = action->member_task;
+        break;
+    case NODE_ACTION_READY:
+        note_session(membership);
+        break;
+    case NODE_ACTION_DRAINED:
+        membership__stop_as_drained(membership);
+        break;
+    case NODE_ACTION_OUTDATED:
+        if (cluster_is_learner(&membership->cluster))
+            membership__roll_back(membership);
+        else
+            membership__refuse_data(membership);
+        break;
+    case NODE_ACTION_FAILED:
+        fail(membership, action);
+        break;
+    default:
+        break;
+    }
+}
+
+/* There may be a thousand learners, so their status is not updated in every turn. */
+static void update_status(struct membership *membership, uint64_t now_ms)
+{
+    const bool are_learners_due = now_ms >= membership->learners_due_ms;
+    if (are_learners_due)
+        membership->learners_due_ms = now_ms + LIMIT_LEARNERS_STALE_MS;
+    for (size_t i = 0; i < membership->cluster.members_count; i++) {
+        struct node_edge_peer *peer =
+            &membership->edge_peers[i]; /* denser in memory than `members` */
+        const struct member *member = &membership->members[i];
+        if (peer->learner && !are_learners_due)
+            continue;
+        peer->connected = is_connected(membership, peer->id);
+        peer->up = peer->connected && is_alive(member, now_ms);
+        peer->refusal = member->refused_by_us[0] ? member->refused_by_us : member->refused_by_them;
+    }
+}
+
+/* Stores the cluster's format and TTL when they change, because the next start needs them. */
+static void keep_settings(struct membership *membership)
+{
+    struct cluster *cluster = &membership->cluster;
+    struct settings_view settings;
+    lock_table_get_settings(node_table(membership->node), &settings);
+    if (settings.format > cluster->format) {
+        if (cluster->format)
+            membership__report(membership, MEMBERSHIP_INFO,
+                               "all nodes know format %" PRIu32
+                               ", and use it from now on: older versions "
+                               "of lockfsd cannot take part any more",
+                               settings.format);
+        cluster->format = settings.format;
+        if (membership->peers)
+            membership->edge->set_format(membership->peers, settings.format);
+    } else if (!settings.ttl_ms || settings.ttl_ms == cluster->settings.ttl_ms) {
+        return;
+    }
+    if (settings.ttl_ms)
+        cluster->settings.ttl_ms = settings.ttl_ms;
+    membership__store_later(membership);
+}
+
+void membership_end_turn(struct membership *membership, uint64_t now_ms)
+{
+    if (membership->peers)
+        update_status(membership, now_ms);
+    keep_settings(membership);
+    membership__follow_changes(membership);
+}

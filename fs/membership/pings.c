@@ -1,0 +1,175 @@
+/* The timer, and what this node learns from the pings of other members. */
+#include <assert.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "fs/base/defaults.h"
+#include "membership_internal.h"
+
+/* Returns when the next ping is due. */
+static uint64_t send_due_pings(struct membership *membership, uint64_t now_ms)
+{
+    uint64_t next_ms = membership->pings_due_ms;
+    for (struct member *member = membership->members; member < members_end(membership); member++) {
+        if (now_ms >= member->ping_due_ms) {
+            membership__ping(membership, member);
+            member->ping_due_ms = membership->pings_due_ms;
+        }
+        next_ms = MIN(next_ms, member->ping_due_ms);
+    }
+    return next_ms;
+}
+
+/* A date must be wrong at two checks in a row, because clocks that are all set at once disagree
+ * until their pings have arrived. */
+static void warn_of_dates(struct membership *membership, uint64_t now_ms)
+{
+    enum { REPEAT_MS = 3600 * 1000 };
+    for (struct member *member = membership->members; member < members_end(membership); member++) {
+        const int64_t error_s = node_date_error_s(membership->node, member->id);
+        if (!error_s) {
+            member->date_warning_ms = MAX(member->date_warning_ms, now_ms + 3 * LIMIT_PING_MS / 2);
+        } else if (now_ms >= member->date_warning_ms) {
+            member->date_warning_ms = now_ms + REPEAT_MS;
+            membership__report(
+                membership, MEMBERSHIP_WARNING,
+                "the clock of node %s is %" PRId64
+                " s %s the voters' median, so that node runs no job with --once-per. "
+                "'lockfs doctor' tells more",
+                cluster_name(&membership->cluster, member->id).text, MAX(error_s, -error_s),
+                error_s > 0 ? "ahead of" : "behind");
+        }
+    }
+}
+
+bool membership_timer(struct membership *membership)
+{
+    if (is_stopping(membership))
+        return false;
+    const uint64_t now_ms = read_clock_ms(membership);
+    const bool is_regular = now_ms >= membership->pings_due_ms;
+    if (is_regular) {
+        membership->pings_due_ms = now_ms + LIMIT_PING_MS;
+        membership__follow_all(membership);
+        membership__search_leader(membership);
+        membership__watch_majority(membership);
+        membership__advance_rekey(membership);
+        warn_of_dates(membership, now_ms);
+    }
+    const uint64_t pause_ms = send_due_pings(membership, now_ms) - now_ms;
+    membership->edge->set_timer(membership->context, MAX(pause_ms, PING_SLACK_MS));
+    return is_regular;
+}
+
+/* An election takes two round trips between voters. If that is longer than the election timeout,
+ * other voters begin competing elections meanwhile. The advice is the default settings, scaled. */
+static void warn_of_distance(struct membership *membership, uint64_t id, uint32_t round_trip_ms)
+{
+    const uint32_t election_ms = membership->cluster.settings.election_ms;
+    if (membership->warned_of_distance || 2 * round_trip_ms <= election_ms ||
+        !is_voter(membership, id) || !is_voter(membership, membership->cluster.id))
+        return;
+    /* With seven round trips, a loan of the lease also outlasts a commit. */
+    const uint32_t advised_ms = roundup(7 * round_trip_ms, 100);
+    membership->warned_of_distance = true;
+    membership__report(
+        membership, MEMBERSHIP_WARNING,
+        "a round trip to node %s takes %" PRIu32 " ms, more than half of --election-ms "
+        "%" PRIu32 ": when the leader fails, elections may take so long that claims are "
+        "lost. This cluster needs --election-ms %" PRIu32 " --ttl %" PRIu32
+        ", given when it begins or with --restore, and --op-timeout %" PRIu32 " on every machine",
+        cluster_name(&membership->cluster, id).text, round_trip_ms, election_ms, advised_ms,
+        advised_ms * (DEFAULT_TTL_MS / DEFAULT_ELECTION_MS) / 1000,
+        advised_ms * (DEFAULT_OP_TIMEOUT_MS / DEFAULT_ELECTION_MS) / 1000);
+}
+
+void membership_note_round_trip(struct membership *membership, uint64_t peer, uint32_t smoothed_us,
+                                uint32_t shortest_us)
+{
+    const struct member *member = membership__find(membership, peer);
+    if (member)
+        member->peer->round_trip_us = smoothed_us;
+    warn_of_distance(membership, peer, shortest_us / 1000);
+}
+
+/* Received pings */
+
+/* Takes in a voter that another member has named. Its address is used only if that voter is neither
+ * connected nor has sent anything lately. */
+static void take_contact(struct membership *membership, const struct peer_contact *contact)
+{
+    if (cluster_is_learner(&membership->cluster) && contact->id && contact->identity &&
+        !membership__find(membership, contact->id) &&
+        !node_member_has_left(membership->node, contact->id)) {
+        struct cluster_member stored = {.id = contact->id, .identity = contact->identity};
+        strcpy(stored.address, contact->address);
+        membership__add_member(membership, &stored);
+    }
+    const struct member *member = membership__find(membership, contact->id);
+    if (!member || member->id == membership->cluster.id)
+        return;
+    if (!member->peer->connected && !is_alive(member, read_clock_ms(membership)))
+        membership__move_member(membership, member, contact->address);
+    membership__dial_voter(membership, member->id);
+}
+
+void membership__take_voters(struct membership *membership, struct span said)
+{
+    struct peer_ping ping;
+    if (is_stopping(membership) || !peer_decode_ping(said, &ping) || !ping.contacts_count)
+        return;
+    for (size_t i = 0; i < ping.contacts_count; i++)
+        take_contact(membership, &ping.contacts[i]);
+    membership->search.due_ms = read_clock_ms(membership) + LIMIT_SILENT_MS;
+    membership->search.was_answered = true;
+}
+
+/* Takes in the keys and voters that a ping names. Pings of learners are not trusted with these. */
+static void take_advice(struct membership *membership, uint64_t from, const struct peer_ping *ping)
+{
+    for (size_t i = 0; i < ping->contacts_count; i++)
+        take_contact(membership, &ping->contacts[i]);
+    membership__dial_voter(membership, ping->leader);
+    if (ping->leader == from)
+        membership__postpone_search(membership);
+    if (ping->offer.number && membership__take_offer(membership, &ping->offer))
+        membership__ping(membership, membership__find(membership, from));
+    membership__adopt_key(membership, ping->key);
+}
+
+static void note_status(const struct membership *membership, struct node_edge_peer *peer,
+                        const struct peer_ping *ping)
+{
+    uint64_t applied;
+    uint64_t term;
+    node_get_applied(membership->node, &applied, &term);
+    peer->heard_ms = read_clock_ms(membership);
+    peer->behind = applied > ping->applied ? applied - ping->applied : 0;
+    peer->disk = ping->disk;
+    peer->date_ms = ping->date_ms;
+    peer->dated_ms = ping->date_ms ? peer->heard_ms : 0;
+}
+
+void membership_ping(struct membership *membership, uint64_t from, const struct peer_ping *ping)
+{
+    struct member *member = membership__find(membership, from);
+    assert(member);
+    if (is_stopping(membership))
+        return;
+    note_status(membership, member->peer, ping);
+    const bool has_new_key = ping->newest_key > member->newest_key;
+    member->newest_key = ping->newest_key;
+    member->seeks = ping->seeks;
+    member->leader = cluster_is_learner(&membership->cluster) ? ping->leader : 0;
+    /* While the member answers at its old address, the new one is that of a copy. */
+    if (member->announced_address[0] && !is_connected(membership, from)) {
+        membership__move_member(membership, member, member->announced_address);
+        member->announced_address[0] = '\0';
+    }
+    node_note_stuck(membership->node, from, &ping->stuck, read_clock_ms(membership));
+    if (!member->stored->learner)
+        take_advice(membership, from, ping);
+    if (has_new_key)
+        membership__advance_rekey(membership);
+}

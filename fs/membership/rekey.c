@@ -1,0 +1,150 @@
+/*
+ * A new key for the cluster, in two phases, so that a crash at any point leaves members that can
+ * connect to each other. The key is never in the log.
+ *
+ * A voter offers the key in its pings. Each member stores it beside the one in use, accepts both,
+ * and confirms that in its own pings. The voter switches to the new key when every member has
+ * either confirmed it or fallen silent, and a majority of the voters has confirmed. Another member
+ * switches, and forgets the old key, when it accepts a connection with the new key, or a ping says
+ * that this key is in use.
+ *
+ * A learner is offered only its own next key. It can neither begin nor prevent a change.
+ */
+#include <sys/param.h>
+
+#include "fs/base/text.h"
+#include "membership_internal.h"
+
+/* Long enough for a member that has just died to count as silent. */
+enum { CONFIRM_MS = 2 * LIMIT_SILENT_MS };
+
+/* Returns the highest key number that any member has, since a member may hold an offer that never
+ * reached this node. A learner could exhaust the numbers by reporting a huge one, so its number
+ * counts only if a few missed offers explain it. */
+static uint64_t newest_key(const struct membership *membership)
+{
+    const uint64_t own = peer_keys_newest(&membership->cluster.keys);
+    uint64_t newest = own;
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (!member->stored->learner ||
+            member->newest_key <= own + PEER_KEYS_MAX * PEER_KEY_STEP_MAX)
+            newest = MAX(newest, member->newest_key);
+    return newest;
+}
+
+static bool store_new_key(struct membership *membership, struct peer_key *ret_key)
+{
+    struct peer_key random;
+    if (membership->edge->random(membership->context, &random, sizeof random) != 0)
+        return false;
+    *ret_key = peer_key_after(newest_key(membership), random);
+    return membership__take_offer(membership, ret_key);
+}
+
+void membership__begin_rekey(struct membership *membership, uint64_t handle)
+{
+    static const struct command withdraw_invitations = {.type = COMMAND_INVITE};
+    struct rekey rekey = {.handle = handle};
+    /* A node that is cut off may not know who votes. */
+    const char *problem = membership->rekey.key.number ? "a new key is being handed out already"
+                                                       : node_log_problem(membership->node);
+    membership__follow_all(membership);
+    if (!problem && !store_new_key(membership, &rekey.key))
+        problem = "a new key cannot be written to the data directory";
+    if (problem) {
+        answer_task(membership, handle, true, problem);
+        return;
+    }
+    /* The new key voids all invitations, which must not keep their slots. They are withdrawn now:
+     * doing so at the end could also withdraw one that another voter has already made with the new
+     * key. */
+    step_node(membership, (struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
+                                              .member_command = &withdraw_invitations});
+    rekey.end_ms = read_clock_ms(membership) + CONFIRM_MS;
+    membership->rekey = rekey;
+    membership__ping_all(membership);
+    membership__advance_rekey(membership);
+}
+
+static bool has_confirmed(const struct membership *membership, const struct member *member)
+{
+    return member->id == membership->cluster.id ||
+           member->newest_key == membership->rekey.key.number;
+}
+
+/* Silence before the offer does not count. This node may have caused it, by waiting for its disk,
+ * and a member that misses the key is locked out for good. A learner that answers without
+ * confirming delays the change by one ping interval at most. */
+static bool is_away(const struct membership *membership, const struct member *member,
+                    uint64_t now_ms)
+{
+    const uint64_t offered_ms = membership->rekey.end_ms - CONFIRM_MS;
+    uint64_t heard_ms = MAX(member->peer->heard_ms, offered_ms);
+    if (member->stored->learner)
+        heard_ms = MIN(heard_ms, offered_ms + LIMIT_PING_MS);
+    return now_ms >= heard_ms + LIMIT_SILENT_MS;
+}
+
+static bool is_confirmed(const struct membership *membership, uint64_t now_ms)
+{
+    size_t confirmed = 0;
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++) {
+        if (has_confirmed(membership, member))
+            confirmed += is_voter(membership, member->id);
+        else if (!is_away(membership, member, now_ms))
+            return false;
+    }
+    return confirmed > membership__count_voters(membership) / 2;
+}
+
+/* The answer ends with the names of the members that lack the key, as far as they fit. */
+static void finish(struct membership *membership, bool failed)
+{
+    char buffer[LIMIT_CONTROL_LINE_BYTES - sizeof "error \n"];
+    size_t unnamed = 0;
+    struct text answer = {.data = buffer, .size = sizeof buffer - 1};
+    const struct rekey rekey = membership->rekey;
+    if (failed)
+        text_string(&answer,
+                    "the key stays as it is, because these members have not confirmed a new one:");
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++) {
+        const char *name = lock_table_member_name(node_table(membership->node), member->id);
+        if (has_confirmed(membership, member))
+            continue;
+        if (answer.size - answer.len < 2 * (size_t)LIMIT_MEMBER_NAME_BYTES) {
+            unnamed++;
+            continue;
+        }
+        text_string(&answer, answer.len ? " " : "");
+        if (name)
+            text_string(&answer, name);
+        else
+            text_number(&answer, member->id);
+    }
+    if (unnamed) {
+        text_string(&answer, " and ");
+        text_number(&answer, unnamed);
+        text_string(&answer, " more");
+    }
+    buffer[answer.len] = '\0';
+    membership->rekey = (struct rekey){.handle = 0};
+    if (!failed)
+        membership__adopt_key(membership, rekey.key.number);
+    answer_task(membership, rekey.handle, failed, buffer);
+}
+
+void membership__advance_rekey(struct membership *membership)
+{
+    if (!membership->rekey.key.number)
+        return;
+    const uint64_t now_ms = read_clock_ms(membership);
+    /* The deadline is checked first, because all members seem silent to a daemon that was
+     * paused. */
+    if (now_ms >= membership->rekey.end_ms)
+        finish(membership, true);
+    else if (is_confirmed(membership, now_ms))
+        finish(membership, false);
+}

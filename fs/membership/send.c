@@ -1,0 +1,149 @@
+/* Everything that this node sends to other members: pings, Raft messages and session messages. */
+#include <assert.h>
+#include <string.h>
+
+#include "membership_internal.h"
+
+static_assert((int)PEER_PING_CONTACTS == (int)RAFT_VOTERS_MAX, "peer_ping.h");
+static_assert((int)PEER_PING_BYTES <= (int)LIMIT_PEER_CARRIED_BYTES, "a ping fits into an answer");
+
+/* Pings */
+
+static bool seeks_member(const struct membership *membership)
+{
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++) {
+        if (member->stored->learner)
+            continue;
+        if (member->peer->up
+                ? member->leader && !cluster_member(&membership->cluster, member->leader)
+                : member->peer->heard_ms != 0)
+            return true;
+    }
+    return false;
+}
+
+static void add_contacts(const struct membership *membership, struct peer_ping *ping)
+{
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if ((member->peer->up || member->id == membership->cluster.id) &&
+            is_voter(membership, member->id)) {
+            struct peer_contact *contact = &ping->contacts[ping->contacts_count++];
+            contact->id = member->id;
+            contact->identity = member->stored->identity;
+            strcpy(contact->address, member->stored->address);
+        }
+}
+
+void membership__ping(struct membership *membership, const struct member *to)
+{
+    const struct cluster *cluster = &membership->cluster;
+    uint64_t term;
+    if (!membership->peers || !is_connected(membership, to->id))
+        return;
+    struct peer_ping ping = {.key = cluster->keys.items[0].number,
+                             .newest_key = peer_keys_newest(&cluster->keys),
+                             .disk = node_disk_health(membership->node),
+                             .date_ms = membership->edge->wall_ms(membership->context),
+                             .stuck = node_stuck_members(membership->node),
+                             .offer = membership__offer_for(membership, to),
+                             .seeks = seeks_member(membership)};
+    node_get_applied(membership->node, &ping.applied, &term);
+    if (to->stored->learner)
+        ping.leader = node_leader(membership->node);
+    if (!cluster_is_learner(cluster) && (to->seeks || !to->peer->up))
+        add_contacts(membership, &ping);
+    membership->edge->send_ping(membership->context, to->id, &ping);
+}
+
+void membership__ping_all(struct membership *membership)
+{
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        membership__ping(membership, member);
+}
+
+/* Nine tenths of a ping's bytes on the wire are packet overhead. So a ping shares the packet of a
+ * lease renewal or its answer if it can, and the timer then waits a little longer, for the next
+ * such packet. */
+static void piggyback_ping(struct membership *membership, struct member *to, uint64_t now_ms)
+{
+    if (now_ms < to->piggybacked_ms + LIMIT_PING_MS - PING_SLACK_MS)
+        return;
+    membership__ping(membership, to);
+    to->piggybacked_ms = now_ms;
+    to->ping_due_ms = now_ms + LIMIT_PING_MS + PING_SLACK_MS;
+}
+
+void membership__answer_with_voters(struct membership *membership, struct peer_answer *answer)
+{
+    struct peer_ping ping = {.applied = 0};
+    add_contacts(membership, &ping);
+    answer->refusal = PEER_WELCOME;
+    answer->welcome.carried =
+        (struct span){membership->carried, peer_encode_ping(&ping, membership->carried)};
+}
+
+/* Raft and sessions */
+
+/* Counts this start and announces it, before peers get any message that they rely on. Returns
+ * false if it could not be stored. */
+static bool announce_start(struct membership *membership)
+{
+    if (membership__count_start(membership) != 0)
+        return false;
+    membership->edge->reconnect(membership->peers);
+    for (struct member *member = membership->members; member < members_end(membership); member++)
+        member->held_back = (struct raft_message){.to = member->id};
+    return true;
+}
+
+static void announce_generation(struct membership *membership)
+{
+    for (struct member *member = membership->members; member < members_end(membership); member++)
+        member->assessment = (struct assessment){.kind = ASSESSMENT_NONE};
+    if (!announce_start(membership))
+        membership__stop(membership, EXIT_FAILED);
+}
+
+static bool has_payload(const struct raft_message *message)
+{
+    return (message->type == RAFT_MESSAGE_APPEND && message->append.count > 0) ||
+           (message->type == RAFT_MESSAGE_SNAPSHOT && message->snapshot.bytes > 0);
+}
+
+void membership__send(struct membership *membership, const struct raft_message *message,
+                      uint64_t now_ms)
+{
+    struct member *to = membership__find(membership, message->to);
+    /* The member may have left before this node's Raft core has learned that. */
+    if (!membership->peers || !to)
+        return;
+    if (!node_is_only_voter(membership->node))
+        membership->participation.had_other_voters = true;
+    if (participation_begin_announcing(&membership->participation, message))
+        announce_generation(membership);
+    if (!participation_may_send(&membership->participation, message, now_ms))
+        return;
+    const bool is_pre_vote =
+        message->type == RAFT_MESSAGE_PRE_VOTE || message->type == RAFT_MESSAGE_PRE_VOTE_REPLY;
+    /* A pre-vote promises nothing. */
+    if (!membership->start_is_counted && !is_pre_vote)
+        announce_start(membership);
+    if (to->held_back.to && !has_payload(message))
+        to->held_back = *message;
+    else
+        membership->edge->send_raft(membership->context, message);
+}
+
+void membership__send_session(struct membership *membership, uint64_t to, struct span bytes,
+                              uint64_t now_ms)
+{
+    if (!membership->peers || !participation_is_allowed(&membership->participation))
+        return;
+    membership->edge->send(membership->peers, to, &bytes, 1);
+    struct member *member = membership__find(membership, to);
+    if (member)
+        piggyback_ping(membership, member, now_ms);
+}

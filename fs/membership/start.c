@@ -1,0 +1,423 @@
+/*
+ * Decides at a start whether this node begins a cluster, joins one, continues in its own, or must
+ * not start. A decision that needs the answer of a member returns INQUIRES, and is taken up again
+ * by after_inquiry().
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "fs/base/version.h"
+#include "fs/wire/format.h"
+#include "membership_internal.h"
+
+enum { INQUIRES = 1 };
+
+/* The file `cluster` records that the log was created, so a missing log was lost. */
+static const char log_gone[] =
+    "the log is gone. This node no longer knows how it has voted, and must not vote again: put the "
+    "old data directory back, or see lockfs(7)";
+static const char lone_log_gone[] =
+    "the log is gone, and with it the last token: put the old data directory back, or "
+    "begin a new cluster with an empty one";
+
+static const char not_joined[] =
+    "this node was to join a cluster, and has not: use --join or 'lockfs join'. For a cluster of "
+    "its own instead, use 'lockfs init' or empty the directory";
+
+static const char outdated[] =
+    "what this node has confirmed to the others is missing: this is an older copy, or the disk "
+    "loses writes. This node no longer knows how it has voted, and must not vote again: put the "
+    "newest data directory back, or see lockfs(7)";
+
+static const char cloned[] =
+    "these are the data of a member on another machine. A machine image must have none: empty the "
+    "directory, and this machine joins by its invitation. If the disk was only moved here, remove "
+    "the file 'original' there";
+
+static const char refused_clone[] = "this is a copy of the data of a learner that was still "
+                                    "running: empty the directory, and join by an invitation";
+
+/* Reports `why` with the name of the data directory, and returns `error`. */
+static int refuse(const struct membership *membership, int error, const char *why)
+{
+    membership__report(membership, MEMBERSHIP_ANSWER, "%s: %s", membership->config.data, why);
+    return error;
+}
+
+/* Returns `error`, and reports it unless it is 0. */
+static int checked(const struct membership *membership, int error)
+{
+    return error ? refuse(membership, error, strerror(-error)) : 0;
+}
+
+/* Returns 0, -ENOENT if there is no cluster, or another error, which is reported. */
+static int load(struct membership *membership)
+{
+    const int error = membership->edge->load(membership->context, &membership->cluster);
+    const uint32_t format = membership->cluster.format;
+    const bool is_new = format > format_latest;
+    if (error == -EBADMSG)
+        return refuse(membership, error, "the file 'cluster' is damaged");
+    if (error != -EPROTO)
+        return error == -ENOENT ? error : checked(membership, error);
+    membership__report(membership, MEMBERSHIP_ANSWER,
+                       "%s: these data have format %" PRIu32 ", and lockfsd " LOCKFS_VERSION
+                       " knows no format %s %" PRIu32 ": install %s version",
+                       membership->config.data, format, is_new ? "above" : "below",
+                       is_new ? format_latest : format_oldest, is_new ? "a newer" : "an older");
+    return error;
+}
+
+static int end_invitation(const struct membership *membership)
+{
+    return checked(membership, change_data(membership, MEMBERSHIP_UNMARK_INVITED));
+}
+
+static int begin_inquiry(struct membership *membership, enum start_stage stage)
+{
+    membership->start.stage = stage;
+    if (stage == START_TRIES_KEY || stage == START_CHECKS_KEY)
+        membership__begin_key_trial(membership);
+    else
+        membership__begin_join(membership);
+    return INQUIRES;
+}
+
+/* A cluster of its own */
+
+/* A log may exist already, because a first start creates the log before the file `cluster`. */
+static int begin_cluster(struct membership *membership)
+{
+    struct cluster_seed seed;
+    if (membership->config.joins)
+        return refuse(membership, -EINVAL,
+                      "--join: there is a log here, but no file 'cluster': empty the directory");
+    const char *why_not = membership->edge->get_options(membership->context, &membership->cluster);
+    if (why_not)
+        return refuse(membership, -EINVAL, why_not);
+    const int error = membership->edge->random(membership->context, &seed, sizeof seed);
+    if (!error)
+        cluster_begin(&membership->cluster, data_of(membership).identity, &seed);
+    return checked(membership, error);
+}
+
+/* The stored cluster */
+
+/* A learner whose log is out of date or lost begins without one: see stop.c. */
+static int drop_old_log(struct membership *membership)
+{
+    const struct membership_data data = data_of(membership);
+    const bool has_lost_log = !data.has_log && !membership->cluster.is_new;
+    if (!cluster_is_learner(&membership->cluster) || membership->config.takes_over ||
+        !(data.is_rolled_back || has_lost_log))
+        return 0;
+    int error = change_data(membership, MEMBERSHIP_MARK_ROLLED_BACK);
+    if (!error)
+        error = change_data(membership, MEMBERSHIP_DROP_LOG);
+    if (error) {
+        membership__report(membership, MEMBERSHIP_ANSWER, "%s: the old log cannot be dropped: %s",
+                           membership->config.data, strerror(-error));
+        return error;
+    }
+    membership->cluster.is_new = true;
+    /* If the clock was reverted, too, the voters may know a later generation. The daemon then
+     * starts over until its clock has passed that. */
+    stored_self(membership)->generation = membership__next_generation(membership);
+    return 0;
+}
+
+/* A learner keeps the addresses of its latest invitation, for its search. */
+static void note_invitation(struct membership *membership)
+{
+    const struct invitation *invitation = membership->config.invitation;
+    if (!membership->config.joins || !invitation->number ||
+        !cluster_is_learner(&membership->cluster))
+        return;
+    membership->cluster.invited_at_count = invitation->addresses_count;
+    for (size_t i = 0; i < invitation->addresses_count; i++)
+        peer_address_format(&invitation->addresses[i], membership->cluster.invited_at[i]);
+}
+
+/* Checks the contents of the file `cluster`, and updates them with the options. */
+static int continue_cluster(struct membership *membership)
+{
+    struct cluster *cluster = &membership->cluster;
+    struct cluster *before = &membership->scratch;
+    if (cluster->removed)
+        return refuse(membership, -EIDRM, membership__removed);
+    cluster_copy(before, cluster);
+    const char *why_not = membership->edge->merge_options(membership->context, cluster);
+    if (why_not)
+        return refuse(membership, -EINVAL, why_not);
+    if (membership->config.joins && data_of(membership).is_of_other_machine)
+        return refuse(membership, -ESTALE, cloned);
+    if (cluster->outdated)
+        return refuse(membership, -EBADMSG, cluster_is_learner(cluster) ? refused_clone : outdated);
+    if (drop_old_log(membership) != 0)
+        return -EIO;
+    if (!data_of(membership).has_log && !cluster->is_new)
+        return refuse(membership, -EBADMSG, cluster->members_count > 1 ? log_gone : lone_log_gone);
+    if (stored_self(membership)->identity != data_of(membership).identity)
+        return refuse(membership, -EBADMSG,
+                      "the files 'identity' and 'cluster' are not of one data directory");
+    note_invitation(membership);
+    return cluster_has_changed(cluster, before) ? checked(membership, membership__store(membership))
+                                                : 0;
+}
+
+/* Follows a join, or the finding that none is needed. */
+static int settle(struct membership *membership)
+{
+    const int error = data_of(membership).is_invited ? end_invitation(membership) : 0;
+    return error ? error : continue_cluster(membership);
+}
+
+static int find_cluster(struct membership *membership)
+{
+    const struct membership_data data = data_of(membership);
+    int error = load(membership);
+    const bool exists = !error;
+    if (error && error != -ENOENT)
+        return error;
+    if (exists && membership->cluster.removed) {
+        if (!membership->config.invitation->number)
+            return continue_cluster(membership);
+        error = checked(membership, change_data(membership, MEMBERSHIP_MARK_INVITED));
+        return error ? error : begin_inquiry(membership, START_JOINS_AFTER_REMOVAL);
+    }
+    const bool is_joining =
+        data.is_invited && (!exists || cluster_can_be_left(&membership->cluster));
+    if (is_joining && exists && cluster_is_learner(&membership->cluster))
+        return begin_inquiry(membership, START_TRIES_KEY);
+    if (membership->config.joins && (is_joining || (!exists && !data.has_log)))
+        return begin_inquiry(membership, START_JOINS);
+    if (is_joining)
+        return refuse(membership, -EINVAL, not_joined);
+    return exists ? settle(membership) : begin_cluster(membership);
+}
+
+/* The steps of `lockfs init` and `lockfs join` */
+
+static int begin_by_hand(struct membership *membership)
+{
+    int error = load(membership);
+    if (error && error != -ENOENT)
+        return error;
+    if (!error && membership->cluster.removed)
+        return refuse(membership, -EPERM,
+                      "this node was removed from its cluster, and can 'lockfs join' again. "
+                      "For a cluster of its own, stop lockfsd, empty the directory, and "
+                      "run 'lockfsd --remove-guard MOUNT' first");
+    if (!error && !(data_of(membership).is_invited && cluster_can_be_left(&membership->cluster)))
+        return refuse(membership, -EEXIST,
+                      "this node has a cluster already, and only needs its daemon: "
+                      "'systemctl start lockfsd', or without systemd 'lockfsd MOUNT'");
+    if (!error)
+        return end_invitation(membership);
+    if (data_of(membership).has_log)
+        return refuse(membership, -EBADMSG, "there is a log here, but no file 'cluster'");
+    error = begin_cluster(membership);
+    if (!error)
+        error = checked(membership, membership__store(membership));
+    return error ? error : end_invitation(membership);
+}
+
+static int check_may_leave(const struct membership *membership)
+{
+    const struct invitation *invitation = membership->config.invitation;
+    if (membership->cluster.removed)
+        return 0;
+    if (membership->cluster.members_count > 1)
+        return refuse(membership, -EEXIST,
+                      "this node is a member of a cluster already: first 'lockfs member "
+                      "remove' it. If that cluster is gone, empty the directory");
+    if (!invitation->number)
+        return refuse(membership, -EINVAL,
+                      "this node keeps its cluster, since that is not a whole invitation: "
+                      "'lockfs member add' prints one on a machine of the other cluster");
+    if (invitation->cluster == membership->cluster.number)
+        return refuse(membership, -EEXIST,
+                      "this node has made the invitation: use it on another machine");
+    return 0;
+}
+
+static int act_on_key(const struct membership *membership, bool lacks_key)
+{
+    if (membership->start.purpose == MEMBERSHIP_CHECK_KEY)
+        return lacks_key ? -ENOKEY : 0;
+    const int error = lacks_key ? 0 : check_may_leave(membership);
+    return error ? error : checked(membership, change_data(membership, MEMBERSHIP_MARK_INVITED));
+}
+
+static bool is_of_invitation(const struct membership *membership)
+{
+    const struct invitation *invitation = membership->config.invitation;
+    return invitation->number && invitation->cluster == membership->cluster.number &&
+           !membership->cluster.removed;
+}
+
+/* A learner of the invitation's cluster that is marked as invited has begun to join anew, because
+ * it lacks the key. */
+static int check_key(struct membership *membership)
+{
+    if (!is_of_invitation(membership) || !cluster_is_learner(&membership->cluster) ||
+        !cluster_can_be_left(&membership->cluster))
+        return act_on_key(membership, false);
+    return data_of(membership).is_invited ? act_on_key(membership, true)
+                                          : begin_inquiry(membership, START_CHECKS_KEY);
+}
+
+bool membership_check_joined(struct membership *membership)
+{
+    return membership->edge->load(membership->context, &membership->cluster) == 0 &&
+           is_of_invitation(membership) &&
+           !(data_of(membership).is_invited && cluster_can_be_left(&membership->cluster));
+}
+
+/* The course of a start */
+
+static int decide(struct membership *membership)
+{
+    if (membership->start.purpose == MEMBERSHIP_BEGIN)
+        return begin_by_hand(membership);
+    if (membership->start.purpose == MEMBERSHIP_CHECK_KEY)
+        return membership->edge->load(membership->context, &membership->cluster) == 0
+                   ? check_key(membership)
+                   : 0;
+    if (membership->start.purpose != MEMBERSHIP_LEAVE)
+        return find_cluster(membership);
+    const int error = load(membership);
+    return error ? error : check_key(membership);
+}
+
+/* A learner gives up its place only if no member accepts its key, and a member admits it as a new
+ * node. */
+static int after_key_trial(struct membership *membership, int result)
+{
+    membership->has_good_key = result == 0;
+    if (result != -ENOKEY)
+        return settle(membership);
+    if (!membership->config.invitation->number)
+        return refuse(membership, result, membership__lacks_key);
+    membership->start.former_id = membership->cluster.id;
+    return begin_inquiry(membership, START_JOINS_WITHOUT_KEY);
+}
+
+static int after_inquiry(struct membership *membership, int result)
+{
+    switch (membership->start.stage) {
+    case START_JOINS:
+        break;
+    case START_JOINS_AFTER_REMOVAL:
+        /* If the invitation is refused, a restart does not help, unless it reads another one. */
+        if ((result == -ENOKEY || result == -EKEYREJECTED) && !membership->config.waits_for_cluster)
+            return refuse(membership, -EIDRM, membership__removed);
+        break;
+    case START_TRIES_KEY:
+        return after_key_trial(membership, result);
+    case START_JOINS_WITHOUT_KEY:
+        if (result)
+            return refuse(membership, result, membership__lacks_key);
+        membership__report(
+            membership, MEMBERSHIP_WARNING,
+            "this machine lacked the key, and has joined anew. Unless it was ephemeral, run "
+            "'lockfs member remove %" PRIu64 "' on a voter, for its former place",
+            membership->start.former_id);
+        break;
+    case START_CHECKS_KEY:
+        return act_on_key(membership, result == -ENOKEY);
+    }
+    return result ? result : settle(membership);
+}
+
+static void prepare_to_serve(struct membership *membership)
+{
+    const struct membership_data data = data_of(membership);
+    membership->cluster.is_copy = data.is_copy;
+    membership->participation.state = data.is_rolled_back ? PARTICIPATION_COPY_CATCHES_UP
+                                      : data.is_copy      ? PARTICIPATION_COPY_ASKS
+                                                          : PARTICIPATION_ORIGINAL;
+    if (membership->cluster.id == CLUSTER_FIRST_ID && !data.has_log)
+        membership__report(membership, MEMBERSHIP_INFO,
+                           "%s is new: this node begins a cluster of its own, whose tokens begin "
+                           "at 1. Its locks exclude only the machines that join it",
+                           membership->config.data);
+}
+
+/* Goes on from the `result` of a decision, until the edge must act or the start has ended. */
+static int proceed(struct membership *membership, int result)
+{
+    while (result == INQUIRES) {
+        result = membership__inquire(membership);
+        if (result > 0)
+            return result;
+        result = after_inquiry(membership, result);
+    }
+    if (!result && membership->start.purpose == MEMBERSHIP_SERVE)
+        prepare_to_serve(membership);
+    return result;
+}
+
+int membership_start(struct membership *membership, enum membership_purpose purpose)
+{
+    membership->start = (struct start){.purpose = purpose};
+    cluster_clear(&membership->cluster);
+    return proceed(membership, decide(membership));
+}
+
+int membership_continue(struct membership *membership)
+{
+    return proceed(membership, INQUIRES);
+}
+
+bool membership_has_joined(const struct membership *membership)
+{
+    return membership->start.has_joined;
+}
+
+/* Once the node has read its log */
+
+int membership_check_log(const struct membership *membership)
+{
+    if (!membership->cluster.is_new || membership->cluster.id != CLUSTER_FIRST_ID ||
+        node_is_alone(membership->node))
+        return 0;
+    return refuse(membership, -EBADMSG,
+                  "the file 'cluster' is gone, and with it the id and the key of this "
+                  "node: put it back, or empty the directory and use 'lockfs member replace'");
+}
+
+/* A copy counts as the original once it has caught up with a leader that originals have elected
+ * (rule C15). The only voter has nobody to catch up with. */
+int membership_check_copy(const struct membership *membership)
+{
+    const struct membership_data data = data_of(membership);
+    if (!data.is_copy || data.is_rolled_back)
+        return 0;
+    if (node_is_only_voter(membership->node)) {
+        membership__report(
+            membership, MEMBERSHIP_ANSWER,
+            "%s is a copy. If these are old data, as from a backup, tokens would go back: use "
+            "'lockfsd "
+            "--recover'. If they were only moved, remove the file 'original' there and start again",
+            membership->config.data);
+        return -ESTALE;
+    }
+    membership__report(
+        membership, MEMBERSHIP_WARNING,
+        "%s is a copy, so this node takes no part until a majority of the voters, not "
+        "counting itself, has accepted it. If the others are no majority, see lockfs(7)",
+        membership->config.data);
+    return 0;
+}
+
+int membership_record_start(struct membership *membership)
+{
+    if (!membership->cluster.is_new)
+        return 0;
+    membership->cluster.is_new = false;
+    return membership->cluster.id == CLUSTER_FIRST_ID
+               ? checked(membership, membership__store(membership))
+               : membership__count_start(membership);
+}

@@ -1,0 +1,132 @@
+/*
+ * The reasons for which a daemon ends, and what its next start finds in the data directory.
+ *
+ * A learner whose data directory is older than the cluster remembers, as after a virtual machine
+ * was reverted (rule C15), has no vote to forget. So it is rolled back: it drops its log and
+ * catches up. Its memory may be as old as its disk, so the daemon ends its claims and starts over.
+ * It cannot tell whether it is a clone of a machine that still runs. So it comes back as a copy
+ * with a new generation: voters refuse it while the original is connected, and the leader ends the
+ * original's loan.
+ */
+#include <string.h>
+
+#include "membership_internal.h"
+
+const char membership__removed[] =
+    "this node was removed from the cluster. To join it again, run 'lockfs "
+    "member add' on a member, and 'lockfs join' or 'lockfsd --join' here";
+
+void membership_note_stop(struct membership *membership)
+{
+    if (membership->life == MEMBERSHIP_RUNS)
+        membership->life = MEMBERSHIP_STOPS;
+}
+
+void membership__stop(struct membership *membership, enum exit_code exit_code)
+{
+    membership_note_stop(membership);
+    membership->edge->stop(membership->context, exit_code);
+}
+
+void membership__start_over(struct membership *membership)
+{
+    membership->life = MEMBERSHIP_STARTS_OVER;
+    membership__stop(membership, EXIT_UNAVAILABLE);
+}
+
+bool membership_starts_over(const struct membership *membership)
+{
+    return membership->life == MEMBERSHIP_STARTS_OVER;
+}
+
+/* Data that are out of date */
+
+void membership__roll_back(struct membership *membership)
+{
+    if (is_stopping(membership))
+        return;
+    const int error = change_data(membership, MEMBERSHIP_MARK_ROLLED_BACK);
+    if (error) {
+        membership__report(membership, MEMBERSHIP_ANSWER, "%s: the old log cannot be dropped: %s",
+                           membership->config.data, strerror(-error));
+        membership__stop(membership, EXIT_FAILED);
+        return;
+    }
+    membership__report(membership, MEMBERSHIP_WARNING,
+                       "%s is out of date, as after a virtual machine was reverted or cloned. This "
+                       "learner loses its claims, drops its log, and catches up",
+                       membership->config.data);
+    membership__start_over(membership);
+}
+
+void membership__refuse_data(struct membership *membership)
+{
+    membership->cluster.outdated = true;
+    const int error = membership__store(membership);
+    if (error)
+        membership__report(membership, MEMBERSHIP_ERROR, "%s/cluster cannot be written: %s",
+                           membership->config.data, strerror(-error));
+    membership__stop(membership, error ? EXIT_FAILED : EXIT_UNAVAILABLE);
+}
+
+/* Leaving the cluster */
+
+void membership__stop_as_removed(struct membership *membership)
+{
+    membership__report(membership, MEMBERSHIP_ERROR, "%s", membership__removed);
+    if (node_lockfiles_held(membership->node))
+        step_node(membership, (struct node_event){.type = NODE_EVENT_QUIT});
+    membership->cluster.removed = true;
+    membership__store_later(membership);
+    membership__stop(membership, EXIT_REMOVED);
+    /* The first drain event ends the waits, and the second one the claims. */
+    for (int i = 0; i < 2; i++)
+        step_node(membership, (struct node_event){.type = NODE_EVENT_DRAIN});
+}
+
+void membership_note_drain(struct membership *membership)
+{
+    if (membership->drain == DRAIN_NOT_BEGUN)
+        membership->drain =
+            is_voter(membership, membership->cluster.id) ? DRAIN_OF_VOTER : DRAIN_OF_NONVOTER;
+}
+
+/* If an ephemeral member has left the cluster, that is stored for the next start. */
+static void note_leaving(struct membership *membership)
+{
+    struct member_view self;
+    if (membership->drain == DRAIN_NOT_BEGUN || membership->cluster.removed ||
+        !lock_table_get_member(node_table(membership->node), membership->cluster.id, &self) ||
+        !self.ephemeral)
+        return;
+    if (!self.leaves) {
+        membership__report(
+            membership, MEMBERSHIP_INFO,
+            "this ephemeral member is removed when it has been silent for a while, and its "
+            "lockfiles have ended");
+        return;
+    }
+    membership__report(membership, MEMBERSHIP_INFO, "this ephemeral member has left the cluster");
+    membership->cluster.removed = true;
+    membership__store_later(membership);
+}
+
+void membership__stop_as_drained(struct membership *membership)
+{
+    note_leaving(membership);
+    membership__stop(membership, EXIT_DONE);
+}
+
+/* An operator who removes a running member wants it to stay away. That does not hold for a removal
+ * that was decided before this start, for example by the last stop. */
+bool membership_joins_anew(const struct membership *membership)
+{
+    struct member_view self = {.id = 0};
+    if (!membership->cluster.removed || !membership->node ||
+        !membership->config.invitation->number || membership->drain != DRAIN_NOT_BEGUN)
+        return false;
+    if (membership->session != SESSION_BEGUN && !membership->config.takes_over)
+        return !membership->start.has_joined;
+    lock_table_get_member(node_table(membership->node), membership->cluster.id, &self);
+    return self.ephemeral && (!self.leaves || self.expired);
+}

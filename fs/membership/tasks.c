@@ -1,0 +1,132 @@
+/* Carries out what the operator writes to `.lockfs/members`: invite, move and rekey. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/base/defaults.h"
+#include "membership_internal.h"
+
+/* The functions here return 0 or a negative errno, and put the invitation or the reason into a
+ * result of this size. */
+enum { RESULT_BYTES = INVITATION_BYTES };
+
+/* Opens the port, unless it is open. `address` is where others will reach it; its host may be
+ * empty. */
+static int open_port(struct membership *membership, struct peer_address address,
+                     char result[RESULT_BYTES])
+{
+    struct cluster *cluster = &membership->cluster;
+    if (membership->peers)
+        return 0;
+    if (cluster->address[0])
+        peer_address_parse(cluster->address, &address, NULL, 0);
+    if (!address.host[0] ||
+        (peer_address_is_name(&address) && !peer_address_is_loopback(&address))) {
+        address.host[0] = '\0';
+        membership->edge->guess_host(&address);
+        strcpy(address.host, strchr(address.host, ':') ? "::" : "0.0.0.0");
+    }
+    membership__choose_listen_address(&address, address.port, cluster->listen);
+    const int error = membership_open(membership, result, RESULT_BYTES);
+    if (error)
+        cluster->listen[0] = cluster->address[0] = '\0';
+    else
+        membership__report(membership, MEMBERSHIP_INFO, "listening for other nodes on %s",
+                           cluster->listen);
+    return error;
+}
+
+/* This node comes first: it may be the only one that knows of the invitation yet. */
+static void name_voters(struct membership *membership, struct invitation *invitation)
+{
+    invitation_add_address(invitation, stored_self(membership)->address);
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (member->id != membership->cluster.id && is_voter(membership, member->id))
+            invitation_add_address(invitation, member->stored->address);
+}
+
+/* `address` is where others reach this node, or a host name that leads to any members, or empty. */
+static int invite(struct membership *membership, uint64_t number, const char *address,
+                  char result[RESULT_BYTES])
+{
+    struct cluster *cluster = &membership->cluster;
+    struct invitation invitation = {.cluster = cluster->number, .number = number};
+    struct peer_address given = {.port = DEFAULT_PORT};
+    /* A name may lead to other members, too, so it does not become the address of this one. */
+    if (peer_address_parse(address, &given, NULL, 0) == 0 && peer_address_is_name(&given))
+        invitation_add_address(&invitation, address);
+    else if (address[0])
+        strcpy(cluster->address, address);
+    int error = open_port(membership, given, result);
+    if (error)
+        return error;
+    membership__note_own_address(membership); /* the network may have come up since the start */
+    /* The port must be open again after a restart. The start is counted now if there is no other
+     * member, because counting it later would force all peers to reconnect. */
+    error = cluster->members_count == 1 && !membership->start_is_counted
+                ? membership__count_start(membership)
+                : membership__store(membership);
+    name_voters(membership, &invitation);
+    if (!error && !membership->edge->write_invitation(membership->context, &invitation,
+                                                      &cluster->keys.items[0], result))
+        error = -ENOMEM;
+    if (error)
+        snprintf(result, RESULT_BYTES, "no invitation can be made: %s", strerror(-error));
+    return error;
+}
+
+static int move_by_hand(struct membership *membership, uint64_t id, const char *address,
+                        char result[RESULT_BYTES])
+{
+    const struct member *member = membership__find(membership, id);
+    if (id == membership->cluster.id || !member || member->stored->learner) {
+        strcpy(result, "this node makes no connection to that member");
+        return -EINVAL;
+    }
+    membership__move_member(membership, member, address);
+    return 0;
+}
+
+static int check_address(const char *text, char result[RESULT_BYTES])
+{
+    struct peer_address address;
+    const int error = peer_address_parse(text, &address, result, RESULT_BYTES);
+    if (error || (address.port && !peer_address_is_any(&address)))
+        return error;
+    snprintf(result, RESULT_BYTES, "nobody can connect to %s", text);
+    return -EINVAL;
+}
+
+static int own_port(const struct membership *membership)
+{
+    struct peer_address listen = {.port = DEFAULT_PORT};
+    peer_address_parse(membership->cluster.listen, &listen, NULL, 0);
+    return listen.port;
+}
+
+static void invite_or_move(struct membership *membership, const struct node_member_task *task)
+{
+    const bool moves = task->type == MEMBER_TASK_MOVE;
+    char address[CLUSTER_ADDRESS_BYTES];
+    char result[RESULT_BYTES] = "";
+    snprintf(address, sizeof address, "%.*s", (int)task->address.len, task->address.data);
+    if (!moves && address[0] && !strchr(address, ':'))
+        snprintf(address + task->address.len, sizeof address - task->address.len, ":%d",
+                 own_port(membership));
+    int error = moves || address[0] ? check_address(address, result) : 0;
+    if (!error)
+        error = moves ? move_by_hand(membership, task->number, address, result)
+                      : invite(membership, task->number, address, result);
+    answer_task(membership, task->handle, error != 0, result);
+}
+
+void membership_do_task(struct membership *membership)
+{
+    const struct node_member_task task = membership->task;
+    membership->task.type = 0;
+    if (task.type == MEMBER_TASK_REKEY)
+        membership__begin_rekey(membership, task.handle);
+    else if (task.type)
+        invite_or_move(membership, &task);
+}

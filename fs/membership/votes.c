@@ -1,0 +1,71 @@
+/*
+ * Tells the operator where the votes are. They move by themselves (rule C23), so the machines that
+ * a cluster needs for its next start may be others than those with which it began.
+ */
+#include "fs/base/memory.h"
+#include "fs/base/text.h"
+#include "membership_internal.h"
+
+enum { NAMES_BYTES = RAFT_VOTERS_MAX * (LIMIT_MEMBER_NAME_BYTES + CLUSTER_ADDRESS_BYTES + 8) };
+
+struct voters {
+    size_t count;
+    uint64_t hash; /* of their ids */
+    char names[NAMES_BYTES];
+};
+
+/* Without a majority the names may not be known yet, so the addresses are given too. */
+static void add_voters(const struct membership *membership, struct voters *voters)
+{
+    struct text text = {.data = voters->names, .size = sizeof voters->names - 1};
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++) {
+        if (!is_voter(membership, member->id))
+            continue;
+        voters->hash = hash_number(voters->hash + member->id);
+        text_string(&text, voters->count++ ? ", " : "");
+        text_string(&text, cluster_name(&membership->cluster, member->id).text);
+        text_string(&text, " (");
+        text_string(&text, member->stored->address);
+        text_string(&text, ")");
+    }
+    voters->names[text.len] = '\0';
+}
+
+void membership__watch_majority(struct membership *membership)
+{
+    struct majority_watch *watch = &membership->majority;
+    const uint64_t now_ms = read_clock_ms(membership);
+    struct voters voters = {.count = 0};
+    add_voters(membership, &voters);
+    if (node_reaches_majority(membership->node)) {
+        if (watch->voters_hash && voters.hash != watch->voters_hash)
+            membership__report(membership, MEMBERSHIP_INFO, "the voters are now %s", voters.names);
+        *watch = (struct majority_watch){.reached_ms = now_ms, .voters_hash = voters.hash};
+        return;
+    }
+    if (!watch->reached_ms)
+        watch->reached_ms = now_ms;
+    if (watch->has_warned || now_ms < watch->reached_ms + LIMIT_SILENT_MS || !voters.count)
+        return;
+    watch->has_warned = true;
+    membership__report(membership, MEMBERSHIP_WARNING,
+                       "no lock is granted until %zu of these voters run and are reached: %s. If "
+                       "votes have moved since this node last heard a leader, the machines that "
+                       "were stopped last have them",
+                       voters.count / 2 + 1, voters.names);
+}
+
+void membership_report_votes(struct membership *membership)
+{
+    struct voters voters = {.count = 0};
+    if (membership->drain != DRAIN_OF_VOTER || membership->cluster.removed ||
+        membership->cluster.members_count == 1)
+        return;
+    add_voters(membership, &voters);
+    membership__report(membership, MEMBERSHIP_INFO,
+                       "this node %s. The cluster works while %zu of these voters run: %s",
+                       is_voter(membership, membership->cluster.id) ? "keeps its vote"
+                                                                    : "has handed its vote over",
+                       voters.count / 2 + 1, voters.names);
+}
