@@ -29,7 +29,7 @@ void raft__on_witnessed(struct raft *raft, uint64_t index, uint64_t term,
 {
     if (raft__has_reached(raft, index, term))
         return;
-    if (raft->disk == RAFT__DISK_CURRENT)
+    if (raft->disk == RAFT__DISK_CURRENT || raft->disk == RAFT__DISK_PAUSED)
         raft__become_failed(raft, RAFT__FAILURE_FORGOTTEN, actions);
     else
         lose_unknown_tail(raft);
@@ -49,6 +49,18 @@ void raft__on_caught_up(struct raft *raft)
     if (raft_is_rolled_back(raft))
         raft->high_water_index = raft->high_water_term = 0;
     raft->disk = RAFT__DISK_CURRENT;
+}
+
+/* A machine that is rolled back with its memory does not boot, but its clock has missed time. */
+void raft__doubt_after_pause(struct raft *raft)
+{
+    if (raft->disk != RAFT__DISK_DOUBTFUL)
+        raft->disk = RAFT__DISK_PAUSED;
+}
+
+bool raft__has_doubtful_disk(const struct raft *raft)
+{
+    return raft->disk == RAFT__DISK_DOUBTFUL || raft->disk == RAFT__DISK_PAUSED;
 }
 
 static bool votes_without_doubt(const struct raft *raft, size_t at)

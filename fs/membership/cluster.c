@@ -131,6 +131,8 @@ static bool encode_member(pb_ostream_t *stream, const struct cluster_member *mem
         .starts = member->starts,
         .last_start = member->last_start,
         .generation = member->generation,
+        .progress_index = member->progress.index,
+        .progress_term = member->progress.term,
         .learner = member->learner,
     };
     PUT_ADDRESS(message.address, member->address);
@@ -148,6 +150,7 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
         .max_drift_permille = cluster->settings.max_drift_permille,
         .ttl_began_ms = cluster->ttl_began_ms,
         .removed = cluster->removed,
+        .session_boot = cluster->session_boot,
         .is_new = cluster->is_new,
         .outdated = cluster->outdated,
         .is_copy = cluster->is_copy,
@@ -207,6 +210,7 @@ static bool decode_member(pb_istream_t *stream, const pb_field_t *field, void **
         .starts = message.starts,
         .last_start = message.last_start,
         .generation = message.generation,
+        .progress = {message.progress_index, message.progress_term},
         .learner = message.learner,
     };
     GET_ADDRESS(member->address, message.address);
@@ -227,6 +231,7 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
                                                   message.heartbeat_ms, message.max_drift_permille};
     cluster->ttl_began_ms = message.ttl_began_ms;
     cluster->removed = message.removed;
+    cluster->session_boot = message.session_boot;
     cluster->is_new = message.is_new;
     cluster->outdated = message.outdated;
     cluster->is_copy = message.is_copy;

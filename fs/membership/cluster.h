@@ -49,6 +49,7 @@ struct cluster_member {
      * Generations are compared before `starts`, so the old original cannot catch up by restarting
      * often. */
     uint64_t generation;
+    struct log_position progress;        /* the most that its pings have reported (rule C33) */
     bool learner;                        /* it never votes, and nobody connects to it */
     char address[CLUSTER_ADDRESS_BYTES]; /* of a learner: the host from which it connects */
     /* For messages, from its record; empty until that is applied. cluster_encode() leaves it out.
@@ -72,8 +73,9 @@ struct cluster {
      * answers. */
     char invited_at[LIMIT_INVITATION_ADDRESSES][CLUSTER_ADDRESS_BYTES];
     size_t invited_at_count;
-    bool is_new;  /* this node has not made its log yet, so a missing one is no loss */
-    bool removed; /* this node is no longer a member */
+    uint64_t session_boot; /* stands for the boot in which a session last began; 0: unknown */
+    bool is_new;           /* this node has not made its log yet, so a missing one is no loss */
+    bool removed;          /* this node is no longer a member */
     /* This data directory lacks what its node has confirmed to others, and must not be used. */
     bool outdated;
     bool is_copy;             /* see store/data_dir.h; each start finds that out anew */
@@ -151,7 +153,8 @@ struct cluster_sender {
     struct cluster_member member;
     bool is_copy;
     struct cluster_view view;
-    bool knows_generation; /* the sender has stored the receiver's generation */
+    bool knows_generation;                 /* the sender has stored the receiver's generation */
+    struct log_position receiver_progress; /* as the sender remembers it */
 };
 
 /* Checks the description that the node `from` has sent. That node need not be a member yet.

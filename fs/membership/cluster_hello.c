@@ -71,6 +71,8 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
         .is_copy = theirs->is_copy,
         .view = theirs->view,
         .knows_generation = self_as_known && self_as_known->generation == self->generation};
+    if (self_as_known)
+        ret_sender->receiver_progress = self_as_known->progress;
     if (is_older(self, self_as_known)) {
         snprintf(message, size, "node %s takes the data directory of node %s for an older copy",
                  its.text, own.text);

@@ -229,6 +229,7 @@ static enum peer_refusal check_hello(struct membership *membership, struct membe
                                                                               : ASSESSMENT_ACCEPTS,
                                               .view = sender.view};
         take_description(membership, from, &sender.member, address);
+        membership__hear_witness(membership, from, sender.receiver_progress);
         if (!address || from->stored->learner)
             from->leads_to_original = !sender.is_copy;
         /* Only a welcome shows that the member has checked a hello of this node. */

@@ -37,6 +37,7 @@ void membership_configure_node(struct membership *membership, struct node_config
     config->id = membership->cluster.id;
     config->joins = membership->cluster.id != CLUSTER_FIRST_ID;
     config->dropped_log = data_of(membership).is_rolled_back;
+    config->has_booted = membership__note_boot(membership, config->boot_id);
     config->election_ms = settings->election_ms;
     config->heartbeat_ms = settings->heartbeat_ms;
     config->max_drift_permille = settings->max_drift_permille;
@@ -170,6 +171,7 @@ void membership_act(struct membership *membership, const struct node_action *act
         break;
     case NODE_ACTION_READY:
         note_session(membership);
+        membership__end_doubt(membership);
         break;
     case NODE_ACTION_DRAINED:
         membership__stop_as_drained(membership);

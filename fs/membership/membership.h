@@ -200,8 +200,8 @@ int membership_continue(struct membership *membership);
 /* Instead of a start: whether the data are those of a member of the invitation's cluster. */
 bool membership_check_joined(struct membership *membership);
 
-/* Fills in id, joins, dropped_log, the cluster's settings and edge_peers. Clears file_inode if the
- * lock of that file proves nothing. */
+/* Reads boot_id. Fills in id, joins, dropped_log, has_booted, the cluster's settings and
+ * edge_peers. Clears file_inode if the lock of that file proves nothing. */
 void membership_configure_node(struct membership *membership, struct node_config *config);
 void membership_attach(struct membership *membership, struct node *node);
 int membership_check_log(const struct membership *membership);

@@ -29,10 +29,11 @@ struct member {
     uint64_t leader;          /* from its last ping, if this node is a learner */
     uint64_t date_warning_ms; /* a wrong date is not reported before */
     uint64_t ping_due_ms;
-    uint64_t piggybacked_ms; /* when a ping last went with a message of a session */
-    uint64_t named_until_ms; /* see membership__dial_voter() */
-    bool leads_to_original;  /* the member was no copy at its last hello */
-    bool is_new_copy;        /* it has a new generation; cleared by its next message */
+    uint64_t piggybacked_ms;   /* when a ping last went with a message of a session */
+    uint64_t named_until_ms;   /* see membership__dial_voter() */
+    bool progress_is_unstored; /* see witness.c */
+    bool leads_to_original;    /* the member was no copy at its last hello */
+    bool is_new_copy;          /* it has a new generation; cleared by its next message */
     /* Limits how often the hellos of a learner make this node write the file `cluster`. */
     struct report_limit writes;
     struct assessment assessment;
@@ -166,6 +167,8 @@ struct membership {
     uint64_t member_changes;
     uint64_t last_admitted; /* the highest id that this node has admitted */
     struct report_limit repeated_admissions;
+    uint64_t boot;            /* a hash of the id of this machine's boot, not 0 */
+    uint64_t progress_due_ms; /* when the progress of members that are up is stored next */
     uint64_t pings_due_ms;    /* the next regular turn of the timer */
     uint64_t learners_due_ms; /* when the status of the learners is brought up to date */
     int64_t wall_origin_ms;   /* the wall clock minus the node's clock, at the last step */
@@ -375,6 +378,25 @@ void membership__refuse_data(struct membership *membership);
 void membership__stop_as_drained(struct membership *membership);
 /* The message for a node that was removed. Each later start repeats it. */
 extern const char membership__removed[];
+
+/* witness.c: how far the members had come, and whether this machine has booted. */
+
+/* What a ping to this member reports. */
+struct log_position membership__progress_for(const struct membership *membership,
+                                             const struct member *to);
+/* Notes what the ping of a member has reported. */
+void membership__witness(const struct membership *membership, struct member *member,
+                         struct log_position progress);
+/* Call this once a second, and before the daemon ends. */
+void membership__store_progress(struct membership *membership, uint64_t now_ms,
+                                bool is_last_chance);
+/* Tells the node what the hello of a member remembers of it. */
+void membership__hear_witness(const struct membership *membership, const struct member *from,
+                              struct log_position progress);
+/* Call this at a start. Returns whether the machine has booted since the last call of the next
+ * function, which is due when the session begins. */
+bool membership__note_boot(struct membership *membership, const uint8_t boot_id[BOOT_ID_BYTES]);
+void membership__end_doubt(struct membership *membership);
 
 /* store.c: the file `cluster`. */
 

@@ -23,6 +23,8 @@ static_assert(sizeof((lockfs_Ping *)0)->stuck == LIMIT_STUCK_MEMBERS * sizeof(ui
 size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTES])
 {
     lockfs_Ping out = {.applied = ping->applied,
+                       .progress_index = ping->progress.index,
+                       .progress_term = ping->progress.term,
                        .key = ping->key,
                        .newest_key = ping->newest_key,
                        .disk = ping->disk,
@@ -67,6 +69,7 @@ bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
     if (!pb_decode(&stream, lockfs_Ping_fields, &in) || in.disk > DISK_HANGS)
         return false;
     *ret_ping = (struct peer_ping){.applied = in.applied,
+                                   .progress = {in.progress_index, in.progress_term},
                                    .key = in.key,
                                    .newest_key = in.newest_key,
                                    .disk = (enum disk_health)in.disk,

@@ -11,10 +11,11 @@
 enum { PEER_PING_CONTACTS = 7, PEER_PING_BYTES = 2560 };
 
 struct peer_ping {
-    uint64_t applied;      /* the last entry that the sender has applied */
-    uint64_t key;          /* the number of the key that it uses */
-    uint64_t newest_key;   /* the number of the newest key on its disk */
-    enum disk_health disk; /* of the sender */
+    uint64_t applied;             /* the last entry that the sender has applied */
+    struct log_position progress; /* node_get_progress(), between voters and spares */
+    uint64_t key;                 /* the number of the key that it uses */
+    uint64_t newest_key;          /* the number of the newest key on its disk */
+    enum disk_health disk;        /* of the sender */
     struct peer_key offer; /* the next key of the receiver; its number is 0 if there is none */
     bool seeks;            /* the sender does not reach some member that may vote */
     int64_t date_ms;       /* the wall clock of the sender; 0: not sent */

@@ -55,6 +55,7 @@ bool membership_timer(struct membership *membership)
         membership__search_leader(membership);
         membership__watch_majority(membership);
         membership__advance_rekey(membership);
+        membership__store_progress(membership, now_ms, false);
         warn_of_dates(membership, now_ms);
     }
     const uint64_t pause_ms = send_due_pings(membership, now_ms) - now_ms;
@@ -158,6 +159,7 @@ void membership_ping(struct membership *membership, uint64_t from, const struct 
     if (is_stopping(membership))
         return;
     note_status(membership, member->peer, ping);
+    membership__witness(membership, member, ping->progress);
     const bool has_new_key = ping->newest_key > member->newest_key;
     member->newest_key = ping->newest_key;
     member->seeks = ping->seeks;

@@ -47,6 +47,7 @@ void membership__ping(struct membership *membership, const struct member *to)
                              .disk = node_disk_health(membership->node),
                              .date_ms = membership->edge->wall_ms(membership->context),
                              .stuck = node_stuck_members(membership->node),
+                             .progress = membership__progress_for(membership, to),
                              .offer = membership__offer_for(membership, to),
                              .seeks = seeks_member(membership)};
     node_get_applied(membership->node, &ping.applied, &term);

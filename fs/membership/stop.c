@@ -114,6 +114,7 @@ static void note_leaving(struct membership *membership)
 void membership__stop_as_drained(struct membership *membership)
 {
     note_leaving(membership);
+    membership__store_progress(membership, read_clock_ms(membership), true);
     membership__stop(membership, EXIT_DONE);
 }
 

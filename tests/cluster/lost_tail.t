@@ -1,9 +1,12 @@
 #!/usr/bin/python3 -B
-"""A voter's disk damages or loses the end of its log: no grant is forgotten, and the cluster comes back."""
+"""A voter's disk damages or loses the end of its log, or is rolled back: no grant is forgotten, and the cluster comes back."""
 
 import glob
 import os
+import pathlib
 import struct
+import time
+import uuid
 
 import cluster_test as c
 import lockfs_test as t
@@ -99,6 +102,70 @@ def everywhere(cluster):
     t.ok(grant(cluster.leader(), "afterwards")[1], "voters that all lack their last write elect a leader")
 
 
+def save_disk(node):
+    node.stop_clock()
+    names = [*glob.glob(node.data + "/log-*[0-9]"), node.data + "/cluster"]
+    saved = {name: pathlib.Path(name).read_bytes() for name in names}
+    node.go_on()
+    return saved
+
+
+def boot(node, saved):
+    """The files keep their inodes, as in a snapshot of a virtual machine."""
+    for name, content in saved.items():
+        pathlib.Path(name).write_bytes(content)
+    boot_id = "%s/%s" % (t.base(), uuid.uuid4())
+    t.put(boot_id, os.path.basename(boot_id) + "\n", t.PLAIN)
+    node.init.run("mount", "--bind", boot_id, "/proc/sys/kernel/random/boot_id")
+    since = len(node.log())
+    node.start()
+    return since
+
+
+def rolled_back(cluster):
+    leader = cluster.leader()
+    victim, witness = cluster.others(leader)
+    saved = save_disk(victim)
+    grant(victim, "seen")
+    time.sleep(2.5)  # for a ping of the victim
+    cluster.isolate(witness)
+    fd, first = grant(leader, "unseen")
+    victim.kill()
+    cluster.isolate(leader)
+    witness.stop()
+    witness.start()
+    cluster.mend(victim, witness)
+    since = boot(victim, saved)
+    t.ok(says(victim, since, "this disk was rolled back"), "a witness shows a rollback, also after its own restart")
+    t.ok(not t.comes_true(lambda: any(node.state()["role"] == "leader" for node in (victim, witness)), 2),
+         "the rolled-back voter and a witness that lacks a grant elect nobody")
+    cluster.heal()
+    t.ok(says(victim, since, HAS_AGAIN), "the rolled-back voter catches up when the third one is reached")
+    cluster.wait_ready()
+    t.ok(grant(victim, "later")[1] > first, "the token of the hidden grant is not given again")
+    leader.eye().close(fd)
+
+
+def rolled_back_without_witness(cluster):
+    leader = cluster.leader()
+    victim, other = cluster.others(leader)
+    cluster.isolate(other)
+    saved = save_disk(victim)
+    _, first = grant(leader, "forgotten")
+    victim.kill()
+    cluster.isolate(leader)
+    cluster.mend(victim, other)
+    boot(victim, saved)
+    t.ok(grant(other, "forgotten")[1] > first + 10**9,
+         "two voters go on after the boot of one, with tokens far above those that they may have forgotten")
+    cluster.heal()
+    t.ok(leader.wait() and "the voters have lost" in leader.log(),
+         "the voter that has applied the forgotten grant stops, and says why")
+    leader.start()
+    cluster.wait_ready()
+    c.check_equal(cluster)
+
+
 def alone():
     cluster = c.Cluster(*c.QUICK, count=2)
     node, learner = cluster.nodes
@@ -129,6 +196,8 @@ def test():
     beside_a_lagging_voter(cluster)
     under_its_leader(cluster)
     everywhere(cluster)
+    rolled_back(cluster.wait_ready())
+    rolled_back_without_witness(cluster)
     alone()
 
 

@@ -207,6 +207,18 @@ static void test_only_voter(void)
     nodes_close(nodes);
 }
 
+static void test_pause(void)
+{
+    begin(3);
+    const uint64_t before = next_token(3);
+    nodes_crash(nodes, 1, true);
+    nodes_event(nodes, 2, &(struct node_event){.type = NODE_EVENT_TIMER, .paused_ms = 60000});
+    tap_ok(nodes_elect(nodes, 1) && next_token(3) > before + LIMIT_TOKEN_GAP,
+           "tokens leap if a voter decides whose clock has missed time, as after a revert with its "
+           "memory");
+    nodes_close(nodes);
+}
+
 static void test_memory_rolled_back(void)
 {
     begin(3);
@@ -228,6 +240,7 @@ int main(void)
     test_leader_dies_after_leap();
     test_dead_voter_and_boot();
     test_only_voter();
+    test_pause();
     test_memory_rolled_back();
     return tap_done();
 }

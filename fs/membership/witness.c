@@ -1,0 +1,77 @@
+/*
+ * How the rollback of a whole disk comes to light (rule C33). Voters and spares are witnesses of
+ * each other's progress: pings report it, the file `cluster` keeps it, and hellos bring it back.
+ */
+#include "fs/base/hash.h"
+#include "membership_internal.h"
+
+/* A learner is not trusted, and has no vote that a witness could guard. */
+static bool is_witnessed(const struct membership *membership, const struct member *member)
+{
+    return !member->stored->learner && !cluster_is_learner(&membership->cluster);
+}
+
+static bool is_later(struct log_position a, struct log_position b)
+{
+    return a.term != b.term ? a.term > b.term : a.index > b.index;
+}
+
+struct log_position membership__progress_for(const struct membership *membership,
+                                             const struct member *to)
+{
+    return is_witnessed(membership, to) ? node_get_progress(membership->node)
+                                        : (struct log_position){0, 0};
+}
+
+/* A node that has just started knows of fewer commits than before, so the maximum counts. */
+void membership__witness(const struct membership *membership, struct member *member,
+                         struct log_position progress)
+{
+    if (!is_witnessed(membership, member) || !is_later(progress, member->stored->progress))
+        return;
+    member->stored->progress = progress;
+    member->progress_is_unstored = true;
+}
+
+/* A disk is rolled back while its machine is away, so the progress of a silent member cannot wait.
+ */
+void membership__store_progress(struct membership *membership, uint64_t now_ms, bool is_last_chance)
+{
+    bool is_due = false;
+    for (struct member *member = membership->members; member < members_end(membership); member++)
+        is_due |= member->progress_is_unstored &&
+                  (is_last_chance || !member->peer->up || now_ms >= membership->progress_due_ms);
+    if (!is_due || membership->writer.has_failed)
+        return;
+    for (struct member *member = membership->members; member < members_end(membership); member++)
+        member->progress_is_unstored = false;
+    membership->progress_due_ms = now_ms + LIMIT_WITNESS_STORE_MS;
+    membership__store_later(membership);
+}
+
+void membership__hear_witness(const struct membership *membership, const struct member *from,
+                              struct log_position progress)
+{
+    if (is_witnessed(membership, from) && !is_stopping(membership))
+        step_node(membership,
+                  (struct node_event){.type = NODE_EVENT_WITNESSED, .witnessed = progress});
+}
+
+/* Data without a boot are those of 0.9.0. A server that takes over has not seen them boot. */
+bool membership__note_boot(struct membership *membership, const uint8_t boot_id[BOOT_ID_BYTES])
+{
+    struct cluster *cluster = &membership->cluster;
+    membership->boot = hash_bytes(0, boot_id, BOOT_ID_BYTES) | 1;
+    if (cluster->is_new)
+        cluster->session_boot = membership->boot;
+    return cluster->session_boot ? cluster->session_boot != membership->boot
+                                 : !membership->config.takes_over;
+}
+
+void membership__end_doubt(struct membership *membership)
+{
+    if (membership->cluster.session_boot == membership->boot)
+        return;
+    membership->cluster.session_boot = membership->boot;
+    membership__store_later(membership);
+}
