@@ -18,11 +18,6 @@ static void lose_unknown_tail(struct raft *raft)
     raft->high_water_index = raft->high_water_term = UINT64_MAX;
 }
 
-bool raft_is_rolled_back(const struct raft *raft)
-{
-    return raft->high_water_term == UINT64_MAX;
-}
-
 /* A server that loses entries while it runs was rolled back together with its memory. */
 void raft__on_witnessed(struct raft *raft, uint64_t index, uint64_t term,
                         struct raft_actions *actions)
