@@ -12,6 +12,7 @@
 #include "fs/wire/peer_codec.h"
 #include "node_cluster_disk.h"
 #include "node_inspect.h"
+#include "node_invariants.h"
 
 static const struct node_limits limits = {
     .table =
@@ -271,6 +272,7 @@ static void step(struct nodes *nodes, struct nodes_server *server, struct node_e
     event->log_grows = server->log_grows;
     event->snapshot_room = server->snapshot_room;
     node_step(server->node, event, sink, &sinking);
+    node_require_invariants(server->node);
 }
 
 /* The next record. False at the end. */

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "node_invariants.h"
 #include "raft/raft.h"
 #include "span_of.h"
 
@@ -164,6 +165,7 @@ static void step_once(struct fixture *fixture, struct node_event *event)
     event->log_grows = fixture->log_grows;
     event->snapshot_room = fixture->snapshot_room;
     node_step(fixture->node, event, sink, fixture);
+    node_require_invariants(fixture->node);
 }
 
 void fixture_step(struct fixture *fixture, struct node_event *event)

@@ -1,0 +1,531 @@
+/* Counts a node's records anew, and compares the results with its counters, lists and indexes. */
+#include "node_invariants.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/node_internal.h"
+#include "fs/requests/requests_internal.h"
+#include "fs/session/session_internal.h"
+
+/* How many records a call examines on average, at most. */
+enum { RECORDS_PER_CALL = 128 };
+
+/* What the other records say of one inode. */
+struct inode_uses {
+    uint32_t pins;
+    uint32_t opens;
+    uint32_t lost;
+    uint32_t fcntl_requests;
+    uint32_t waits_proposed;
+};
+
+struct handle_uses {
+    uint32_t commands;
+    uint32_t unlocks_pending;
+};
+
+struct audit {
+    const struct requests *requests;
+    const char *broken;
+    /* By slot. */
+    bool *is_handle;
+    bool *is_inode;
+    struct handle_uses *handles;
+    struct inode_uses *inodes;
+    uint32_t *fence_uses;
+    /* Of the whole node. */
+    uint32_t claims_told;
+    uint32_t acquires;
+    uint32_t fcntl_requests;
+    uint64_t name_chunks;
+};
+
+#define TEXT_OF(line) #line
+#define PLACE(line)   __FILE__ ":" TEXT_OF(line) ": "
+#define REQUIRE(condition)                                                                         \
+    (void)((condition) || audit->broken || (audit->broken = PLACE(__LINE__) #condition))
+
+/* Slabs and lists */
+
+/* slab_at() would count the visit, and mark the item for the mirror. */
+static const void *peek(const struct slab *slab, uint32_t slot)
+{
+    return slab->items + (size_t)slot * slab->item_bytes;
+}
+
+static void *zeros_for(const struct slab *slab, size_t bytes)
+{
+    void *array = calloc((size_t)slab->touched + 1, bytes);
+    assert(array);
+    return array;
+}
+
+/* Returns for each slot whether it is in use. The caller frees the array. */
+static bool *find_used(struct audit *audit, const struct slab *slab)
+{
+    bool *is_used = zeros_for(slab, sizeof *is_used);
+    uint32_t used = slab->touched;
+    uint32_t slot = slab->free_head;
+    memset(is_used + 1, true, slab->touched);
+    for (; slot && slot <= slab->touched && is_used[slot]; used--) {
+        is_used[slot] = false;
+        memcpy(&slot, peek(slab, slot), sizeof slot);
+    }
+    REQUIRE(!slot && used == slab->used);
+    return is_used;
+}
+
+static uint32_t length_of(struct audit *audit, const struct slab *slab, size_t offset,
+                          struct list list)
+{
+    uint32_t length = 0;
+    uint32_t before = 0;
+    for (uint32_t slot = list.head; slot && !audit->broken; length++) {
+        const struct link *link = (const void *)((const char *)peek(slab, slot) + offset);
+        REQUIRE(link->prev == before);
+        before = slot;
+        slot = link->next;
+    }
+    REQUIRE(list.tail == before);
+    return length;
+}
+
+#define LENGTH(slab, type, member, list) length_of(audit, slab, offsetof(type, member), list)
+
+static uint64_t chunks_for(size_t bytes)
+{
+    return (bytes + CHUNK_DATA_BYTES - 1) / CHUNK_DATA_BYTES;
+}
+
+/* These three return the slot 0 for what does not exist. */
+
+static uint32_t inode_slot(struct audit *audit, uint32_t slot)
+{
+    const bool inode_exists = slot <= audit->requests->tree.inodes.touched && audit->is_inode[slot];
+    REQUIRE(inode_exists);
+    return inode_exists ? slot : 0;
+}
+
+static uint32_t lock_slot(struct audit *audit, uint32_t name)
+{
+    const struct kernel_inode *inode = peek(&audit->requests->tree.inodes, name);
+    return inode_slot(audit, inode->parent);
+}
+
+static uint32_t handle_slot(const struct audit *audit, uint64_t number)
+{
+    const struct slab *handles = &audit->requests->handles;
+    const uint32_t slot = (uint32_t)number;
+    return slot <= handles->touched && audit->is_handle[slot] &&
+                   ((const struct handle *)peek(handles, slot))->number == number
+               ? slot
+               : 0;
+}
+
+/* Open files and their claims */
+
+static void use_fence(struct audit *audit, const struct handle *handle, uint32_t row)
+{
+    const struct slab *records = &audit->requests->fences.records;
+    REQUIRE(row <= records->touched);
+    if (!row || audit->broken)
+        return;
+    const struct fence_record *record = peek(records, row);
+    REQUIRE(record->fence.handle == handle->number && record->fence.kind != FENCE_LOCKFILE);
+    audit->fence_uses[row]++;
+}
+
+/* Returns the number of its fcntl records. */
+static uint32_t check_claims(struct audit *audit, const struct handle *handle)
+{
+    const struct slab *records = &audit->requests->fcntl_records;
+    const uint32_t count = LENGTH(records, struct fcntl_record, in_handle, handle->fcntl);
+    const bool holds = handle->create_token || handle->flock_token || count;
+    REQUIRE(!(holds || handle_is_stale(handle)) ||
+            (handle_is_open(handle) && handle->type == HANDLE_FILE));
+    REQUIRE((holds || handle_is_stale(handle)) == (handle->token != 0));
+    REQUIRE(!handle->create_token || handle->created);
+    REQUIRE(!handle->create_fence || handle->create_token);
+    REQUIRE(!handle->flock_fence || handle->flock_token);
+    REQUIRE(!handle->withheld_until_ms || (holds && handle_is_lost(handle)));
+    REQUIRE(!handle->run || handle_is_open(handle));
+    use_fence(audit, handle, handle->create_fence);
+    use_fence(audit, handle, handle->flock_fence);
+    for (uint32_t slot = handle->fcntl.head; slot && !audit->broken;) {
+        const struct fcntl_record *record = peek(records, slot);
+        REQUIRE(record->token && record->handle == handle->number);
+        REQUIRE(record->inode == handle->inode);
+        use_fence(audit, handle, record->fence);
+        slot = record->in_handle.next;
+    }
+    audit->claims_told += (handle->create_token != 0) + (handle->flock_token != 0) + count;
+    audit->acquires += handle->run != 0;
+    return count;
+}
+
+static void check_handle(struct audit *audit, uint32_t slot, const struct handle *handle)
+{
+    REQUIRE((uint32_t)handle->number == slot && handle->state != HANDLE_FREE);
+    REQUIRE((handle->type == HANDLE_CONTROL) == (handle->reader != 0));
+    REQUIRE(handle->commands == audit->handles[slot].commands);
+    REQUIRE(handle->unlocks_pending == audit->handles[slot].unlocks_pending);
+    audit->inodes[inode_slot(audit, handle->inode)].pins++;
+    if (handle->file) {
+        audit->inodes[inode_slot(audit, handle->file)].pins++;
+        audit->inodes[inode_slot(audit, handle->file)].opens += handle_is_open(handle);
+    }
+    if (handle_is_lost(handle))
+        audit->inodes[lock_slot(audit, handle->inode)].lost++;
+}
+
+/* For how many processes the handle counts in a struct process_token. */
+static uint32_t processes_of(const struct handle *handle)
+{
+    const bool is_same =
+        handle->locker.pid == handle->opener.pid && handle->locker.start == handle->opener.start;
+    if (!handle->create_token && !handle->flock_token && !handle->fcntl.head)
+        return 0;
+    return (handle->opener.pid != 0) + (handle->locker.pid && !is_same);
+}
+
+static void check_process_tokens(struct audit *audit, uint32_t processes)
+{
+    const struct requests *requests = audit->requests;
+    bool *is_used = find_used(audit, &requests->process_tokens);
+    uint32_t handles = 0;
+    uint32_t given_back = 0;
+    for (uint32_t slot = 1; slot <= requests->process_tokens.touched; slot++) {
+        const struct process_token *record = peek(&requests->process_tokens, slot);
+        if (!is_used[slot])
+            continue;
+        REQUIRE(record->pid && record->handles);
+        handles += record->handles;
+        given_back += record->token != 0;
+    }
+    REQUIRE(handles == processes);
+    REQUIRE(requests->tokens_by_process.count == requests->process_tokens.used);
+    REQUIRE(requests->tokens_given_back.count == given_back);
+    free(is_used);
+}
+
+static void check_handles(struct audit *audit)
+{
+    const struct requests *requests = audit->requests;
+    struct {
+        uint32_t open, readers, labels, fcntl, claimants, lockers, lost, lost_paths, processes;
+    } count = {0};
+    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+        const struct handle *handle = peek(&requests->handles, slot);
+        if (!audit->is_handle[slot]) {
+            REQUIRE(handle->state == HANDLE_FREE && !handle->type);
+            continue;
+        }
+        check_handle(audit, slot, handle);
+        count.fcntl += check_claims(audit, handle);
+        count.open += handle_is_open(handle);
+        count.readers += handle->reader != 0;
+        count.labels += handle->label != 0;
+        count.claimants += handle->token != 0;
+        count.lockers += handle->has_locker;
+        count.lost += handle_is_lost(handle);
+        count.lost_paths += handle_is_lost(handle) && handle->path;
+        count.processes += processes_of(handle);
+    }
+    REQUIRE(requests->open_files.used == count.open);
+    REQUIRE(requests->readers.used == count.readers);
+    REQUIRE(requests->control_files.used == count.readers);
+    REQUIRE(requests->labels.used == count.labels);
+    REQUIRE(requests->fcntl_records.used == count.fcntl);
+    REQUIRE(requests->fcntl_by_token.count == count.fcntl);
+    REQUIRE(requests->fcntl_by_owner.count == count.fcntl);
+    REQUIRE(requests->fcntl_by_process.count == count.fcntl);
+    REQUIRE(requests->claimants_by_token.count == count.claimants);
+    REQUIRE(requests->claimants_by_opener.count == count.claimants);
+    REQUIRE(requests->claimants_by_locker.count == count.lockers);
+    REQUIRE(requests->lost_handles.count == count.lost);
+    REQUIRE(requests->lost_by_path.count == count.lost_paths);
+    check_process_tokens(audit, count.processes);
+}
+
+/* Commands and requests, and what they reserve (rule C10) */
+
+static void reserve_fcntl(struct audit *audit, const struct handle *handle)
+{
+    audit->fcntl_requests++;
+    audit->inodes[inode_slot(audit, handle->inode)].fcntl_requests++;
+}
+
+static void count_command_of_handle(struct audit *audit, const struct command *command)
+{
+    const uint32_t slot = handle_slot(audit, command->handle);
+    const struct handle *handle = peek(&audit->requests->handles, slot);
+    const bool acquires = command->type == COMMAND_ACQUIRE;
+    REQUIRE(slot && handle->type == HANDLE_FILE);
+    audit->handles[slot].commands++;
+    audit->handles[slot].unlocks_pending +=
+        command->type == COMMAND_UNLOCK && command->claim.kind == CLAIM_FLOCK;
+    if (audit->broken || (!acquires && command->type != COMMAND_CANCEL))
+        return;
+    audit->acquires++;
+    if ((acquires ? command->claim.kind : command->cancel.kind) == CLAIM_FCNTL)
+        reserve_fcntl(audit, handle);
+    if (acquires && command->claim.wait) {
+        audit->inodes[inode_slot(audit, handle->inode)].waits_proposed++;
+        audit->inodes[lock_slot(audit, handle->inode)].waits_proposed++;
+    }
+}
+
+static void check_commands(struct audit *audit)
+{
+    static struct session copy;
+    struct command command;
+    uint32_t forces = 0;
+    const struct session *session = audit->requests->session;
+    if (session->seq > session->own.applied) {
+        copy = *session;
+        copy.outbox_mirrored = copy.outbox_chunks.mirrored = NULL;
+        copy.outbox_chunks.visits = NULL;
+    }
+    for (uint64_t seq = session->own.applied + 1; seq <= session->seq; seq++) {
+        session_get_command(&copy, seq, &command);
+        const enum command_type type = command.type;
+        if (command.handle && (type == COMMAND_ACQUIRE || type == COMMAND_RELEASE ||
+                               type == COMMAND_CANCEL || type == COMMAND_UNLOCK))
+            count_command_of_handle(audit, &command);
+        audit->acquires += type == COMMAND_MKDIR || command_can_be_undone(&command);
+        forces +=
+            type == COMMAND_FORCE || type == COMMAND_DECLARE_DEAD || type == COMMAND_GIVE_BACK;
+    }
+    REQUIRE(audit->requests->pending->forces == forces);
+}
+
+static void check_request_for_claim(struct audit *audit, const struct request *request)
+{
+    const uint32_t slot = handle_slot(audit, request->handle);
+    const struct handle *handle = peek(&audit->requests->handles, slot);
+    REQUIRE(slot && slot == request->handle_slot && handle->type == HANDLE_FILE);
+    REQUIRE(request->is_of_owner == (request->kind == KIND_FCNTL));
+    REQUIRE(request->state != REQUEST_WAITING || request->blocking);
+    REQUIRE(request->state != REQUEST_GRANTED || request->token);
+    if (audit->broken || request->state == REQUEST_COMMAND)
+        return;
+    audit->acquires += request->state == REQUEST_WAITING;
+    if (request->kind == KIND_FCNTL)
+        reserve_fcntl(audit, handle);
+}
+
+/* Each request is answered in the end: by its command, by the lock table or by its deadline. */
+static void check_request(struct audit *audit, const struct request *request)
+{
+    const struct session *session = audit->requests->session;
+    const bool is_for_claim =
+        request->kind == KIND_CREATE || request->kind == KIND_FLOCK || request->kind == KIND_FCNTL;
+    REQUIRE(request->deadline_ms || request->blocking);
+    REQUIRE(request->state != REQUEST_WAITING || !request->deadline_ms);
+    REQUIRE(request->state != REQUEST_RETRYING);
+    REQUIRE(request->state != REQUEST_READING ||
+            request->round <= audit->requests->reads->next_round);
+    REQUIRE(is_for_claim ||
+            (request->state != REQUEST_WAITING && request->state != REQUEST_GRANTED));
+    REQUIRE(
+        request->state != REQUEST_COMMAND ||
+        (request->seq > session->own.applied && request->seq + request->followers <= session->seq));
+    if (is_for_claim)
+        check_request_for_claim(audit, request);
+}
+
+/* The lists `deadlines` and `reading` are served from their heads. */
+static void check_order(struct audit *audit, const struct request *request)
+{
+    const struct slab *slots = &audit->requests->slots;
+    if (request->deadline_ms && request->in_deadlines.next) {
+        const struct request *next = peek(slots, request->in_deadlines.next);
+        REQUIRE(next->state != REQUEST_FREE && next->deadline_ms);
+    }
+    if (request->state == REQUEST_READING && request->in_list.next) {
+        const struct request *next = peek(slots, request->in_list.next);
+        REQUIRE(next->state == REQUEST_READING && next->round >= request->round);
+    }
+}
+
+static void check_requests(struct audit *audit)
+{
+    const struct requests *requests = audit->requests;
+    const struct pending_part *pending = requests->pending;
+    const struct slab *slots = &requests->slots;
+    uint32_t in_state[REQUEST_BACKING_UP + 1] = {0};
+    struct {
+        uint32_t deadlines, waits, of_handles, of_owners;
+        uint64_t saved_chunks;
+    } count = {0};
+    for (uint32_t slot = 1; slot <= slots->capacity; slot++) {
+        const struct request *request = peek(slots, slot);
+        if (request->state == REQUEST_FREE) {
+            REQUIRE(!request->blocking && !request->deadline_ms && !request->saved);
+            continue;
+        }
+        check_request(audit, request);
+        check_order(audit, request);
+        in_state[request->state]++;
+        count.deadlines += request->deadline_ms != 0;
+        count.waits += request->blocking;
+        count.of_handles += request->handle_slot != 0;
+        count.of_owners += request->is_of_owner;
+        count.saved_chunks += chunks_for(request->saved_len);
+        audit->name_chunks += chunks_for(request->name_len);
+    }
+    REQUIRE(LENGTH(slots, struct request, in_deadlines, pending->deadlines) == count.deadlines);
+    REQUIRE(LENGTH(slots, struct request, in_waits, requests->waits) == count.waits);
+    REQUIRE(LENGTH(slots, struct request, in_list, requests->reading) == in_state[REQUEST_READING]);
+    REQUIRE(LENGTH(slots, struct request, in_list, pending->granted) == in_state[REQUEST_GRANTED]);
+    REQUIRE(LENGTH(slots, struct request, in_list, pending->forcing) == in_state[REQUEST_FORCING]);
+    REQUIRE(!pending->retries.head);
+    REQUIRE(pending->granted_by_token.count == in_state[REQUEST_GRANTED]);
+    REQUIRE(pending->requests_by_seq.count ==
+            in_state[REQUEST_COMMAND] + in_state[REQUEST_WAITING] + in_state[REQUEST_GRANTED] +
+                in_state[REQUEST_FORCING]);
+    REQUIRE(pending->requests_by_handle.count == count.of_handles);
+    REQUIRE(pending->requests_by_owner.count == count.of_owners);
+    REQUIRE(pending->saved_chunks.used == count.saved_chunks);
+}
+
+static void check_reservations(struct audit *audit)
+{
+    const struct requests *requests = audit->requests;
+    REQUIRE(requests->session->claims_told == audit->claims_told);
+    REQUIRE(requests->session->acquires == audit->acquires);
+    REQUIRE(requests->fcntl_requests == audit->fcntl_requests);
+}
+
+/* Inodes and fences */
+
+static void check_inodes(struct audit *audit)
+{
+    const struct tree *tree = &audit->requests->tree;
+    audit->inodes[TREE_ROOT].pins++;
+    for (uint32_t slot = 1; slot <= tree->inodes.touched; slot++) {
+        const struct kernel_inode *inode = peek(&tree->inodes, slot);
+        if (!audit->is_inode[slot])
+            continue;
+        REQUIRE(!inode->parent || !inode->trusted_name);
+        if (inode->parent || inode->trusted_name)
+            audit->inodes[inode_slot(audit, inode->parent | inode->trusted_name)].pins++;
+        audit->name_chunks += chunks_for(inode->name_len);
+    }
+    for (uint32_t slot = 1; slot <= tree->inodes.touched; slot++) {
+        const struct kernel_inode *inode = peek(&tree->inodes, slot);
+        const struct inode_uses *uses = &audit->inodes[slot];
+        REQUIRE(audit->is_inode[slot] == (inode->lookups || inode->pins));
+        REQUIRE(inode->pins == uses->pins);
+        REQUIRE(inode->opens == uses->opens);
+        REQUIRE(inode->lost == uses->lost);
+        REQUIRE(inode->fcntl_requests == uses->fcntl_requests);
+        REQUIRE(inode->waits_proposed == uses->waits_proposed);
+    }
+    REQUIRE(tree->by_key.count == tree->inodes.used);
+    REQUIRE(tree->chunks.used == audit->name_chunks);
+}
+
+static void check_fences(struct audit *audit)
+{
+    const struct fences *fences = &audit->requests->fences;
+    bool *is_used = find_used(audit, &fences->records);
+    uint32_t killing = 0;
+    uint32_t unused = 0;
+    for (uint32_t row = 1; row <= fences->records.touched; row++) {
+        const struct fence_record *record = peek(&fences->records, row);
+        REQUIRE(is_used[row] == (record->fence.id != 0));
+        if (!is_used[row])
+            continue;
+        if (record->fence.kind == FENCE_LOCKFILE)
+            REQUIRE(record->uses <= 1);
+        else
+            REQUIRE(record->uses == audit->fence_uses[row]);
+        killing += record->job == JOB_BEING_KILLED;
+        unused += !record->uses && record->job != JOB_BEING_KILLED;
+    }
+    REQUIRE(fences->killing == killing);
+    REQUIRE(fences->by_key.count == fences->records.used);
+    REQUIRE(LENGTH(&fences->records, struct fence_record, in_unused, fences->unused) == unused);
+    free(is_used);
+}
+
+/* Records that no other record refers to */
+
+static void check_other_records(struct audit *audit)
+{
+    const struct requests *requests = audit->requests;
+    const struct pending_part *pending = requests->pending;
+    const struct fence_notes *notes = &pending->fence_notes;
+    const struct announcements *all = &requests->announcements;
+    const uint32_t paused = LENGTH(&notes->slots, struct fence_note, in_list, notes->paused);
+    const uint32_t due = LENGTH(&notes->slots, struct fence_note, in_list, notes->due);
+    const uint32_t logged = LENGTH(&notes->slots, struct fence_note, in_list, notes->logged);
+    REQUIRE(notes->paused_count == paused && notes->shares.used == paused + due);
+    REQUIRE(notes->slots.used == paused + due + logged);
+    REQUIRE(notes->by_fence.count == notes->slots.used);
+    REQUIRE(LENGTH(&pending->undos, struct undo, links, pending->undos_in_order) ==
+            pending->undos.used);
+    REQUIRE(LENGTH(&pending->removals, struct removal, in_order, pending->removals_in_order) ==
+            pending->removals.used);
+    REQUIRE(pending->removals_by_name.count == pending->removals.used);
+    REQUIRE(pending->removal_shares.used == pending->removals.used);
+    REQUIRE(LENGTH(&all->files, struct watchable, in_list, all->sent) == all->sent_count);
+    REQUIRE(all->by_number.count == all->files.used);
+    REQUIRE(requests->losers_by_process.count == requests->losers.used);
+    REQUIRE(!requests->applying);
+}
+
+static bool is_due(const struct requests *requests)
+{
+    static uint64_t credit;
+    const uint64_t records = (uint64_t)requests->slots.capacity + requests->handles.touched +
+                             requests->tree.inodes.touched + requests->fcntl_records.used +
+                             requests->fences.records.touched + requests->pending->removals.used +
+                             (requests->session->seq - requests->session->own.applied);
+    credit += RECORDS_PER_CALL;
+    if (credit < records)
+        return false;
+    credit = 0;
+    return true;
+}
+
+const char *node_broken_invariant(const struct node *node)
+{
+    const struct requests *requests = node->requests;
+    if (node->step.failed || !is_due(requests))
+        return NULL;
+    struct audit audit = {.requests = requests};
+    audit.is_handle = find_used(&audit, &requests->handles);
+    audit.is_inode = find_used(&audit, &requests->tree.inodes);
+    audit.handles = zeros_for(&requests->handles, sizeof *audit.handles);
+    audit.inodes = zeros_for(&requests->tree.inodes, sizeof *audit.inodes);
+    audit.fence_uses = zeros_for(&requests->fences.records, sizeof *audit.fence_uses);
+    /* Each part counts for those that follow it. */
+    check_commands(&audit);
+    check_requests(&audit);
+    check_handles(&audit);
+    check_reservations(&audit);
+    check_inodes(&audit);
+    check_fences(&audit);
+    check_other_records(&audit);
+    free(audit.is_handle);
+    free(audit.is_inode);
+    free(audit.handles);
+    free(audit.inodes);
+    free(audit.fence_uses);
+    return audit.broken;
+}
+
+void node_require_invariants(const struct node *node)
+{
+    const char *broken = node_broken_invariant(node);
+    if (!broken)
+        return;
+    printf("Bail out! a node has broken an invariant: %s\n", broken);
+    fflush(stdout);
+    abort();
+}
