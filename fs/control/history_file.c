@@ -1,4 +1,5 @@
 /* `.lockfs/history`: the history of the lock table as lines of words key=value (rule C26). */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -154,6 +155,7 @@ int control__read_history(struct requests *requests, const struct node_request *
         return -EINVAL;
     if (reader->line_used == reader->line_len && !reader->ended)
         refill(requests, request, reader, &lines);
+    assert(reader->line_used <= reader->line_len && reader->line_len <= LIMIT_CONTROL_LINE_BYTES);
     const size_t rest = reader->line_len - reader->line_used;
     const struct span data = {lines.data + reader->line_used,
                               rest < request->read.size ? rest : request->read.size};

@@ -1,4 +1,5 @@
 /* LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK, which take and end manual claims (rule C27). */
+#include <assert.h>
 #include <errno.h>
 
 #include "operations.h"
@@ -50,6 +51,7 @@ static void give_up_flock(struct requests *requests, const struct node_request *
                                  .token = handle->flock_token};
     unlock.slot = NODE_NO_SLOT;
     pending__claim_ended(requests, handle, &ended);
+    assert(!handle->flock_token && !handle->flock_fence);
     pending__lock_file(
         requests, &unlock, handle,
         &(struct lock_request){.kind = CLAIM_FLOCK, .how = NODE_FLOCK_UNLOCK, .end = UINT64_MAX});

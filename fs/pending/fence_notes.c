@@ -5,6 +5,7 @@
  * They mostly happen while no leader can be reached, so a note keeps each until its command has
  * been applied. If a snapshot hides that, the event is logged twice rather than never.
  */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -25,6 +26,9 @@ static struct list *list_of(struct fence_notes *notes, enum fence_note_state sta
 static void set_state(struct fence_notes *notes, uint32_t slot, enum fence_note_state state)
 {
     struct fence_note *note = note_at(notes, slot);
+    assert(slot && (note->state != NOTE_PAUSED || notes->paused_count));
+    assert(state != NOTE_LOGGED || note->state == NOTE_DUE);
+    assert(note->state != NOTE_LOGGED || state == NOTE_FREE);
     if (note->state != NOTE_FREE)
         list_remove(&notes->slots, in_list, list_of(notes, note->state), slot);
     if (note->state == NOTE_PAUSED || note->state == NOTE_DUE)
@@ -65,6 +69,7 @@ static uint32_t make(struct requests *requests, const struct fence *fence)
     if (notes->slots.used == notes->slots.capacity)
         set_state(notes, notes->logged.head, NOTE_FREE);
     const uint32_t slot = slab_take(&notes->slots);
+    assert(slot); /* only logged notes are outside the shares */
     note_at(notes, slot)->fence = *fence;
     note_at(notes, slot)->first_ms = requests->step->now_ms;
     index_add(&notes->by_fence, hash_number(fence->id), slot);

@@ -4,6 +4,7 @@
  * A claim whose lease has run out is *in doubt*, and has grace while its job is paused. A claim
  * that is taken away, by a break or a stop, is *withheld* from others until its job has ended.
  */
+#include <assert.h>
 #include <errno.h>
 
 #include "pending.h"
@@ -60,6 +61,7 @@ static bool has_fence(const struct requests *requests, struct handle *handle)
 
 static void withhold(struct requests *requests, struct handle *handle, uint64_t for_ms)
 {
+    assert(view__handle_holds(handle) && handle_is_lost(handle));
     handle->withheld_until_ms = requests->step->now_ms + for_ms;
     session_review_claims_at(requests->session, handle->withheld_until_ms);
 }
@@ -73,6 +75,7 @@ static enum fence_cause cause_of_taking(const struct requests *requests,
 void pending__take_claims(struct requests *requests, struct handle *handle,
                           enum node_notice_type why)
 {
+    assert(view__handle_holds(handle));
     const bool is_fenced = has_fence(requests, handle);
     const uint64_t left_ms = is_fenced ? session_lease_left_ms(requests->session, handle->ttl_ms)
                                        : pending__promised_ms(requests, handle);
@@ -180,6 +183,7 @@ static void job_killed(struct requests *requests, const struct fence_report *rep
     if (record->fence.kind == FENCE_LOCKFILE || !record->uses)
         return;
     struct handle *handle = view__handle(requests, record->fence.handle);
+    assert(handle && view__handle_holds(handle)); /* a claim of it uses the fence */
     const bool is_killing = view__kill_jobs_of(requests, handle, report->fence.cause);
     const bool is_command = record->fence.kind == FENCE_COMMAND && report->count;
     if (is_killing || (pending__promised_ms(requests, handle) && !is_command))

@@ -72,6 +72,7 @@ static void continue_due_watches(struct requests *requests)
     struct holder_watches *watches = &requests->pending->holder_watches;
     struct holder_view holder;
     for (uint32_t slot; (slot = watches->due.head) && has_steps_left(requests); watches->steps++) {
+        assert(watch_at(watches, slot)->state == WATCH_DUE);
         stop(watches, slot);
         if (lock_table_get_holder(requests->table, watch_at(watches, slot)->holder, &holder))
             watch_next_process(requests, &holder);
@@ -108,6 +109,7 @@ void pending__holder_ended(struct requests *requests, const struct process *proc
     const uint64_t hash = process_hash(process->pid, process->start);
     for (uint32_t slot = index_first(&watches->by_process, hash), next; slot; slot = next) {
         struct holder_watch *watch = watch_at(watches, slot);
+        assert(watch->state == WATCH_RUNNING);
         next = index_next(&watches->by_process, slot);
         if (watch->process.pid != process->pid || watch->process.start != process->start)
             continue;
@@ -186,6 +188,7 @@ static void report_ends(struct requests *requests)
     watches->report_ms = requests->step->now_ms + LIMIT_HOLDER_RETRY_MS;
     for (uint32_t slot = 0, count = 0; slot != last && count < LIMIT_HOLDER_STEPS; count++) {
         slot = watches->ended.head;
+        assert(slot && watch_at(watches, slot)->state == WATCH_ENDED);
         if (!lock_table_get_holder(requests->table, watch_at(watches, slot)->holder, &holder)) {
             stop(watches, slot);
             continue;

@@ -6,6 +6,8 @@
  * list does not suffice, a *sweep* reviews all fences and all records, over several steps. A lease
  * resumes jobs, so it is published only when the changes that came before it have been reviewed.
  */
+#include <assert.h>
+
 #include "pending.h"
 
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
@@ -55,6 +57,7 @@ static void kill_holder(struct requests *requests, uint32_t row, const struct fe
                         enum fence_cause cause)
 {
     struct fence_record *record = view__fence_at(requests, row);
+    assert(record->uses && record->fence.kind == FENCE_LOCKFILE);
     if (record->job < JOB_BEING_KILLED)
         record->fence.users[FENCE_FILE_OWNER_AT] = holder->fence.breaker;
     view__kill_job(requests, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause);

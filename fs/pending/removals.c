@@ -7,6 +7,7 @@
  * removal is *deferred*: this node hides the name, and proposes the command until it is applied,
  * also in later sessions and after a restart.
  */
+#include <assert.h>
 #include <errno.h>
 
 #include "fs/wire/format.h"
@@ -79,6 +80,7 @@ void pending__pin_unlink(struct requests *requests, struct command *command)
 static bool remember(struct requests *requests, const struct node_removal *what)
 {
     struct pending_part *pending = requests->pending;
+    assert(!find(requests, what->name_id));
     const uint32_t slot = slab_take(&pending->removals);
     if (!slot)
         return false;
@@ -119,6 +121,7 @@ static void retry_later(struct requests *requests)
 /* No room is reserved for a removal (rule C10), so it waits if there is none. */
 static void propose(struct requests *requests, uint32_t slot)
 {
+    assert(!removal_at(requests, slot)->seq); /* no command of it is under way */
     const struct node_removal *what = &removal_at(requests, slot)->what;
     struct dentry_view name;
     if (!lock_table_get_dentry(requests->table, what->name_id, &name)) {

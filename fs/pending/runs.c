@@ -6,6 +6,7 @@
 
 void pending__set_run(struct requests *requests, struct handle *handle, uint64_t token)
 {
+    assert(!token || handle_is_open(handle)); /* only a close or a loss is sure to end a run */
     session_count_requests(requests->session, handle->account, (token != 0) - (handle->run != 0));
     handle->run = token;
 }

@@ -9,6 +9,8 @@
  * An announcement is repeated until the announcer's request shows that the kernel has acted on it.
  * So it does no harm if the announcer or the server dies, or if a message between them is lost.
  */
+#include <assert.h>
+
 #include "view.h"
 
 static const size_t in_list = offsetof(struct watchable, in_list);
@@ -45,6 +47,9 @@ static void set_state(struct requests *requests, uint32_t slot, enum watchable_s
 {
     struct announcements *all = &requests->announcements;
     struct watchable *file = file_at(requests, slot);
+    assert(slot && (file->state != WATCHABLE_SENT || all->sent_count));
+    assert(state != WATCHABLE_SENT || file->state == WATCHABLE_DUE);
+    assert(state != WATCHABLE_ANNOUNCED || file->state == WATCHABLE_SENT);
     if (list_of(all, file->state))
         list_remove(&all->files, in_list, list_of(all, file->state), slot);
     all->sent_count -= file->state == WATCHABLE_SENT;

@@ -278,6 +278,8 @@ void view__handle_changed(struct requests *requests, struct handle *handle,
     struct handle_role after = view__handle_role(handle);
     const uint32_t slot = view__handle_slot(requests, handle);
     uint64_t given_back = handle_is_stale(handle) ? 0 : handle->token;
+    assert(after.holds || (!handle->create_fence && !handle->flock_fence));
+    assert(!before.lost || after.lost || !after.claimant); /* only a close ends a loss */
     if (!after.claimant)
         handle->token = 0;
     const bool renumbered = before.claimant && after.claimant && before.token != after.token;

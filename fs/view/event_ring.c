@@ -152,6 +152,7 @@ void event_ring_add(struct event_ring *events, const struct event *event)
     assert(event->lock.len + event->file.len <= LIMIT_PATH_BYTES &&
            event->value.len <= EVENT_VALUE_BYTES);
     const size_t len = (size_t)(put_event(events->line, event) - events->line);
+    assert(len <= LIMIT_CONTROL_LINE_BYTES && events->begin <= events->end);
     while (events->end + len - events->begin > LIMIT_EVENTS_BYTES)
         events->begin = end_of_line(events, events->begin);
 

@@ -134,6 +134,7 @@ void requests_add_fence(struct requests *requests, const struct fence *fence)
 void view__pass_fence_on(struct requests *requests, uint32_t row, const struct fence *wanted)
 {
     struct fence_record *record = view__fence_at(requests, row);
+    assert(record->uses && key_of(wanted) == key_of(&record->fence));
     size_t same = 0;
     for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
         same += is_same_process(record->fence.processes[i], wanted->processes[i]);
@@ -167,6 +168,7 @@ void view__leave_fence(struct requests *requests, uint32_t *row)
 {
     if (!*row)
         return;
+    assert(*row <= requests->fences.records.touched);
     struct fence_record *record = view__fence_at(requests, *row);
     assert(record->uses);
     record->uses--;
@@ -178,7 +180,9 @@ void view__leave_fence(struct requests *requests, uint32_t *row)
 void view__set_job_state(struct requests *requests, uint32_t row, enum job_state state)
 {
     struct fence_record *record = view__fence_at(requests, row);
+    assert(record->fence.id); /* the row is in use */
     assert(record->job < JOB_BEING_KILLED || (state == JOB_KILLED && record->job != JOB_KILLED));
+    assert(record->job != JOB_BEING_KILLED || requests->fences.killing);
     unlist_if_unused(requests, row);
     requests->fences.killing -= record->job == JOB_BEING_KILLED;
     record->job = state;
@@ -206,6 +210,7 @@ void view__publish_fences(struct requests *requests, int64_t heard_ms)
     struct fences *fences = &requests->fences;
     for (uint32_t row; (row = fences->unused.head);) {
         struct fence_record *record = view__fence_at(requests, row);
+        assert(is_unused(record));
         list_remove(&fences->records, in_unused, &fences->unused, row);
         index_remove(&fences->by_key, key_of(&record->fence), row);
         record->fence.id = 0;

@@ -179,6 +179,7 @@ void tree_drop_unused(struct tree *tree, uint32_t slot)
     struct kernel_inode *inode = tree_at(tree, slot);
     if (is_live(inode))
         return;
+    assert(slot != TREE_ROOT);
     assert(!inode->waits_proposed && !inode->lost && !inode->opens);
     const struct copied_name copy = tree_name(tree, inode);
     index_remove(&tree->by_key,
