@@ -71,6 +71,7 @@ struct command_result table_fixture_apply(struct table_fixture *fixture,
     const struct command_result result =
         lock_table_apply(fixture->table, command, on_effect, fixture);
     const uint64_t work = lock_table_work(fixture->table) - before;
+    fixture->was_distrusted = result.distrusted;
     if (work > fixture->most_work)
         fixture->most_work = work;
     const char *changed = footprint_check_end(fixture->table);

@@ -17,8 +17,9 @@ struct table_fixture {
     uint64_t seqs[TABLE_FIXTURE_NODES + 1];
     struct effect effects[TABLE_FIXTURE_EFFECTS]; /* of the last command, without names */
     uint32_t effects_count;
-    bool drops_effects; /* those beyond TABLE_FIXTURE_EFFECTS are no error */
-    uint64_t most_work; /* of one command */
+    bool drops_effects;  /* those beyond TABLE_FIXTURE_EFFECTS are no error */
+    uint64_t most_work;  /* of one command */
+    bool was_distrusted; /* the last command was refused because a learner has sent it */
 };
 
 struct table_fixture *table_fixture_open(void);

@@ -1,5 +1,5 @@
 /* A learner is trusted for its own claims only (rule C24): each known way to harm others, and then
- * messages at random. ROUNDS=n sends more of these. */
+ * messages at random. ROUNDS=n sends more of these. test_trust.c has each condition by itself. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
@@ -135,18 +135,12 @@ static void test_claims_and_settings(void)
          EPERM,
          {COMMAND_SET_CLAIM, .lock = held, .name = NAME("x"), .token = token,
           .set.attributes = ATTRIBUTE_MODE}},
-        {"raise the limit of a held lock",
-         EPERM,
-         {COMMAND_SET_LOCK, .lock = held, .set.attributes = ATTRIBUTE_LIMIT, .set.limit = 2}},
-        {"set the limit that it has",
+        {"set the limit that a voter's lock has",
          0,
          {COMMAND_SET_LOCK, .lock = held, .set.attributes = ATTRIBUTE_LIMIT, .set.limit = 1}},
         {"chmod the root",
          EPERM,
          {COMMAND_SET_LOCK, .lock = id(""), .set.attributes = ATTRIBUTE_MODE}},
-        {"chmod a lock above a held one",
-         EPERM,
-         {COMMAND_SET_LOCK, .lock = id("/ci"), .set.attributes = ATTRIBUTE_MODE}},
         {"give a lock an owner that the kernel cannot have",
          EPERM,
          {COMMAND_SET_LOCK, .lock = own, .set.attributes = ATTRIBUTE_UID, .set.uid = UINT32_MAX}},
@@ -243,10 +237,35 @@ static void test_idle_locks(void)
     nodes_claim(scene.nodes, SCENE_HOLDER, "used", "x", 7, &file);
     nodes_end_loans(scene.nodes);
     raise.lock = id("/used");
-    tap_equal(give(raise), -EPERM, "a learner cannot raise the limit of a lock that a voter holds");
+    tap_equal(give(raise), -EPERM,
+              "a learner cannot raise the limit of its lock if a voter holds it");
     tap_equal(give((struct command){COMMAND_RMDIR, .lock = ci, .name = NAME("own")}), 0,
               "a learner can remove a lock that it has made");
     end("idle locks");
+}
+
+/* The upper lock is the learner's own, so only the claim below it can be the reason to refuse. */
+static void test_lock_above_held_one(void)
+{
+    begin("");
+    give((struct command){COMMAND_MKDIR, .lock = id(""), .name = NAME("top"), .mkdir.mode = 0777});
+    give((struct command){COMMAND_MKDIR, .lock = id("/top"), .name = NAME("below"),
+                          .mkdir.mode = 0777});
+    struct command chmod = {COMMAND_SET_LOCK, .lock = id("/top"), .set.attributes = ATTRIBUTE_MODE,
+                            .set.mode = 0755};
+    tap_equal(give(chmod), 0, "a learner can chmod its lock above a free one");
+    const struct node_request lookup = {.op = NODE_OP_LOOKUP,
+                                        .inode = nodes_lock(scene.nodes, SCENE_HOLDER, "top"),
+                                        .name = NAME("below")};
+    uint32_t slot = nodes_ask(scene.nodes, SCENE_HOLDER, lookup, 7);
+    nodes_wait(scene.nodes, SCENE_HOLDER, slot, NODES_TIMEOUT_MS);
+    slot = nodes_ask_create(scene.nodes, SCENE_HOLDER,
+                            nodes_reply(scene.nodes, SCENE_HOLDER, slot)->inode, "x", true, 7);
+    nodes_wait(scene.nodes, SCENE_HOLDER, slot, NODES_TIMEOUT_MS);
+    nodes_end_loans(scene.nodes);
+    chmod.set.mode = 0;
+    tap_equal(give(chmod), -EPERM, "a learner cannot chmod its lock above a held one");
+    end("a lock above a held one");
 }
 
 static void test_files(void)
@@ -278,9 +297,6 @@ static void test_files(void)
         {"make a lock directory ordinary by a name in it",
          EPERM,
          {COMMAND_FILE_CREATE, .inode = id("/ci/files/d.lock"), .name = NAME("a")}},
-        {"shorten the life of a lockfile",
-         EPERM,
-         {COMMAND_SET_LOCK, .lock = files, .set.attributes = ATTRIBUTE_TTL, .set.ttl_ms = 5000}},
         {"unlink a locked flock file",
          0,
          {COMMAND_FILE_UNLINK, .inode = id(""), .name = NAME("flock")}},
@@ -365,17 +381,11 @@ static void test_only(void)
         {"lock outside", EPERM, flock_of("/other", (struct span)NAME("x"))},
         {"lock a file outside", EPERM, flock_of_file("/files", "/files/plain")},
         {"make /city", EPERM, {COMMAND_MKDIR, .lock = root, .name = NAME("city")}},
-        {"remove a lock outside", EPERM, {COMMAND_RMDIR, .lock = root, .name = NAME("other")}},
         {"write outside",
          EPERM,
          {COMMAND_FILE_WRITE, .inode = id("/files/plain"), .file.data = NAME("x")}},
     };
     try_all(attempts, COUNT(attempts));
-    const struct session_view holder = session_of(SCENE_HOLDER);
-    give((struct command){COMMAND_INCARNATION, .incarnation = holder.incarnation});
-    const struct command cancel = {COMMAND_CANCEL, .lock = root, .name = NAME("other"),
-                                   .cancel.seq = holder.seq};
-    tap_equal(give(cancel), -EPERM, "a learner cannot cancel a voter's mkdir outside its path");
     end("--only");
 
     begin("/other/x");
@@ -605,6 +615,7 @@ int main(void)
     random_state = random_state * 2 + 1;
     test_claims_and_settings();
     test_idle_locks();
+    test_lock_above_held_one();
     test_files();
     test_awaited_flock_file();
     test_young_lockfile();
