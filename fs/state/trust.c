@@ -104,13 +104,12 @@ static bool others_wait(const struct applying *applying, const struct queue *que
 }
 
 /* Whether another node waits for a file in the root. Programs there do not check after the grant
- * whether the file still has its name (rule C22). */
+ * whether the file still has its name (rule C22). In the root, flock and fcntl share a queue. */
 static bool others_wait_in_root(const struct applying *applying, const struct inode *inode)
 {
     const struct file *file =
         file_at(applying->table, lock_table__locks_of(applying->table, inode));
-    return inode->lock == LOCK_TABLE_ROOT &&
-           (others_wait(applying, &file->queue) || others_wait(applying, &file->fcntl_queue));
+    return inode->lock == LOCK_TABLE_ROOT && others_wait(applying, &file->queue);
 }
 
 static bool is_others_claim(const struct applying *applying, uint64_t token)
