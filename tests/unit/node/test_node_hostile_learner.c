@@ -1,5 +1,6 @@
 /* A learner is trusted for its own claims only (rule C24): each known way to harm others, and then
- * messages at random. ROUNDS=n sends more of these. test_trust.c has each condition by itself. */
+ * messages at random. ROUNDS=n sends more of these. tests/unit/state/test_trust.c has each
+ * condition by itself. */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
