@@ -1,0 +1,146 @@
+/* Changes of the key: see fs/membership/rekey.c. */
+#include <errno.h>
+#include <string.h>
+
+#include "tests/lib/membership_fixture.h"
+#include "tests/lib/tap.h"
+
+enum { CONFIRM_MS = 2 * LIMIT_SILENT_MS, OFFERS_MAX = PEER_KEYS_MAX - 1 };
+
+static uint64_t key_of(const struct machine *machine)
+{
+    return machine->file.keys.items[0].number;
+}
+
+static uint64_t newest_of(const struct machine *machine)
+{
+    return peer_keys_newest(&machine->file.keys);
+}
+
+/* Returns the number of the key that is offered. */
+static uint64_t rekey(struct machine *machine)
+{
+    machine_do_task(machine, (struct node_member_task){.type = MEMBER_TASK_REKEY, .handle = 1});
+    return newest_of(machine);
+}
+
+/* The member `from` offers a key in a ping. */
+static void offer(struct machine *machine, uint64_t from, uint64_t number)
+{
+    const struct peer_ping ping = {
+        .key = SITE_FIRST_KEY, .newest_key = number, .offer.number = number};
+    membership_ping(machine->run.membership, from, &ping);
+}
+
+static void test_change(void)
+{
+    struct site *site = site_open_running(3, 0, 1);
+    struct machine **m = site->machines;
+    const uint64_t key = rekey(m[2]);
+    const struct peer_key *cluster_key = peer_keys_find(&m[2]->file.keys, key);
+    const struct peer_key *offers[] = {&m[2]->run.peers.pings[1].offer,
+                                       &m[2]->run.peers.pings[4].offer};
+    tap_ok(key > SITE_FIRST_KEY && key_of(m[2]) == SITE_FIRST_KEY,
+           "a new key is stored beside the one in use");
+    tap_ok(memcmp(offers[0]->bytes, cluster_key->bytes, PEER_KEY_BYTES) == 0 &&
+               offers[1]->number == key &&
+               memcmp(offers[1]->bytes, cluster_key->bytes, PEER_KEY_BYTES) != 0,
+           "a voter is offered the cluster's key, and a learner only its own");
+    rekey(m[2]);
+    tap_ok(m[2]->run.task == TASK_FAILED && newest_of(m[2]) == key,
+           "a voter makes one change at a time");
+    site_run(site, LIMIT_PING_MS);
+    tap_ok(m[2]->run.task == TASK_DONE && !m[2]->run.answer[0] && key_of(m[2]) == key,
+           "the key is used once all have confirmed it");
+    tap_equal(machine_dial(m[1], m[2]), PEER_REFUSED_KEY, "the old key is void there");
+    tap_ok(machine_dial(m[2], m[1]) == PEER_WELCOME && key_of(m[1]) == key &&
+               m[1]->file.keys.count == 1,
+           "a member that accepts a connection with the new key forgets the old one");
+    site_close(site);
+}
+
+static void test_member_that_cannot_store(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    m[3]->store_error = -ENOSPC;
+    for (int i = 0; i < 2 * OFFERS_MAX; i++) {
+        rekey(m[1]);
+        site_run(site, CONFIRM_MS + LIMIT_PING_MS);
+    }
+    tap_ok(
+        m[1]->run.task == TASK_FAILED && strstr(m[1]->run.answer, "stays as it is") &&
+            strstr(m[1]->run.answer, ": 3") && key_of(m[1]) == SITE_FIRST_KEY,
+        "the key stays while a member that is up cannot store a new one, and that member is named");
+    m[3]->store_error = 0;
+    rekey(m[1]);
+    site_run(site, LIMIT_PING_MS);
+    tap_equal(m[1]->run.task, TASK_DONE, "the offers of failed changes do not prevent a later one");
+    site_close(site);
+}
+
+static void test_silent_members(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    m[3]->is_mute = true;
+    site_run(site, 2 * LIMIT_SILENT_MS);
+    rekey(m[1]);
+    site_run(site, LIMIT_SILENT_MS - 100);
+    tap_equal(m[1]->run.task, TASK_UNANSWERED,
+              "a member that seems silent has time to confirm a key");
+    site_run(site, 2 * LIMIT_PING_MS);
+    tap_ok(m[1]->run.task == TASK_DONE && strcmp(m[1]->run.answer, "3") == 0,
+           "the change succeeds without that member, and names it");
+    site_close(site);
+
+    site = site_open_running(3, 0, 0);
+    m = site->machines;
+    m[2]->is_mute = m[3]->is_mute = true;
+    rekey(m[1]);
+    site_run(site, CONFIRM_MS + LIMIT_PING_MS);
+    tap_ok(m[1]->run.task == TASK_FAILED && key_of(m[1]) == SITE_FIRST_KEY,
+           "a minority of the voters changes no key");
+    site_close(site);
+}
+
+static void test_pause(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    rekey(m[1]);
+    machine_ping(m[1], m[2]);
+    machine_ping(m[2], m[1]);
+    nodes_pass_at(site->nodes, 1, CONFIRM_MS);
+    membership_timer(m[1]->run.membership);
+    tap_equal(m[1]->run.task, TASK_FAILED,
+              "a voter that was paused does not take the others for silent");
+    site_close(site);
+}
+
+static void test_lying_learner(void)
+{
+    struct site *site = site_open_running(1, 0, 1);
+    struct machine *voter = site->machines[1];
+    site->machines[2]->is_mute = true;
+    offer(voter, 2, UINT64_MAX);
+    tap_equal(newest_of(voter), SITE_FIRST_KEY, "a key that a learner offers is ignored");
+    tap_ok(rekey(voter) > SITE_FIRST_KEY, "a learner cannot exhaust the numbers of keys");
+    for (int ms = 0; ms < CONFIRM_MS; ms += 500) {
+        offer(voter, 2, UINT64_MAX);
+        site_run(site, 500);
+    }
+    tap_ok(voter->run.task == TASK_DONE && strcmp(voter->run.answer, "2") == 0,
+           "a learner that answers without confirming is named, and prevents nothing");
+    site_close(site);
+}
+
+int main(void)
+{
+    test_change();
+    test_member_that_cannot_store();
+    test_silent_members();
+    test_pause();
+    test_lying_learner();
+    return tap_done();
+}
