@@ -37,8 +37,9 @@ uint64_t peer_keys_newest(const struct peer_keys *keys)
     return keys->items[keys->count - 1].number;
 }
 
-static void drop(struct peer_keys *keys, size_t at)
+void peer_keys_drop(struct peer_keys *keys, size_t at)
 {
+    assert(at < keys->count && keys->count > 1);
     keys->count--;
     memmove(&keys->items[at], &keys->items[at + 1], (keys->count - at) * sizeof *keys->items);
     keys->items[keys->count] = (struct peer_key){.number = 0};
@@ -46,10 +47,8 @@ static void drop(struct peer_keys *keys, size_t at)
 
 bool peer_keys_offer(struct peer_keys *keys, const struct peer_key *key)
 {
-    if (key->number <= peer_keys_newest(keys))
+    if (key->number <= peer_keys_newest(keys) || keys->count == PEER_KEYS_MAX)
         return false;
-    if (keys->count == PEER_KEYS_MAX)
-        drop(keys, 1);
     keys->items[keys->count++] = *key;
     return true;
 }
@@ -59,7 +58,7 @@ bool peer_keys_adopt(struct peer_keys *keys, uint64_t number)
     if (number == keys->items[0].number || !peer_keys_find(keys, number))
         return false;
     while (keys->items[0].number != number)
-        drop(keys, 0);
+        peer_keys_drop(keys, 0);
     return true;
 }
 

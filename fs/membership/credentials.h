@@ -50,9 +50,10 @@ bool peer_keys_of_learner(const struct peer_keys *keys, uint64_t id,
 const struct peer_key *peer_keys_find(const struct peer_keys *keys, uint64_t number);
 uint64_t peer_keys_newest(const struct peer_keys *keys);
 
-/* Adds a key, in place of the oldest offer if there is no room. Returns false, and changes nothing,
- * unless it is newer than all others. */
+/* Adds a key. Returns false, and changes nothing, unless it is newer than all others, and there is
+ * room. */
 bool peer_keys_offer(struct peer_keys *keys, const struct peer_key *key);
+void peer_keys_drop(struct peer_keys *keys, size_t at);
 
 /* Uses an offered key from now on, and forgets older ones. Returns false, and changes nothing, if
  * there is no such offer. */

@@ -22,17 +22,58 @@ struct peer_key membership__offer_for(const struct membership *membership, const
                : offer;
 }
 
+/* Whether the voter that has offered this key may have begun to use it, or still may. A ping
+ * without the offer shows that it has given up, because it would otherwise name the key as the one
+ * in use. A key from before this start may come from any voter that has not pinged since. */
+static bool may_be_used(const struct membership *membership, uint64_t number)
+{
+    const bool is_from_earlier_start = !membership->first_offer || number < membership->first_offer;
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (!member->stored->learner && member->id != membership->cluster.id &&
+            (member->newest_key ? member->offered_key == number : is_from_earlier_start))
+            return true;
+    return number == membership->rekey.key.number;
+}
+
+/* Returns the index of the offer that can make room for another, or 0 if there is none. No change
+ * waits for a learner, which would be locked out without the newest key, so it gives up any. */
+static size_t spare_offer(const struct membership *membership)
+{
+    const struct peer_keys *keys = &membership->cluster.keys;
+    for (size_t i = 1; i < keys->count; i++)
+        if (!may_be_used(membership, keys->items[i].number))
+            return i;
+    return cluster_is_learner(&membership->cluster) ? 1 : 0;
+}
+
+bool membership__has_room_for_key(const struct membership *membership)
+{
+    return membership->cluster.keys.count < PEER_KEYS_MAX || spare_offer(membership);
+}
+
 bool membership__take_offer(struct membership *membership, const struct peer_key *key)
 {
-    const struct peer_keys before = membership->cluster.keys;
-    if (!peer_keys_offer(&membership->cluster.keys, key))
+    struct peer_keys *keys = &membership->cluster.keys;
+    const struct peer_keys before = *keys;
+    if (key->number <= peer_keys_newest(keys))
         return false;
+    if (!membership__has_room_for_key(membership)) {
+        membership__report(membership, MEMBERSHIP_FREQUENT_WARNING,
+                           "there is no room for a new key, since " KEYS_ARE_OPEN);
+        return false;
+    }
+    if (keys->count == PEER_KEYS_MAX)
+        peer_keys_drop(keys, spare_offer(membership));
+    peer_keys_offer(keys, key);
     const int error = membership__store(membership);
     if (error) {
         membership__report(membership, MEMBERSHIP_WARNING,
                            "a new key cannot be written to %s/cluster: %s", membership->config.data,
                            strerror(-error));
-        membership->cluster.keys = before;
+        *keys = before;
+    } else if (!membership->first_offer) {
+        membership->first_offer = key->number;
     }
     return !error;
 }

@@ -24,7 +24,8 @@ struct member {
     char refused_by_us[REFUSAL_BYTES];
     char refused_by_them[REFUSAL_BYTES];
     char announced_address[CLUSTER_ADDRESS_BYTES]; /* from its last hello; empty once applied */
-    uint64_t newest_key;                           /* from its last ping */
+    uint64_t newest_key;                           /* from its last ping; 0: there was none */
+    uint64_t offered_key;                          /* from its last ping */
     bool seeks;                                    /* from its last ping */
     uint64_t leader;          /* from its last ping, if this node is a learner */
     uint64_t date_warning_ms; /* a wrong date is not reported before */
@@ -156,6 +157,7 @@ struct membership {
     struct start start;
     struct role_wait role_wait;
     struct rekey rekey;
+    uint64_t first_offer; /* the first key that this start has stored; 0: none */
     struct search search;
     struct majority_watch majority;
     struct writer writer;
@@ -302,6 +304,11 @@ void membership__send_session(struct membership *membership, uint64_t to, struct
 
 /* The key that a ping offers to this member. Its number is 0 if there is none. */
 struct peer_key membership__offer_for(const struct membership *membership, const struct member *to);
+#define KEYS_ARE_OPEN                                                                              \
+    "earlier changes of the key may be unfinished: start or remove the voters that are away, and " \
+    "try again"
+/* Whether another key can be stored without dropping one that is still needed. */
+bool membership__has_room_for_key(const struct membership *membership);
 /* Stores a key as a possible next one. Returns false if it is not new, or cannot be stored. */
 bool membership__take_offer(struct membership *membership, const struct peer_key *key);
 /* Uses the key with this number from now on, if it was offered. */

@@ -134,9 +134,10 @@ static void take_advice(struct membership *membership, uint64_t from, const stru
     membership__dial_voter(membership, ping->leader);
     if (ping->leader == from)
         membership__postpone_search(membership);
+    /* This comes first, or the next offer could displace the key that the sender now uses. */
+    membership__adopt_key(membership, ping->key);
     if (ping->offer.number && membership__take_offer(membership, &ping->offer))
         membership__ping(membership, membership__find(membership, from));
-    membership__adopt_key(membership, ping->key);
 }
 
 static void note_status(const struct membership *membership, struct node_edge_peer *peer,
@@ -162,6 +163,7 @@ void membership_ping(struct membership *membership, uint64_t from, const struct 
     membership__witness(membership, member, ping->progress);
     const bool has_new_key = ping->newest_key > member->newest_key;
     member->newest_key = ping->newest_key;
+    member->offered_key = ping->offer.number;
     member->seeks = ping->seeks;
     member->leader = cluster_is_learner(&membership->cluster) ? ping->leader : 0;
     /* While the member answers at its old address, the new one is that of a copy. */

@@ -8,6 +8,9 @@
  * switches, and forgets the old key, when it accepts a connection with the new key, or a ping says
  * that this key is in use.
  *
+ * Several voters may make a change at once. A member keeps each key that it has confirmed until it
+ * uses a later one, or knows that the change was given up. If it has no room, it confirms no more.
+ *
  * A learner is offered only its own next key. It can neither begin nor prevent a change.
  */
 #include <sys/param.h>
@@ -50,6 +53,8 @@ void membership__begin_rekey(struct membership *membership, uint64_t handle)
     const char *problem = membership->rekey.key.number ? "a new key is being handed out already"
                                                        : node_log_problem(membership->node);
     membership__follow_all(membership);
+    if (!problem && !membership__has_room_for_key(membership))
+        problem = KEYS_ARE_OPEN;
     if (!problem && !store_new_key(membership, &rekey.key))
         problem = "a new key cannot be written to the data directory";
     if (problem) {

@@ -231,12 +231,13 @@ static void test_keys(void)
     struct peer_keys keys = {{{"", 1}}, 1, 0};
     for (uint64_t number = 2; number <= PEER_KEYS_MAX + 1; number++)
         peer_keys_offer(&keys, &(struct peer_key){"", number});
-    tap_ok(keys.items[0].number == 1 && !peer_keys_find(&keys, 2) &&
-               peer_keys_newest(&keys) == PEER_KEYS_MAX + 1,
-           "one offer too many replaces the oldest one, and not the key in use");
+    tap_ok(keys.items[0].number == 1 && peer_keys_find(&keys, 2) &&
+               peer_keys_newest(&keys) == PEER_KEYS_MAX,
+           "one offer too many displaces no other key");
+    peer_keys_drop(&keys, 1);
     tap_ok(!peer_keys_offer(&keys, &(struct peer_key){"", 2}) && !peer_keys_adopt(&keys, 2),
-           "a replaced offer cannot be offered or adopted again");
-    tap_ok(peer_keys_adopt(&keys, PEER_KEYS_MAX) && keys.count == 2,
+           "a dropped offer cannot be offered or adopted again");
+    tap_ok(peer_keys_adopt(&keys, PEER_KEYS_MAX - 1) && keys.count == 2,
            "a new key ends the older ones only");
 }
 

@@ -27,8 +27,9 @@ static uint64_t rekey(struct machine *machine)
 /* The member `from` offers a key in a ping. */
 static void offer(struct machine *machine, uint64_t from, uint64_t number)
 {
-    const struct peer_ping ping = {
-        .key = SITE_FIRST_KEY, .newest_key = number, .offer.number = number};
+    const struct peer_ping ping = {.key = SITE_FIRST_KEY,
+                                   .newest_key = number ? number : SITE_FIRST_KEY,
+                                   .offer.number = number};
     membership_ping(machine->run.membership, from, &ping);
 }
 
@@ -135,6 +136,61 @@ static void test_lying_learner(void)
     site_close(site);
 }
 
+/* Node 1 begins a change, and all confirm it. Before node 2 learns that the key is in use, three
+ * other voters offer theirs. */
+static void test_overlapping_changes(bool restarts)
+{
+    struct site *site = site_open_running(5, 0, 0);
+    struct machine **m = site->machines;
+    const char *when = restarts ? "after a restart" : "while it runs";
+    const uint64_t key = rekey(m[1]);
+    for (size_t id = 2; id <= 5; id++) {
+        machine_ping(m[1], m[id]);
+        machine_ping(m[id], m[1]);
+    }
+    if (restarts)
+        machine_start(m[2]);
+    for (uint64_t id = 3; id <= 5; id++)
+        offer(m[2], id, key + id);
+    tap_ok(key_of(m[1]) == key && peer_keys_find(&m[2]->file.keys, key),
+           "a member keeps a key that it has confirmed, however many are offered later: %s", when);
+    tap_ok(machine_dial(m[1], m[2]) == PEER_WELCOME && key_of(m[2]) == key,
+           "the voter that uses that key is not locked out: %s", when);
+    site_close(site);
+}
+
+static void test_room_for_offers(void)
+{
+    struct site *site = site_open_running(5, 0, 1);
+    struct machine **m = site->machines;
+    const uint64_t own = rekey(m[1]);
+    for (uint64_t id = 2; id <= 4; id++)
+        offer(m[1], id, own + id);
+    tap_ok(peer_keys_find(&m[1]->file.keys, own) && newest_of(m[1]) == own + 3 &&
+               machine_said(m[1], "no room"),
+           "a voter keeps the key that it offers itself, and says that it has no room for another");
+    offer(m[1], 2, 0);
+    offer(m[1], 4, own + 4);
+    tap_ok(!peer_keys_find(&m[1]->file.keys, own + 2) && newest_of(m[1]) == own + 4,
+           "an offer makes room once its voter has given it up");
+
+    for (uint64_t id = 1; id <= 4; id++)
+        offer(m[6], id, 10 + id);
+    tap_equal(newest_of(m[6]), 14,
+              "a learner, for which no change waits, always takes the newest offer");
+
+    for (uint64_t id = 1; id <= 3; id++)
+        offer(m[5], id, 10 + id);
+    rekey(m[5]);
+    tap_ok(m[5]->run.task == TASK_FAILED && strstr(m[5]->run.answer, "earlier changes"),
+           "a voter without room begins no change, and says why");
+    membership_ping(m[5]->run.membership, 1,
+                    &(struct peer_ping){.key = 11, .newest_key = 20, .offer.number = 20});
+    tap_ok(key_of(m[5]) == 11 && newest_of(m[5]) == 20,
+           "a ping may end one change and begin the next");
+    site_close(site);
+}
+
 int main(void)
 {
     test_change();
@@ -142,5 +198,8 @@ int main(void)
     test_silent_members();
     test_pause();
     test_lying_learner();
+    test_overlapping_changes(false);
+    test_overlapping_changes(true);
+    test_room_for_offers();
     return tap_done();
 }
