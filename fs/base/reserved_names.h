@@ -83,7 +83,7 @@ static inline bool names_is_holders(enum control control)
 /* The same for the locks at and below a lock: see control/tree_pages.c. */
 #define NAMES_XATTR_TREE NAMES_XATTR_PREFIX "tree."
 
-/* The name that flock(2) of a lock's directory claims in it: see operations/stand_ins.c. */
+/* The name that flock(2) of a lock's directory claims in it: see operations/directory_flock.c. */
 #define NAMES_STAND_IN "flock"
 
 /* A lockfile that is set aside is named by this and a number. */

@@ -100,7 +100,7 @@ struct config {
     char join_file[PATH_MAX];
     char restore[PATH_MAX]; /* the backup that a new cluster begins with; "": none */
     bool recover;
-    bool waits_for_cluster; /* see supervisor/waiting.h */
+    bool waits_for_cluster; /* see supervisor/wait_for_cluster.h */
     enum config_step prepare;
     bool others_stopped;
     bool ignores_clock;

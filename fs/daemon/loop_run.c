@@ -9,7 +9,7 @@
 #include "fs/supervisor/supervised.h"
 #include "loop.h"
 #include "loop_internal.h"
-#include "losers.h"
+#include "losers_file.h"
 
 /* The cluster appends a number to a name that is taken, so only the prefix is compared. */
 static void check_name(const struct daemon *daemon)

@@ -17,8 +17,8 @@
 #include "fs/supervisor/supervised.h"
 #include "loop_internal.h"
 #include "notice.h"
-#include "promises.h"
-#include "removals.h"
+#include "promises_file.h"
+#include "removals_file.h"
 
 /* Room in the log beyond the reserve, so that work does not wait for preallocation. */
 enum { LOG_AHEAD_BYTES = 2 << 20 };

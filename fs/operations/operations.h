@@ -26,7 +26,7 @@ enum swap_state {
     SWAP_FOUND,      /* the kernel has looked up the stand-in, and has not used it yet */
 };
 
-/* A thread for which the name of a lock leads to its stand-in: operations/stand_ins.c. */
+/* A thread for which the name of a lock leads to its stand-in: directory_flock.c. */
 struct swap {
     struct recent recent;
     enum swap_state state;
@@ -99,7 +99,7 @@ int operations__take_structure(struct requests *requests, const struct node_requ
                                void *ret_structure, size_t size, struct handle **ret_handle);
 operation_in_lock operations__poll;
 
-/* operations/stand_ins.c */
+/* directory_flock.c */
 /* Answers an OPENDIR of the lock `inode` whose caller wants to flock it. Returns a negative errno:
  * -ESTALE if a swap begins. */
 int operations__open_to_flock(struct requests *requests, const struct node_request *request,
@@ -121,7 +121,7 @@ void operations__resume_swaps(struct requests *requests);
 /* operations/nesting.c */
 operation_in_lock operations__nesting;
 
-/* operations/runs.c */
+/* job_runs.c */
 operation_in_lock operations__begin_run;
 operation_in_lock operations__end_run;
 

@@ -127,7 +127,7 @@ struct lock {
     struct queue queue; /* where the limit is a number */
 };
 
-/* The role of an inode in the rules of files/flock_files.c and files/former_names.c. */
+/* The role of an inode in the rules of files/flock_files.c and files/inherited_locks.c. */
 enum inode_role {
     ROLE_NONE,
     ROLE_FLOCK_FILE, /* it was created in the root without O_EXCL, and was never linked or filled */

@@ -12,9 +12,9 @@
  *               with one of this node alone
  *     unserved  a cluster has begun here and has not served yet, so its data may be deleted
  *     cluster   see membership/cluster.h
- *     promises  see daemon/promises.h
- *     removals  see daemon/removals.h
- *     losers    see daemon/losers.h
+ *     promises  see daemon/promises_file.h
+ *     removals  see daemon/removals_file.h
+ *     losers    see daemon/losers_file.h
  *     restored, recovered   the backup with which the cluster began, see daemon/restore.c
  *     log-...   see wal.h
  *     snapshot-..., reserve   see snapshot_file.h

@@ -43,7 +43,7 @@ enum { TREE_ROOT = 1 };
 #define TREE_ALIAS (UINT64_C(1) << 62)
 
 /* With this bit, the number of a lock is that of a symbolic link to its stand-in: see
- * operations/stand_ins.c. */
+ * operations/directory_flock.c. */
 #define TREE_LINK (UINT64_C(1) << 55)
 
 static inline uint64_t tree_ordinary_id(uint64_t number)

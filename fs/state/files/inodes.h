@@ -7,8 +7,9 @@
  *
  * Locks. flock and fcntl lock the inode, and not a name. Such a lock is a claim like any other, in
  * the lock of the top, on a name that no file can have: a slash and the inode's *lock
- * number*. That is its id, unless it has inherited the lock of a removed file: see former_names.c.
- * As on a local disk, flock and fcntl do not conflict with each other, except in the root.
+ * number*. That is its id, unless it has inherited the lock of a removed file: see
+ * inherited_locks.c. As on a local disk, flock and fcntl do not conflict with each other, except in
+ * the root.
  *
  * The root is a top directory from CREATE_DEFAULT_DIRECTORY on. It is the only one that contains
  * locks, and it contains no ordinary directories. flock_files.c has rules for its files.

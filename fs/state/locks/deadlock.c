@@ -7,7 +7,7 @@
  * requesting process; a handle belongs to one file and could never close a cycle, so it is the
  * actor only if the process is unknown. A process and its fcntl owner are two actors, so a cycle
  * that needs both is not found. The table does not know by itself that a parent waits for its
- * child: the child's node lets it bypass the queue, see pending/queues.c.
+ * child: the child's node lets it bypass the queue, see pending/queue_bypass.c.
  *
  * Nesting. A request of `lockfs run` names its *outer* claim, whose holder waits for it, and that
  * claim may name a further one. Wherever the actor of a request or waiter is stuck below, so are

@@ -1,4 +1,4 @@
-/* Which removals are announced to inotify, and when: fs/view/announcements.c. */
+/* Which removals are announced to inotify, and when: fs/view/inotify.c. */
 #include <errno.h>
 #include <stdio.h>
 

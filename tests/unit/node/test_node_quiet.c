@@ -1,4 +1,5 @@
-/* What a quiet learner costs, and that its callers lose nothing by it: fs/session/quiet.c. */
+/* What a quiet learner costs, and that its callers lose nothing by it: fs/session/quiet_learners.c.
+ */
 #include "interleavings.h"
 
 enum { SECONDS = 10, SETTLE_MS = 3000, LATENCY_MS = 10 };

@@ -5,8 +5,8 @@
  *
  * The file is never synced, because no process outlives a reboot.
  */
-#ifndef FS_DAEMON_LOSERS_H
-#define FS_DAEMON_LOSERS_H
+#ifndef FS_DAEMON_LOSERS_FILE_H
+#define FS_DAEMON_LOSERS_FILE_H
 
 #include "fs/node.h"
 

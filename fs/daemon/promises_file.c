@@ -1,5 +1,5 @@
-/* What a daemon has promised to holders, for the next daemon. See promises.h. */
-#include "promises.h"
+/* What a daemon has promised to holders, for the next daemon. See promises_file.h. */
+#include "promises_file.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
-/* See removals.h. */
-#include "removals.h"
+/* See removals_file.h. */
+#include "removals_file.h"
 
 #include <fcntl.h>
 #include <unistd.h>

@@ -7,8 +7,8 @@
  * If its options have an invitation, or get one while it waits, it tries to join by itself, again
  * and again. With --no-mount it waits in the same way, without a mount.
  */
-#ifndef FS_SUPERVISOR_WAITING_H
-#define FS_SUPERVISOR_WAITING_H
+#ifndef FS_SUPERVISOR_WAIT_FOR_CLUSTER_H
+#define FS_SUPERVISOR_WAIT_FOR_CLUSTER_H
 
 #include "fs/config/config.h"
 

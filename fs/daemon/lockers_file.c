@@ -1,5 +1,5 @@
-/* See lockers.h. */
-#include "lockers.h"
+/* See lockers_file.h. */
+#include "lockers_file.h"
 
 #include <assert.h>
 #include <errno.h>

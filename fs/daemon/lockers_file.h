@@ -6,8 +6,8 @@
  * A thread writes the file, so that a disk that hangs does not stop the loop. The file is never
  * synced, because no process outlives a reboot.
  */
-#ifndef FS_DAEMON_LOCKERS_H
-#define FS_DAEMON_LOCKERS_H
+#ifndef FS_DAEMON_LOCKERS_FILE_H
+#define FS_DAEMON_LOCKERS_FILE_H
 
 #include <uv.h>
 

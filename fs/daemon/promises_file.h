@@ -6,8 +6,8 @@
  * The file is never synced, because no claim ends early after a reboot. A closed file stays listed
  * until its slot is used again, which does no harm, since it has no claims.
  */
-#ifndef FS_DAEMON_PROMISES_H
-#define FS_DAEMON_PROMISES_H
+#ifndef FS_DAEMON_PROMISES_FILE_H
+#define FS_DAEMON_PROMISES_FILE_H
 
 #include "fs/node.h"
 

@@ -4,8 +4,8 @@
  *
  * The file is never synced, because the lockfiles of an earlier boot expire by themselves.
  */
-#ifndef FS_DAEMON_REMOVALS_H
-#define FS_DAEMON_REMOVALS_H
+#ifndef FS_DAEMON_REMOVALS_FILE_H
+#define FS_DAEMON_REMOVALS_FILE_H
 
 #include "fs/node.h"
 

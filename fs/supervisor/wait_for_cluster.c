@@ -1,5 +1,5 @@
-/* See waiting.h. */
-#include "waiting.h"
+/* See wait_for_cluster.h. */
+#include "wait_for_cluster.h"
 
 #include <fcntl.h>
 #include <poll.h>

@@ -1,5 +1,5 @@
-/* See losers.h. */
-#include "losers.h"
+/* See losers_file.h. */
+#include "losers_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
