@@ -70,7 +70,7 @@ static void probe_port(const struct membership *membership, const struct peer_he
                        const char *address, struct peer_answer *answer)
 {
     answer->refusal = PEER_REFUSED_UNREACHED;
-    snprintf(answer->sentence, sizeof answer->sentence, "%.*s", LIMIT_PEER_SENTENCE_BYTES, address);
+    snprintf(answer->reason, sizeof answer->reason, "%.*s", LIMIT_PEER_REASON_BYTES, address);
     if (address[0])
         membership->edge->send_probe(membership->context, address, hello->identity);
 }
@@ -98,7 +98,7 @@ static void admit(struct membership *membership, const char *from, const struct 
     char address[CLUSTER_ADDRESS_BYTES];
     struct member_view record = {.id = 0};
     answer->refusal = PEER_REFUSED_YET;
-    snprintf(answer->sentence, sizeof answer->sentence, "%s", problem ? problem : "");
+    snprintf(answer->reason, sizeof answer->reason, "%s", problem ? problem : "");
     if (problem)
         return; /* this node's lock table may be out of date */
     snprintf(address, sizeof address, "%.*s", (int)hello->carried.len, hello->carried.data);
@@ -127,7 +127,7 @@ static void admit(struct membership *membership, const char *from, const struct 
         answer_with_cluster(membership, &record, answer);
     } else if (error != -EBUSY) {
         answer->refusal = PEER_REFUSED_INVITATION;
-        snprintf(answer->sentence, sizeof answer->sentence, "%s", explain_refusal(error));
+        snprintf(answer->reason, sizeof answer->reason, "%s", explain_refusal(error));
     }
 }
 
@@ -144,7 +144,7 @@ void membership_stranger(struct membership *membership, const char *address,
         return;
     if (!node_accepts_stranger(membership->node, hello->from)) {
         answer->refusal = PEER_REFUSED_REMOVED;
-        snprintf(answer->sentence, sizeof answer->sentence,
+        snprintf(answer->reason, sizeof answer->reason,
                  "node %" PRIu64 " was removed from the cluster", hello->from);
         return;
     }

@@ -19,13 +19,13 @@ static struct member *member_of(struct membership *membership, uint64_t peer)
 /* Reports a refusal unless it equals the last one, `told`: a refused node tries again every second.
  * `address` is where the node connects from, or NULL. */
 static void report_refusal(const struct membership *membership, char told[REFUSAL_BYTES],
-                           const char *prefix, const char *sentence, const char *address)
+                           const char *prefix, const char *reason, const char *address)
 {
     char text[REFUSAL_BYTES];
     if (address)
-        snprintf(text, sizeof text, "%s%s (it connects from %s)", prefix, sentence, address);
+        snprintf(text, sizeof text, "%s%s (it connects from %s)", prefix, reason, address);
     else
-        snprintf(text, sizeof text, "%s%s", prefix, sentence);
+        snprintf(text, sizeof text, "%s%s", prefix, reason);
     /* A refusal that was reported with an address is not reported again without one. */
     if (strncmp(told, text, address ? sizeof text : strlen(text)) == 0)
         return;
@@ -59,7 +59,7 @@ static bool knows_other_voters(const struct membership *membership, const struct
 
 /* A learner has no vote to lose, so it acts on the assessment of a single voter or spare. */
 static void act_as_learner(struct membership *membership, const struct member *from,
-                           struct assessment assessment, const char *sentence)
+                           struct assessment assessment, const char *reason)
 {
     if (assessment.kind == ASSESSMENT_OUTDATED ||
         (!participation_is_allowed(&membership->participation) &&
@@ -70,7 +70,7 @@ static void act_as_learner(struct membership *membership, const struct member *f
             membership, MEMBERSHIP_ERROR,
             "%s. One of the two machines is a clone: empty the data directory of this "
             "one, and let it join by an invitation",
-            sentence);
+            reason);
         membership__refuse_data(membership);
     }
 }
@@ -98,16 +98,16 @@ static bool could_have_the_vote(const struct membership *membership, const struc
     return node_is_only_voter(membership->node) && !member->stored->learner;
 }
 
-/* Records how a member assesses this node's data directory, and acts on it. `sentence` is the
+/* Records how a member assesses this node's data directory, and acts on it. `reason` is the
  * member's reason if it refuses this node. */
 static void take_assessment(struct membership *membership, struct member *from,
-                            struct assessment assessment, const char *sentence)
+                            struct assessment assessment, const char *reason)
 {
     const struct participation before = membership->participation;
     if (from->stored->learner)
         return;
     if (!is_stopping(membership) && cluster_is_learner(&membership->cluster))
-        act_as_learner(membership, from, assessment, sentence);
+        act_as_learner(membership, from, assessment, reason);
     if (is_stopping(membership))
         return;
     assessment.at_ms = read_clock_ms(membership);
@@ -117,7 +117,7 @@ static void take_assessment(struct membership *membership, struct member *from,
         participation_doubt_only_voter(&membership->participation,
                                        assessment.view.term > node_term(membership->node));
     if (membership->participation.state == PARTICIPATION_REFUSED) {
-        membership__report(membership, MEMBERSHIP_ERROR, "%s. %s", sentence, forgotten);
+        membership__report(membership, MEMBERSHIP_ERROR, "%s. %s", reason, forgotten);
         membership__refuse_data(membership);
     } else if (participation_is_allowed(&membership->participation) &&
                !participation_is_allowed(&before)) {
@@ -128,7 +128,7 @@ static void take_assessment(struct membership *membership, struct member *from,
             membership, MEMBERSHIP_ERROR,
             "%s. This node takes no part in elections while that voter says so, and stops "
             "if a second one does. One of the two data directories is wrong",
-            sentence);
+            reason);
     }
 }
 
@@ -194,23 +194,23 @@ static void take_description(struct membership *membership, struct member *membe
 /* Two nodes each believe that they are the only voter. One of them was reverted to a time when it
  * had the vote, so both must doubt their data. */
 static enum peer_refusal refuse_rival(struct membership *membership, struct member *rival,
-                                      struct cluster_view view, char *sentence, size_t size)
+                                      struct cluster_view view, char *reason, size_t size)
 {
-    snprintf(sentence, size,
+    snprintf(reason, size,
              "nodes %s and %s are each the only voter, so one has older data. If both stop, use "
              "'lockfsd --recover' on the other one",
              cluster_name(&membership->cluster, membership->cluster.id).text,
              cluster_name(&membership->cluster, rival->id).text);
-    report_refusal(membership, rival->refused_by_us, "", sentence, NULL);
+    report_refusal(membership, rival->refused_by_us, "", reason, NULL);
     take_assessment(membership, rival,
-                    (struct assessment){.kind = ASSESSMENT_OUTDATED, .view = view}, sentence);
+                    (struct assessment){.kind = ASSESSMENT_OUTDATED, .view = view}, reason);
     return PEER_REFUSED_OUTDATED;
 }
 
 /* Checks a member's description of itself. Returns the refusal, or PEER_WELCOME. `address` is where
  * the node connects from, or NULL if this node has dialled it. */
 static enum peer_refusal check_hello(struct membership *membership, struct member *from,
-                                     const char *address, struct span said, char *sentence,
+                                     const char *address, struct span said, char *reason,
                                      size_t size)
 {
     const bool original_runs = address && from->leads_to_original &&
@@ -219,11 +219,11 @@ static enum peer_refusal check_hello(struct membership *membership, struct membe
     struct cluster_sender sender;
     const enum cluster_verdict verdict =
         cluster_check_hello(&membership->scratch, &membership->cluster, from->id, original_runs,
-                            said, &sender, sentence, size);
+                            said, &sender, reason, size);
     if (!address)
         from->leads_to_original = false;
     if (verdict == CLUSTER_FINE && sender.view.voters == 1 && could_have_the_vote(membership, from))
-        return refuse_rival(membership, from, sender.view, sentence, size);
+        return refuse_rival(membership, from, sender.view, reason, size);
     if (verdict == CLUSTER_FINE && take_generation(membership, from, &sender.member)) {
         const struct assessment assessment = {.kind = sender.knows_generation ? ASSESSMENT_KNOWS
                                                                               : ASSESSMENT_ACCEPTS,
@@ -238,13 +238,13 @@ static enum peer_refusal check_hello(struct membership *membership, struct membe
         return PEER_WELCOME;
     }
     if (verdict == CLUSTER_FINE)
-        snprintf(sentence, size, "node %s cannot write its file 'cluster' now",
+        snprintf(reason, size, "node %s cannot write its file 'cluster' now",
                  cluster_name(&membership->cluster, membership->cluster.id).text);
-    report_refusal(membership, from->refused_by_us, "", sentence, address);
+    report_refusal(membership, from->refused_by_us, "", reason, address);
     if (verdict == CLUSTER_OUTDATED)
         take_assessment(membership, from,
                         (struct assessment){.kind = ASSESSMENT_OUTDATED, .view = sender.view},
-                        sentence);
+                        reason);
     return verdict == CLUSTER_REFUSED_OUTDATED ? PEER_REFUSED_OUTDATED
            : verdict == CLUSTER_REFUSED_COPY   ? PEER_REFUSED_COPY
                                                : PEER_REFUSED_CLUSTER;
@@ -279,7 +279,7 @@ void membership_hello(struct membership *membership, const char *address,
                       const struct peer_hello *hello, struct peer_answer *answer)
 {
     answer->refusal = check_hello(membership, member_of(membership, hello->from), address,
-                                  hello->carried, answer->sentence, sizeof answer->sentence);
+                                  hello->carried, answer->reason, sizeof answer->reason);
     if (answer->refusal != PEER_WELCOME)
         return;
     /* A learner also connects with keys that are only offered, so its key does not show which one
@@ -295,21 +295,21 @@ void membership_hello(struct membership *membership, const char *address,
 bool membership_welcomed(struct membership *membership, uint64_t peer,
                          const struct peer_welcome *welcome)
 {
-    char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
+    char reason[LIMIT_PEER_REASON_BYTES + 1];
     if (membership->inquiry.kind != INQUIRY_NONE)
         membership__question_welcomed(membership, welcome);
     else if (peer == PEER_ANYONE)
         membership__take_voters(membership, welcome->carried);
     else
-        return check_hello(membership, member_of(membership, peer), NULL, welcome->carried,
-                           sentence, sizeof sentence) == PEER_WELCOME;
+        return check_hello(membership, member_of(membership, peer), NULL, welcome->carried, reason,
+                           sizeof reason) == PEER_WELCOME;
     return false;
 }
 
 /* Nobody dials a member that has started at a new address, so refusals are its only way to learn
  * that its data are outdated. */
 static void take_refusal(struct membership *membership, struct member *from,
-                         enum peer_refusal refusal, const char *sentence)
+                         enum peer_refusal refusal, const char *reason)
 {
     char prefix[CLUSTER_ADDRESS_BYTES + LIMIT_MEMBER_NAME_BYTES + 32];
     const struct cluster_name name = cluster_name(&membership->cluster, from->id);
@@ -318,7 +318,7 @@ static void take_refusal(struct membership *membership, struct member *from,
         snprintf(prefix, sizeof prefix, "node %s (%s) ", name.text, from->stored->address);
     else
         snprintf(prefix, sizeof prefix, "node %s refuses this one: ", name.text);
-    report_refusal(membership, told, prefix, sentence, NULL);
+    report_refusal(membership, told, prefix, reason, NULL);
     if (refusal == PEER_REFUSED_OUTDATED)
         take_assessment(membership, from, (struct assessment){.kind = ASSESSMENT_OUTDATED}, told);
     else if (refusal == PEER_REFUSED_COPY)
@@ -327,10 +327,10 @@ static void take_refusal(struct membership *membership, struct member *from,
 }
 
 void membership_refused(struct membership *membership, uint64_t peer, enum peer_refusal refusal,
-                        const char *sentence)
+                        const char *reason)
 {
     if (membership->inquiry.kind != INQUIRY_NONE) {
-        membership__question_refused(membership, refusal, sentence);
+        membership__question_refused(membership, refusal, reason);
         return;
     }
     if (is_stopping(membership))
@@ -341,7 +341,7 @@ void membership_refused(struct membership *membership, uint64_t peer, enum peer_
     if (refusal == PEER_REFUSED_REMOVED && !(from && from->stored->learner))
         membership__stop_as_removed(membership);
     else if (from)
-        take_refusal(membership, from, refusal, sentence);
+        take_refusal(membership, from, refusal, reason);
 }
 
 void membership_connected(struct membership *membership, uint64_t peer)

@@ -342,41 +342,41 @@ static bool await_probe(struct membership *membership, const char *address)
 }
 
 static void take_refusal_of_join(struct membership *membership, enum peer_refusal refusal,
-                                 const char *sentence)
+                                 const char *reason)
 {
     struct inquiry *inquiry = &membership->inquiry;
     if (refusal == PEER_REFUSED_YET) {
         inquiry->answered_ms = read_clock_ms(membership);
-        if (!sentence[0])
+        if (!reason[0])
             return; /* there is no obstacle: the member record is being committed */
         if (note_first_report(membership, ANSWER_WAIT))
             membership__report(membership, MEMBERSHIP_INFO,
                                "waiting for the member at %s, which says: %s", inquiry->member,
-                               sentence);
+                               reason);
         hang_up(membership, ANSWER_WAIT);
     } else if (refusal == PEER_REFUSED_UNREACHED) {
-        if (!await_probe(membership, sentence))
+        if (!await_probe(membership, reason))
             hang_up(membership, ANSWER_FAILED);
     } else if (peer_handshake_has_failed(refusal)) {
         if (!inquiry->refusal[0])
             snprintf(inquiry->refusal, sizeof inquiry->refusal,
                      "%s %s. The invitation is mistyped, of another cluster, or older than 'lockfs "
                      "member rekey': 'lockfs member add' prints a new one",
-                     inquiry->member, sentence);
+                     inquiry->member, reason);
         hang_up(membership, ANSWER_OTHER_KEY);
     } else {
         snprintf(inquiry->refusal, sizeof inquiry->refusal,
-                 "the member at %s refuses this node: %s", inquiry->member, sentence);
+                 "the member at %s refuses this node: %s", inquiry->member, reason);
         hang_up(membership, ANSWER_REJECTED);
     }
 }
 
 /* Any refusal but that of the handshake comes from a member that accepts a learner's key. */
 void membership__question_refused(struct membership *membership, enum peer_refusal refusal,
-                                  const char *sentence)
+                                  const char *reason)
 {
     if (membership->inquiry.kind == INQUIRY_JOIN)
-        take_refusal_of_join(membership, refusal, sentence);
+        take_refusal_of_join(membership, refusal, reason);
     else if (peer_handshake_has_failed(refusal))
         hang_up(membership, refusal == PEER_REFUSED_KEY ? ANSWER_OTHER_KEY : ANSWER_NONE);
     else

@@ -239,7 +239,7 @@ bool membership_welcomed(struct membership *membership, uint64_t peer,
                          const struct peer_welcome *welcome);
 void membership_connected(struct membership *membership, uint64_t peer);
 void membership_refused(struct membership *membership, uint64_t peer, enum peer_refusal refusal,
-                        const char *sentence);
+                        const char *reason);
 /* Only during MEMBERSHIP_ASKS. */
 void membership_unreachable(struct membership *membership, const char *why);
 void membership_message(struct membership *membership, uint64_t from, struct span bytes);

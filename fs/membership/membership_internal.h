@@ -8,7 +8,7 @@
 #include "participation.h"
 
 /* The size of the reason for a refusal, together with an address. */
-enum { REFUSAL_BYTES = LIMIT_PEER_SENTENCE_BYTES + CLUSTER_ADDRESS_BYTES + 100 };
+enum { REFUSAL_BYTES = LIMIT_PEER_REASON_BYTES + CLUSTER_ADDRESS_BYTES + 100 };
 
 /* A ping may be this early or late, so that it can share a packet or a turn of the timer. */
 enum { PING_SLACK_MS = LIMIT_PING_MS / 5 };
@@ -267,7 +267,7 @@ void membership__make_question(struct membership *membership, struct peer_hello 
 void membership__question_welcomed(struct membership *membership,
                                    const struct peer_welcome *welcome);
 void membership__question_refused(struct membership *membership, enum peer_refusal refusal,
-                                  const char *sentence);
+                                  const char *reason);
 
 /* pings.c: the timer, and received pings. */
 

@@ -20,7 +20,7 @@ static_assert(sizeof((lockfs_PeerHello *)0)->carried.bytes == LIMIT_PEER_CARRIED
 static_assert(sizeof((lockfs_PeerHello *)0)->secret.bytes == PEER_KEY_BYTES, "wire/lockfs.options");
 static_assert(sizeof((lockfs_PeerWelcome *)0)->carried.bytes == LIMIT_PEER_CARRIED_BYTES,
               "wire/lockfs.options");
-static_assert(sizeof((lockfs_PeerRefusal *)0)->sentence == LIMIT_PEER_SENTENCE_BYTES + 1,
+static_assert(sizeof((lockfs_PeerRefusal *)0)->reason == LIMIT_PEER_REASON_BYTES + 1,
               "wire/lockfs.options");
 
 static size_t encode(const pb_msgdesc_t *fields, const void *message, char *buffer)
@@ -103,8 +103,7 @@ size_t peer_encode_answer(const struct peer_answer *answer, char buffer[LIMIT_PE
         lockfs_PeerRefusal *refusal = &out.answer.refusal;
         out.which_answer = lockfs_PeerAnswer_refusal_tag;
         refusal->code = answer->refusal;
-        memcpy(refusal->sentence, answer->sentence,
-               strnlen(answer->sentence, LIMIT_PEER_SENTENCE_BYTES));
+        memcpy(refusal->reason, answer->reason, strnlen(answer->reason, LIMIT_PEER_REASON_BYTES));
     } else {
         lockfs_PeerWelcome *welcome = &out.answer.welcome;
         out.which_answer = lockfs_PeerAnswer_welcome_tag;
@@ -125,8 +124,8 @@ bool peer_decode_answer(struct span bytes, struct peer_carried *storage,
         if (in.answer.refusal.code == PEER_WELCOME)
             return false;
         *ret_answer = (struct peer_answer){.refusal = in.answer.refusal.code};
-        memcpy(ret_answer->sentence, in.answer.refusal.sentence,
-               strnlen(in.answer.refusal.sentence, LIMIT_PEER_SENTENCE_BYTES));
+        memcpy(ret_answer->reason, in.answer.refusal.reason,
+               strnlen(in.answer.refusal.reason, LIMIT_PEER_REASON_BYTES));
         return true;
     }
     const lockfs_PeerWelcome *welcome = &in.answer.welcome;

@@ -43,7 +43,7 @@ enum peer_refusal {
     PEER_REFUSED_YET = 9,        /* owner: it is being admitted, and should ask again */
     PEER_REFUSED_COPY = 10,      /* owner: it is a copy, and its original runs */
     /* Owner: it is invited as a voter, and no probe has reached it yet (net/peer_probe.h). The
-     * sentence is the address that is probed, or empty if the hello names none. */
+     * reason is the address that is probed, or empty if the hello names none. */
     PEER_REFUSED_UNREACHED = 11,
     PEER_REFUSED_HANDSHAKE = 12, /* never sent: the TLS handshake has failed for another reason */
 };
@@ -61,8 +61,8 @@ struct peer_welcome {
 
 struct peer_answer {
     enum peer_refusal refusal;
-    char sentence[LIMIT_PEER_SENTENCE_BYTES + 1]; /* of a refusal: the reason, for people */
-    struct peer_welcome welcome;                  /* if there is no refusal */
+    char reason[LIMIT_PEER_REASON_BYTES + 1]; /* of a refusal, for people */
+    struct peer_welcome welcome;              /* if there is no refusal */
 };
 
 /* Memory for what a decoded hello or answer points to. */

@@ -41,7 +41,7 @@ struct peers_handler {
      * the next callback. */
     void (*make_hello)(void *context, struct peer_hello *hello);
     /* A known node has connected from `address`. To accept it, fill in answer->welcome except
-     * `from`; to refuse it, `refusal` and `sentence`. Everything is zero before. */
+     * `from`; to refuse it, `refusal` and `reason`. Everything is zero before. */
     void (*hello)(void *context, const char *address, const struct peer_hello *hello,
                   struct peer_answer *answer);
     /* A node has connected that is not among the peers, or wants to join. By default it is refused.
@@ -57,10 +57,10 @@ struct peers_handler {
     /* Called after welcomed() has returned true, or hello() has accepted a learner. Messages to
      * `peer` now use the new connection. */
     void (*connected)(void *context, uint64_t peer);
-    /* The node `peer` has refused this one's hello. Further attempts follow slowly. `sentence`
+    /* The node `peer` has refused this one's hello. Further attempts follow slowly. `reason`
      * comes from the other node; after a failed handshake it is a phrase about that node, such as
      * "has another key". */
-    void (*refused)(void *context, uint64_t peer, enum peer_refusal refusal, const char *sentence);
+    void (*refused)(void *context, uint64_t peer, enum peer_refusal refusal, const char *reason);
     /* An attempt to connect has failed at all addresses. NULL: that is reported instead. */
     void (*unreachable)(void *context, const char *why);
     /* A message from the node `from`. The message itself names the same node. */

@@ -438,7 +438,7 @@ static void refuse_unknown(struct peer__connection *connection, const struct pee
 {
     struct peers *peers = connection->peers;
     peers->counts.refusals++;
-    peer__report_stranger(connection, "is refused: %s", refusal->sentence);
+    peer__report_stranger(connection, "is refused: %s", refusal->reason);
     answer_and_end(connection, refusal);
 }
 
@@ -510,7 +510,7 @@ static struct peer *take_stranger(struct peer__connection *connection,
 {
     struct peers *peers = connection->peers;
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
-    snprintf(answer.sentence, sizeof answer.sentence, "node %llu knows of no other node %llu",
+    snprintf(answer.reason, sizeof answer.reason, "node %llu knows of no other node %llu",
              (unsigned long long)peers->id, (unsigned long long)hello->from);
     /* A hello that claims this node's own id is always refused. */
     if (peers->handler->stranger && hello->from != peers->id)
@@ -577,7 +577,7 @@ static void on_hello(struct peer__connection *connection, struct span payload)
         peer__fault(connection, "it does not begin with a hello");
         return;
     case PEER_OTHER_FORMAT:
-        snprintf(refusal.sentence, sizeof refusal.sentence,
+        snprintf(refusal.reason, sizeof refusal.reason,
                  "its lockfsd is too %s for node %llu: it knows format %u, and the cluster uses "
                  "format %u",
                  latest < peers->format ? "old" : "new", own, (unsigned)latest,
@@ -598,7 +598,7 @@ static void on_hello(struct peer__connection *connection, struct span payload)
     }
     if (hello.from != PEER_JOINING && hello.to != peers->id) {
         refusal.refusal = PEER_REFUSED_NOT_ME;
-        snprintf(refusal.sentence, sizeof refusal.sentence, "this is node %llu, not node %llu", own,
+        snprintf(refusal.reason, sizeof refusal.reason, "this is node %llu, not node %llu", own,
                  (unsigned long long)hello.to);
         refuse_unknown(connection, &refusal);
         return;

@@ -142,7 +142,7 @@ static void wait_after_refusal(struct peer *peer)
                 random_between(peer->peers, LIMIT_PEER_REFUSED_MS, LIMIT_PEER_REFUSED_MS * 5 / 4));
 }
 
-static void take_refusal(struct peer *peer, enum peer_refusal refusal, const char *sentence)
+static void take_refusal(struct peer *peer, enum peer_refusal refusal, const char *reason)
 {
     struct peers *peers = peer->peers;
     if (peer_handshake_has_failed(refusal) &&
@@ -155,7 +155,7 @@ static void take_refusal(struct peer *peer, enum peer_refusal refusal, const cha
     if ((refusal == PEER_REFUSED_YET || refusal == PEER_REFUSED_UNREACHED) &&
         peer->counts.refusals * JOIN_PAUSE_MS < LIMIT_PEER_REFUSED_MS)
         wait_ms(peer, peer->counts.refusals * JOIN_PAUSE_MS);
-    peers->handler->refused(peers->context, peer->id, refusal, sentence);
+    peers->handler->refused(peers->context, peer->id, refusal, reason);
 }
 
 static void on_handshake_failed(struct peer__connection *connection, const char *why)
@@ -408,7 +408,7 @@ static void on_answer(struct peer__connection *connection, struct span payload)
     } else if (!peer_decode_answer(payload, &carried, &answer)) {
         peer__fault(connection, "the answer to the hello is none");
     } else if (answer.refusal != PEER_WELCOME) {
-        take_refusal(peer, answer.refusal, answer.sentence);
+        take_refusal(peer, answer.refusal, answer.reason);
     } else if (peer->id != PEER_JOINING && peer->id != PEER_ANYONE &&
                answer.welcome.from != peer->id) {
         peer__fault(connection, "it is another node");

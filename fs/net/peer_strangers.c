@@ -44,7 +44,7 @@ void peer__report_stranger(const struct peer__connection *connection, const char
 {
     struct peer__reported *reported = find_slot(connection->peers, connection->address);
     const uint64_t now_ms = clock_ms();
-    char what[LIMIT_PEER_SENTENCE_BYTES + 128];
+    char what[LIMIT_PEER_REASON_BYTES + 128];
     char more[64] = "";
     va_list args;
     if (!reported)

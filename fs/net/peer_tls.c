@@ -48,7 +48,7 @@ struct peer__tls {
     size_t handshake_bytes;
     struct span in; /* what the last peer__tls_take() brought, and OpenSSL has not read yet */
     struct peer__buffer *out;
-    char fault[LIMIT_PEER_SENTENCE_BYTES + 1];
+    char fault[LIMIT_PEER_REASON_BYTES + 1];
     bool keys_differ; /* that is the fault */
 };
 

@@ -482,12 +482,12 @@ enum peer_refusal machine_dial(struct machine *from, struct machine *to)
                                .to = to->id,
                                .credential = cluster->keys.items[0].number,
                                .learner = cluster_is_learner(cluster)};
-    struct peer_answer answer = {.refusal = PEER_REFUSED_KEY, .sentence = "has another key"};
+    struct peer_answer answer = {.refusal = PEER_REFUSED_KEY, .reason = "has another key"};
     membership_make_hello(from->run.membership, &hello);
     if (peer_keys_find(&machine_cluster(to)->keys, hello.credential))
         answer = greet(to, &hello);
     if (answer.refusal != PEER_WELCOME) {
-        membership_refused(from->run.membership, to->id, answer.refusal, answer.sentence);
+        membership_refused(from->run.membership, to->id, answer.refusal, answer.reason);
         return answer.refusal;
     }
     if (!membership_welcomed(from->run.membership, to->id, &answer.welcome))

@@ -50,9 +50,9 @@ static void judge(const struct peer_hello *hello, bool original_runs)
     static struct cluster scratch;
     struct cluster_sender speaker;
     const struct cluster_member *member = &speaker.member;
-    char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
+    char reason[LIMIT_PEER_REASON_BYTES + 1];
     if (cluster_check_hello(&scratch, &cluster, hello->from, original_runs, hello->carried,
-                            &speaker, sentence, sizeof sentence) == CLUSTER_FINE)
+                            &speaker, reason, sizeof reason) == CLUSTER_FINE)
         assert(member->id == hello->from && !(original_runs && speaker.is_copy) &&
                (member->id != 2 || (member->identity == 2 && member->starts)));
 }

@@ -100,7 +100,7 @@ static void hello(void *context, const char *address, const struct peer_hello *s
              said->carried.data);
     node->hellos++;
     answer->refusal = node->refuses;
-    snprintf(answer->sentence, sizeof answer->sentence, "not with node %u", (unsigned)node->id);
+    snprintf(answer->reason, sizeof answer->reason, "not with node %u", (unsigned)node->id);
     answer->welcome.identity = node->id;
     answer->welcome.carried = (struct span){node->carried, strlen(node->carried)};
     called(node, RIG_HELLO);
@@ -126,13 +126,13 @@ static void connected(void *context, uint64_t peer)
     called(node, RIG_CONNECTED);
 }
 
-static void refused(void *context, uint64_t peer, enum peer_refusal refusal, const char *sentence)
+static void refused(void *context, uint64_t peer, enum peer_refusal refusal, const char *reason)
 {
     struct rig_node *node = context;
     (void)peer;
     node->refusals++;
     node->refusal = refusal;
-    snprintf(node->sentence, sizeof node->sentence, "%s", sentence);
+    snprintf(node->reason, sizeof node->reason, "%s", reason);
     called(node, RIG_REFUSED);
 }
 

@@ -37,7 +37,7 @@ struct rig_node {
     uint64_t id;
     char carried[32]; /* what its hellos and welcomes carry */
     /* Behaviour that the test sets. */
-    enum peer_refusal refuses; /* how it refuses hellos; the sentence has its name */
+    enum peer_refusal refuses; /* how it refuses hellos; the reason has its name */
     uint32_t closes_in;        /* enum rig_call: the callbacks in which it closes its peers */
     uint32_t hello_again_in;   /* likewise, to send another hello once */
     /* What the node has observed. */
@@ -60,7 +60,7 @@ struct rig_node {
     uint64_t next[16];    /* by sender: the number expected next */
     uint64_t numbers[16]; /* by receiver: of the next message to it */
     enum peer_refusal refusal;
-    char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
+    char reason[LIMIT_PEER_REASON_BYTES + 1];
     bool closed; /* by peer_rig_close() */
     bool refuses_welcome;
     bool sends_when_connected;

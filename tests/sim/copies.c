@@ -32,14 +32,14 @@ static bool accepts(const struct server *to, const struct server *from)
     static struct cluster cluster;
     struct cluster_sender speaker;
     char hello[LIMIT_PEER_CARRIED_BYTES];
-    char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
+    char reason[LIMIT_PEER_REASON_BYTES + 1];
 
     describe(from, &cluster);
     const struct span said = {
         hello, cluster_encode_hello(&scratch, &cluster, cluster.view, to->id, hello)};
     describe(to, &cluster);
-    return cluster_check_hello(&scratch, &cluster, from->id, false, said, &speaker, sentence,
-                               sizeof(sentence)) == CLUSTER_FINE;
+    return cluster_check_hello(&scratch, &cluster, from->id, false, said, &speaker, reason,
+                               sizeof(reason)) == CLUSTER_FINE;
 }
 
 void copies_put_back(struct sim *sim, unsigned first)

@@ -52,7 +52,7 @@ static enum peer_refusal knock(struct machine *machine)
     if (answer.refusal == PEER_WELCOME)
         membership_welcomed(machine->run.membership, PEER_JOINING, &answer.welcome);
     else
-        membership_refused(machine->run.membership, PEER_JOINING, answer.refusal, answer.sentence);
+        membership_refused(machine->run.membership, PEER_JOINING, answer.refusal, answer.reason);
     site_run(machine->site, 100);
     return answer.refusal;
 }
@@ -66,9 +66,9 @@ static int persist(struct machine *machine)
 }
 
 /* These end the present question, and return what follows. */
-static int refuse(const struct machine *machine, enum peer_refusal refusal, const char *sentence)
+static int refuse(const struct machine *machine, enum peer_refusal refusal, const char *reason)
 {
-    membership_refused(machine->run.membership, machine->run.peers.first.id, refusal, sentence);
+    membership_refused(machine->run.membership, machine->run.peers.first.id, refusal, reason);
     return membership_continue(machine->run.membership);
 }
 

@@ -55,14 +55,12 @@ static void test_answers(void)
                back.welcome.identity == UINT64_C(0xfedcba9876543210) &&
                equal(back.welcome.carried, welcome.welcome.carried),
            "a welcome is decoded unchanged");
-    for (size_t sentence = 0; sentence <= LIMIT_PEER_SENTENCE_BYTES;
-         sentence += LIMIT_PEER_SENTENCE_BYTES) {
-        memset(refusal.sentence, 'a', sentence);
+    for (size_t bytes = 0; bytes <= LIMIT_PEER_REASON_BYTES; bytes += LIMIT_PEER_REASON_BYTES) {
+        memset(refusal.reason, 'a', bytes);
         len = peer_encode_answer(&refusal, bytes);
         tap_ok(peer_decode_answer((struct span){bytes, len}, &carried, &back) &&
-                   back.refusal == PEER_REFUSED_CLUSTER &&
-                   strcmp(back.sentence, refusal.sentence) == 0,
-               "a refusal with a sentence of %zu bytes is decoded unchanged", sentence);
+                   back.refusal == PEER_REFUSED_CLUSTER && strcmp(back.reason, refusal.reason) == 0,
+               "a refusal with a reason of %zu bytes is decoded unchanged", bytes);
     }
     tap_ok(!peer_decode_answer((struct span){NULL, 0}, &carried, &back),
            "an empty message is no answer");

@@ -221,8 +221,8 @@ static void test_refusal(void)
     open_node(2);
     tap_ok(rig_until(nodes[1].refusals == 2), "a refused node tries again");
     tap_ok(nodes[1].refusal == PEER_REFUSED_CLUSTER &&
-               strcmp(nodes[1].sentence, "not with node 2") == 0,
-           "a refused node gets the reason: %s", nodes[1].sentence);
+               strcmp(nodes[1].reason, "not with node 2") == 0,
+           "a refused node gets the reason: %s", nodes[1].reason);
     tap_ok(nodes[2].hello_pause_ms >= LIMIT_PEER_REFUSED_MS - 50 &&
                nodes[2].hello_pause_ms < 3 * LIMIT_PEER_REFUSED_MS,
            "a refused node pauses before it tries again: %u ms", (unsigned)nodes[2].hello_pause_ms);

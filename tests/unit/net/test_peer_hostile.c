@@ -154,7 +154,7 @@ static void expect_refusal(size_t len, enum peer_refusal refusal, const char *wh
     int file = connect_anew();
     rig_write(file, frame, len);
     tap_ok(rig_until(is_answered(file, &answer)) && answer.refusal == refusal, "%s: \"%s\"", what,
-           answer.sentence);
+           answer.reason);
     expect_end(file, what);
 }
 
@@ -487,11 +487,11 @@ static void test_bad_answers(void)
            "a hello without an answer is given up after %u ms",
            (unsigned)(rig_now_ms() - start_ms));
 
-    struct peer_answer refusal = {.refusal = PEER_REFUSED_VERSION, .sentence = "too \033[1mold"};
+    struct peer_answer refusal = {.refusal = PEER_REFUSED_VERSION, .reason = "too \033[1mold"};
     file = accept_hello(&hello);
     rig_write(file, frame, rig_frame_answer(frame, &refusal));
     tap_ok(rig_until(node.refusals == 1) && node.refusal == PEER_REFUSED_VERSION &&
-               strcmp(node.sentence, refusal.sentence) == 0,
+               strcmp(node.reason, refusal.reason) == 0,
            "a refusal by a node of another version is understood");
     close(file);
 

@@ -241,7 +241,7 @@ static void test_foreign_server(void)
     rig_until(is_over(tls, &result) && (result <= 0 || node.refusals));
     tap_ok(rig_until(node.refusals == 1) && node.refusal == PEER_REFUSED_HANDSHAKE &&
                !node.connects,
-           "a server with a certificate is no node: it %s", node.sentence);
+           "a server with a certificate is no node: it %s", node.reason);
     SSL_free(tls);
     SSL_CTX_free(context);
     close(file);
@@ -258,8 +258,8 @@ static void test_keys(void)
     open_other(&other_key);
     tap_ok(rig_until(node.refusals && other.refusals),
            "two nodes with different keys refuse each other");
-    tap_ok(node.refusal == PEER_REFUSED_KEY && strcmp(node.sentence, "has another key") == 0,
-           "each node reports that the other %s", node.sentence);
+    tap_ok(node.refusal == PEER_REFUSED_KEY && strcmp(node.reason, "has another key") == 0,
+           "each node reports that the other %s", node.reason);
     expect_report("refused: it has another key, and says that it is node 2");
     peer_rig_close(&other);
 
