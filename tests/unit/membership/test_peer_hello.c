@@ -55,12 +55,12 @@ static void test_answers(void)
                back.welcome.identity == UINT64_C(0xfedcba9876543210) &&
                equal(back.welcome.carried, welcome.welcome.carried),
            "a welcome is decoded unchanged");
-    for (size_t bytes = 0; bytes <= LIMIT_PEER_REASON_BYTES; bytes += LIMIT_PEER_REASON_BYTES) {
-        memset(refusal.reason, 'a', bytes);
+    for (size_t length = 0; length <= LIMIT_PEER_REASON_BYTES; length += LIMIT_PEER_REASON_BYTES) {
+        memset(refusal.reason, 'a', length);
         len = peer_encode_answer(&refusal, bytes);
         tap_ok(peer_decode_answer((struct span){bytes, len}, &carried, &back) &&
                    back.refusal == PEER_REFUSED_CLUSTER && strcmp(back.reason, refusal.reason) == 0,
-               "a refusal with a reason of %zu bytes is decoded unchanged", bytes);
+               "a refusal with a reason of %zu bytes is decoded unchanged", length);
     }
     tap_ok(!peer_decode_answer((struct span){NULL, 0}, &carried, &back),
            "an empty message is no answer");
