@@ -71,6 +71,15 @@ due_times  := $(BUILD)/tests/cluster/due_times
 # The pure part of fs/: tests/lint/layering checks that it is.
 pure_c     := fs/node.c $(wildcard $(patsubst %,fs/%/*.c,base wire state state/* step replica session view pending control operations requests))
 
+# What is not shipped is compiled in half the time, unless the user has chosen the flags.
+ifeq ($(origin CFLAGS),file)
+$(foreach folder,tests ahead counted large mutants,$(BUILD)/$(folder)/%.o): private CFLAGS = -O1 -g1
+$(BUILD)/tests/unit/%.o: private CFLAGS = $(if $(SANITIZE),-O0,-O1) -g1
+endif
+# gold links the many unit tests in half the time.
+$(unit_tests): private required_ldflags += $(fast_linker)
+fast_linker := $(call if_known,-fuse-ld=gold)
+
 $(testlib): $(lib_o) tests/lib $(BUILD)/flags
 	$(archive)
 
