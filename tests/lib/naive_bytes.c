@@ -182,12 +182,38 @@ static const struct naive_claim *holder_of(const struct naive_model *model,
     return NULL;
 }
 
+static bool differ_at(const struct naive_claim *left, const struct naive_claim *right, size_t place)
+{
+    return left != right || (left && !same_byte(&left->bytes[place - 1], &right->bytes[place]));
+}
+
 /* Whether what an owner has differs before and behind a place: 0 is before the first byte. */
 static bool is_edge(const struct naive_model *model, const struct naive_claim *owner, size_t place)
 {
     const struct naive_claim *left = place ? holder_of(model, owner, place - 1) : NULL;
     const struct naive_claim *right = place < NAIVE_BYTES ? holder_of(model, owner, place) : NULL;
-    return left != right || (left && !same_byte(&left->bytes[place - 1], &right->bytes[place]));
+    return differ_at(left, right, place);
+}
+
+/* At how many places is_edge() holds. Calling it for each one took most of the time of random
+ * tests. */
+static uint64_t edges_of_owner(const struct naive_model *model, const struct naive_claim *owner)
+{
+    const struct naive_claim *holders[NAIVE_BYTES] = {0};
+    for (size_t i = 0; i < model->claims.count; i++) {
+        const struct naive_claim *claim = naive_claim_at(model, i);
+        if (!is_of_owner(claim, owner))
+            continue;
+        for (size_t b = 0; b < NAIVE_BYTES; b++) {
+            if (claim->bytes[b].mode && !holders[b])
+                holders[b] = claim;
+        }
+    }
+    uint64_t count = 0;
+    for (size_t place = 0; place <= NAIVE_BYTES; place++)
+        count += differ_at(place ? holders[place - 1] : NULL,
+                           place < NAIVE_BYTES ? holders[place] : NULL, place);
+    return count;
 }
 
 static bool is_first_of_its_owner(const struct naive_model *model, size_t n)
@@ -208,8 +234,8 @@ static uint64_t edges(const struct naive_model *model)
             count += 2;
             continue;
         }
-        for (size_t place = 0; is_first_of_its_owner(model, i) && place <= NAIVE_BYTES; place++)
-            count += is_edge(model, claim, place);
+        if (is_first_of_its_owner(model, i))
+            count += edges_of_owner(model, claim);
     }
     return count;
 }

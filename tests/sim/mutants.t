@@ -4,6 +4,7 @@
 The search begins at the seed in known_seeds. After a change of the node or the simulator a seed stands
 for another run, and the search then takes longer, until search_mutants --write has renewed that file."""
 
+import functools
 import re
 
 from sim_test import done, ok, run, SIM, TESTS
@@ -23,6 +24,12 @@ def is_found(result, options):
             re.search("^(SAFETY|LIVENESS): ", result.stdout, re.M) is not None)
 
 
+@functools.cache
+def run_without_mutant(seed, *options):
+    """Many bugs are found by the same run."""
+    return run(SIM, "--seed", seed, *options)
+
+
 def test_mutant(name, seed, *options):
     result = run(MUTANTS, "--mutant", name, "--seed", seed, *options)
     if not is_found(result, options):
@@ -32,7 +39,7 @@ def test_mutant(name, seed, *options):
             seed = search.stdout.split()[-1]
             result = run(MUTANTS, "--mutant", name, "--seed", seed, *options)
     ok(is_found(result, options), " ".join(["--seed", seed, *options, "finds", name]), result.stdout)
-    without = run(SIM, "--seed", seed, *options)
+    without = run_without_mutant(seed, *options)
     ok(without.returncode == 0, "the seed that finds a mutant passes without it", without.stdout)
 
 

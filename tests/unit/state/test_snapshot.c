@@ -26,9 +26,7 @@ struct table {
 static struct table table_new(const struct lock_table_limits *limits)
 {
     struct table made;
-    size_t size = (lock_table_size(limits) + 15) / 16 * 16;
-    made.memory = aligned_alloc(16, size);
-    memset(made.memory, 0, size);
+    made.memory = calloc(1, lock_table_size(limits));
     made.table = lock_table_init(made.memory, limits);
     return made;
 }
