@@ -19,7 +19,7 @@ import lockfs_test as t
 import programs_test as p
 
 AT_ONCE = 4  # More programs that start together could starve the daemons of a small machine.
-HOLDS = 4  # So often each node gets the lock of each program under contention.
+HOLDS = 4 if t.FULL else 2  # So often each node gets the lock of each program under contention.
 LOCKFILE_S = int(p.TTL[1]) + 15  # So long after a cut another machine can get a lockfile.
 
 # A script that takes and gives a lock until it has had it HOLDS times. Some programs kill their

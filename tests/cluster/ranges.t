@@ -7,7 +7,7 @@ import cluster_test as c
 import lockfs_test as t
 
 AT_ONCE = 8  # they share what it takes to write the log
-STEPS = 12500
+STEPS = 12500 if t.FULL else 2500
 
 
 def seen_from_here(node, name):

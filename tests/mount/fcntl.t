@@ -785,7 +785,8 @@ def like_local(node):
     seed = int(os.environ.get("SEED") or random.randrange(1 << 30))
     t.note("SEED=%d" % seed)
     at_once = 4  # they share what it takes to write the log
-    running = [subprocess.Popen([t.helper("like_local"), str(seed + i), "25000", t.base(),
+    steps = "25000" if t.FULL else "5000"
+    running = [subprocess.Popen([t.helper("like_local"), str(seed + i), steps, t.base(),
                                  (node.path, node.unlimited)[i % 2]("like_local-%d" % i)],
                                 stdout=subprocess.PIPE, text=True)
                for i in range(at_once)]

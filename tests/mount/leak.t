@@ -1,11 +1,11 @@
 #!/usr/bin/python3 -B
-"""Memory stays the same over 100,000 operations."""
+"""Memory stays the same over 25,000 operations, and with FULL=1 over 100,000."""
 
 import os
 
 import lockfs_test as t
 
-CYCLES, PROCESSES = 20000, 8
+CYCLES, PROCESSES = 20000 if t.FULL else 5000, 8
 # Tables that are large and thinly used get their pages one by one, by chance.
 WARM_UP, MEASURED = 3, 5
 GROWTH_KIB = 4096

@@ -6,7 +6,7 @@ makes system calls on the test's orders, so that one test can act as several pro
 janitor is a separate process that ends and removes everything if the test itself dies or hangs.
 
 Environment: LOCKFSD (the daemon; build/gcc/lockfsd), BUILD (the folder that has the helpers), OLD
-(how old clusters are when they begin, see tests/README.md), SLOW (a factor for all timeouts).
+(how old clusters are when they begin, see tests/README.md), SLOW (a factor for all timeouts), FULL.
 """
 
 import ctypes
@@ -55,6 +55,9 @@ LOCKFILE = 1 << 63
 
 # run_test ends a test file after so many seconds.
 TIMEOUT_S = int(os.environ.get("TEST_TIMEOUT", 600))
+
+# Whether the longest runs have their full length, which takes too long for every change.
+FULL = bool(os.environ.get("FULL"))
 
 # The type of the guard among mounts().
 GUARD = "fuse"

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
 """spin finds no fault in any state of raft/model.pml, and finds one whenever a rule is taken out.
 
-Witnesses show that the model reaches the situations that the rules are about."""
+Witnesses show that the model reaches the situations that the rules are about. Without FULL=1 only the bounds
+of the counterexamples are searched, which is too little after a change of the model."""
 
 import functools
 import os
@@ -115,7 +116,7 @@ with tempfile.TemporaryDirectory() as folder:
     with open("switched.pml", "w") as file:
         file.write(SWITCHED_MODEL)
 
-    for bounds in ALL_BOUNDS:
+    for bounds in ALL_BOUNDS if os.environ.get("FULL") else (TWO_TERMS, FOUR_TERMS, KEYED):
         output = verify(make_verifier(MODEL, bounds, "-O1"))
         ok(is_proof(output),
            "no state has a fault, with terms: %d, commands: %d, loans at a time: %d, keys: %d" % bounds, output)
