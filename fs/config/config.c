@@ -504,7 +504,7 @@ static bool take_line(struct option_parser *parser, const char *name, char *valu
         return complain(problem, "'%s' is for the command line only", name);
     if (!value != !row->value)
         return complain(problem, "'%s' %s", name, value ? "takes no value" : "needs a value");
-    return set_option(parser, row, value);
+    return set_option(parser, row, value ? value : (char[]){""});
 }
 
 /* A complaint begins with the name of the file and the number of the line. */
