@@ -1,8 +1,5 @@
 #!/usr/bin/python3 -B
-"""
-A follower is dead for long: the work goes on, the log is cut off, memory stays bounded; and it comes
-back by a snapshot while the work goes on, and gives right answers.
-"""
+"""A follower that was away catches up, and needs little memory and disk for it."""
 
 import os
 import random
@@ -18,6 +15,9 @@ ROUNDS, WRITES = 6, 1500
 CONTENT = b"c" * 4096
 # What a daemon may grow by, once it has seen the load.
 GROWTH_KIB = 24 << 10
+
+WRITERS = 8
+RESERVE_MAX = 24 << 20
 
 
 def churn(path, count):
@@ -125,7 +125,11 @@ def same_view(cluster, state):
     return views[0] if all(one == views[0] for one in views) else views
 
 
-def test():
+def long_absence():
+    """
+    A follower is dead for long: the work goes on, the log is cut off, memory stays bounded; and it comes back by a
+    snapshot while the work goes on, and gives right answers.
+    """
     rng = random.Random(c.seed())
     cluster = c.Cluster("--ttl", "10", always=("--op-timeout", "20", "--snapshot-log-bytes",
                                                str(LOG_BYTES))).start()
@@ -185,6 +189,41 @@ def test():
     quiet(cluster, dead, alive[1])
     for agent in keepers + workers + [mine]:
         agent.kill()
+
+
+def write_bytes(path):
+    fd = t.acquire(path)
+    for _ in range(WRITES):
+        os.pwrite(fd, b"x", 0)
+    os.close(fd)
+
+
+t.ACTS.update(write_bytes=write_bytes)
+
+
+def reserve():
+    """
+    A node that catches up reserves room for the most that its entries could add to a snapshot. It gives that room
+    back when they are applied, or a small disk would stay full.
+    """
+    cluster = c.Cluster().start()
+    leader = cluster.leader().make_unlimited()
+    away = cluster.others(leader)[0]
+    away.kill()
+    for call in [leader.agent().begin("write_bytes", leader.unlimited("w%d" % i)) for i in range(WRITERS)]:
+        call.finish(200)
+    away.start()
+    cluster.wait_ready(away)
+
+    def size():
+        return os.stat(away.data + "/reserve").st_size
+
+    t.ok(t.comes_true(lambda: size() < RESERVE_MAX), "the reserve is small again after a node has caught up")
+    t.note("the reserve has %d bytes" % size())
+
+
+def test():
+    t.separately(long_absence, reserve)
 
 
 t.main(test)

@@ -1,11 +1,9 @@
 #!/usr/bin/python3 -B
-"""
-The wall clock of a node leaps to and fro: nothing is lost by it, and nothing held longer. While the
-system clocks are slewed, as chrony does it, a node still knows first that it has lost a claim.
-"""
+"""Nodes whose clocks are wrong: their leases, and the date of the cluster."""
 
 import os
 import random
+import re
 import sys
 import time
 
@@ -15,6 +13,8 @@ import lockfs_test as t
 HOUR = 3600
 STEPS = (HOUR, -HOUR, 400 * 24 * HOUR, -24 * HOUR, 0)
 SLEWED_PPM = 83333  # as fast as chrony does it, if not told otherwise
+
+DAY_S = 86400
 
 
 def clock_file(number):
@@ -102,12 +102,63 @@ def slewed(cluster):
     t.same(said, "ESTALE", "the cut-off holder gets ESTALE before the next grant, although its clock is slow")
 
 
-def test():
+def leases():
+    """
+    The wall clock of a node leaps to and fro: nothing is lost by it, and nothing held longer. While the system
+    clocks are slewed, as chrony does it, a node still knows first that it has lost a claim.
+    """
     rng = random.Random(c.seed())
     cluster = c.Cluster(*c.QUICK, environment=environment).start()
     cluster.leader().make_unlimited()
     leaps(cluster, rng)
     slewed(cluster)
+
+
+def one_clock_ahead(number):
+    """The clock of node 2 is two days ahead."""
+    if number != 2:
+        return None
+    with open(t.base() + "/clock", "w") as file:
+        file.write("%d 0 0\n" % (2 * DAY_S))
+    return dict(t.preload("shift_clock"), LOCKFS_TEST_CLOCK=t.base() + "/clock")
+
+
+def backup_by_wrong_clock(node):
+    t.wait_until(lambda: node.state()["date"] == "wrong")
+    backup = node.eye().code_and_output([t.BUILD + "/lockfs", "backup", "--mount", node.mount, "-"])[1]
+    date_s = int(re.search(r"^time (\d+)", backup, re.M)[1]) / 1000
+    t.ok(abs(date_s - time.time()) < DAY_S, "a backup has the cluster's date, whatever the clock of its node")
+
+
+def job_before_dates(cluster, leader, learner):
+    """A node that reaches only the leader serves for a while before it trusts that one's date."""
+    part = t.base() + "/part"
+    os.mkdir(part)
+    learner.stop()
+    t.wait_until(lambda: cluster.leader() is leader or leader.member("lead", leader.name)[0] == 0)
+    for voter in cluster.others(leader, learner):
+        cluster.cut(learner, voter)
+    cluster.start(learner)
+    script = ("mount --bind {0}/files {1} && umount -l {0} && TZ={3} {2}/lockfs run --once-per day {1}/job true"
+              .format(learner.mount, part, t.BUILD, t.zone_at_noon()))
+    t.same(tuple(learner.eye().code_and_output(["unshare", "--mount", "sh", "-c", script])), (0, ""),
+           "a job waits until its node knows the date, also where `.lockfs` is not mounted")
+    cluster.heal()
+
+
+def dates():
+    """The cluster's date (rule C29) in a backup, and on a node that has not learnt it yet."""
+    cluster = c.Cluster(count=4, environment=one_clock_ahead)
+    first, wrong, third, learner = cluster
+    cluster.start(first, wrong, third)
+    learner.first_options = lambda: ["--join", cluster.invitation("--learner")]
+    cluster.start(learner)
+    backup_by_wrong_clock(wrong)
+    job_before_dates(cluster, first, learner)
+
+
+def test():
+    t.separately(leases, dates)
 
 
 t.main(test)

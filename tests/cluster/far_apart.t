@@ -1,12 +1,36 @@
 #!/usr/bin/python3 -B
-"""Machines that are far apart can join, and voters say when the election timeout is too short."""
+"""Machines that are far apart can join and lock, and voters say when the election timeout is too short."""
 
 import re
+import time
 
 import cluster_test as c
 import lockfs_test as t
 
+ROUND_TRIP_MS = 200
+
 WARNING = "more than half of --election-ms"
+
+
+def delays_and_cuts():
+    """The slow network of tests delays what it is told to delay, and can be cut like the fast one."""
+    cluster = c.Cluster("--election-ms", "2000", "--ttl", "60", "--op-timeout", "2", count=2,
+                        slow=True)
+    near, far = cluster
+    cluster.start(near)
+    near.make_unlimited()
+    far.start("--join", near.member("add", "--learner", "--print-only")[1].strip())
+    cluster.wait_ready(far)
+    cluster.set_round_trip(ROUND_TRIP_MS, far)
+    agent = far.agent()
+    began = time.monotonic()
+    t.ok(isinstance(c.tries(agent, far.unlimited("x")), int), "a far learner gets a lock")
+    t.ok(time.monotonic() - began >= ROUND_TRIP_MS / 1000, "a far learner's lock takes at least one round trip")
+    cluster.isolate(far)
+    t.ok(not isinstance(c.tries(agent, far.unlimited("y")), int), "a far learner gets no lock while it is cut off")
+    cluster.heal()
+    agent.kill()
+    cluster.wait_ready(far)
 
 
 def test_join():
@@ -44,8 +68,7 @@ def test_warning():
 
 
 def test():
-    test_join()
-    test_warning()
+    t.separately(delays_and_cuts, test_join, test_warning)
 
 
 t.main(test)

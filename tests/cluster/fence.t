@@ -1,12 +1,29 @@
 #!/usr/bin/python3 -B
-"""At a break, a cut and a stop, jobs are stopped before the next holder begins, and bystanders are not."""
+"""Fencing stops the jobs of lost locks and lockfiles, and `lockfs status` says beforehand which."""
 
+import json
+import os
+import re
+import shutil
 import signal
+import sys
 import time
 
 import cluster_test as c
 import fenced_test as f
 from cluster_test import t
+
+LOCKFS = t.BUILD + "/lockfs"
+NOBODY = 65534
+FCNTL = """python3 -c 'import fcntl, os
+file = open(os.environ["F"], "w")
+fcntl.lockf(file, fcntl.LOCK_EX)
+os.system(os.environ["WORK"])'"""
+# More claims than one page of the daemon's answer has.
+MANY = """python3 -c 'import fcntl, os
+files = [open(os.environ["F"], "w") for _ in range(300)]
+[fcntl.flock(file, fcntl.LOCK_SH) for file in files]
+os.system(os.environ["WORK"])'"""
 
 USER = 65534
 OPTIONS = ("--ttl", str(4 * t.SLOW), *c.QUICK[2:])
@@ -27,6 +44,77 @@ else:
 exec(open(sys.argv[-1]).read())' $WORK"""
 WAITS_AGAIN = HANDS_ON % ("flock(file, fcntl.LOCK_EX)", "_thread.start_new_thread(lock, ())", "time.sleep(600)")
 INHERITS_OFD = HANDS_ON % ("fcntl(file, fcntl.F_OFD_SETLK, bytes(32))", "time.sleep(600)", "pass")
+
+PRESUMED = ("mkdir $F", "ln $F.tmp $F", "ln -s mine $F", "(set -C; : >$F)", "lockfile $F", "dotlockfile $F",
+            "lockfile-create -l $F")
+
+
+def tool(node, *args, prefix=()):
+    """Runs in the pid namespace of the node."""
+    said = node.eye().code_and_output([*prefix, t.base() + "/tool", *args])[1]
+    t.note(said[:1500])
+    return said
+
+
+def as_user(uid):
+    return ["setpriv", "--reuid", str(uid)]
+
+
+def forecast(node, name, prefix=()):
+    return json.loads(tool(node, "status", "--json", node.path(name), prefix=prefix))["holders"][-1]["fencing"]
+
+
+def names(job, prefix=()):
+    return any(name.endswith("(%d)" % job.pid) for name in forecast(job.node, job.name, prefix)["stops"])
+
+
+def stopped(node, other):
+    job = f.Job(node, "flock", "(flock 9; $WORK &) 9>$F; flock $F true", uid=NOBODY)
+    t.wait_until(lambda: "waiters: none" not in tool(node, "status", node.path(job.name)))
+    t.ok(re.search(r"fencing would stop python\S* \(%d\)\n" % job.pid, tool(node, "status", node.path(job.name))),
+         "status names a detached holder, but neither its script nor a waiter")
+    t.ok(names(job, as_user(NOBODY)), "the holder's user sees the job")
+    t.same(forecast(node, job.name, as_user(4001)), {"count": 0, "stops": [], "why": "private"},
+           "another user does not see the job")
+    t.same(forecast(other, job.name)["why"], "elsewhere", "another machine refers to the holder's")
+    t.same(forecast(node, job.name, ["unshare", "-mpf", "--mount-proc"])["why"], "container",
+           "a container refers to the pid namespace of the daemon")
+    for what, name, script in (("fcntl", "files/fcntl", FCNTL), ("the last of many claims", "many", MANY),
+                               ("a signed lockfile", "files/deep/signed.lock", "mkdir ${F%/*}; " + f.LOCKFILE),
+                               ("O_EXCL in a lock", "lock/mine", "mkdir ${F%/*}; set -C; $WORK 9>$F")):
+        t.ok(names(f.Job(node, name, script)), "status names the job of " + what)
+
+
+def not_stopped(node, other):
+    f.Job(node, "files/unsigned.lock", "mkdir $F && $WORK")
+    t.same([forecast(asked, "files/unsigned.lock")["why"] for asked in (node, other)], ["unsigned"] * 2,
+           "each machine says that an unsigned lockfile stops nobody")
+    f.Job(node, "ctdb", "%s/examples/ctdb-mutex-helper $F | { head -c 1; $WORK; }" % t.REPOSITORY)
+    t.same(forecast(node, "ctdb").get("why"), "on_loss", "the helper of CTDB is not paused before it can tell CTDB")
+    f.Job(node, "files/data.lock", "echo fence all >${F%/*}/../.lockfs/settings; mkdir $F; seq 0 1 >$F/list; $WORK")
+    t.same(forecast(node, "files/data.lock")["why"], "data", "status says that a lockfile with data stops nobody")
+    for why, script in (("manual", "$LOCKFS lock $F --reason test && $WORK"),
+                        ("rights", "mkdir $F; chown %d $F; flock $F/x $WORK" % NOBODY),
+                        ("off", "mkdir $F; echo fence off >$F/../.lockfs/settings; flock $F/x $WORK"),
+                        ("earlier", "mkdir $F; echo fence off >$F/../.lockfs/settings; exec 9>$F/x; flock 9; "
+                                    "echo fence on >$F/../.lockfs/settings; $WORK")):
+        shown = forecast(node, f.Job(node, why, script).name)
+        t.same((shown["count"], shown["why"]), (0, why), "status gives the reason '%s' for stopping nobody" % why)
+    t.ok("would stop nobody; it spares flock" in tool(node, "status", node.path("rights")),
+         "status names the holder that is spared")
+    tool(node, "break", node.path("rights"))
+    t.ok(t.comes_true(lambda: re.search(r"rights/x: spared process \d+ \(flock\).*may not signal", node.log())),
+         "the log names a holder that runs on without its lock")
+
+
+def forecasts():
+    """`lockfs status` says beforehand whom fencing would stop, and `lockfs doctor` whether it can."""
+    os.symlink(t.for_all_users(LOCKFS), t.base() + "/tool")
+    node, other, _ = f.cluster()
+    stopped(node, other)
+    not_stopped(node, other)
+    t.ok(re.search("fence +ok +fencing is on.*only in this pid namespace", tool(node, "doctor", node.mount)),
+         "the doctor says that fencing is on, and how far it reaches")
 
 
 def is_stopped_before(job, node):
@@ -110,12 +198,93 @@ def check_stop(cluster):
     t.same([node.wait(), learner.wait()], [0, 0], "both daemons exit with 0")
 
 
-def test():
+def of_locks():
+    """At a break, a cut and a stop, jobs are stopped before the next holder begins, and bystanders are not."""
     cluster = f.cluster(*OPTIONS, learners=2)
     check_break(*cluster.nodes[:2])
     check_cut(cluster)
     check_removal(cluster.wait_ready(), cluster.nodes[4])
     check_stop(cluster)
+
+
+def break_lock(node, name, options=""):
+    return node.eye().shell("%s/lockfs break %s %s" % (t.BUILD, options, node.path(name)))
+
+
+def exists(node, name):
+    return name in ("files/" + found for found in node.ls("files"))
+
+
+def check_lockfile_break(node, other):
+    job = f.Job(node, "files/a.lock", "mkdir $F.lck; set -C; echo $$ >$F.pid; " + f.LOCKFILE, uid=65534)
+    t.same((break_lock(other, job.name).returncode, exists(other, job.name)), (0, False),
+           "lockfs break returns when the lockfile is gone")
+    t.ok(f.become("ended", job), "a break kills the job of a signed lockfile")
+    t.ok(t.comes_true(lambda: not other.ls("files")), "the other lockfiles of the killed job go too")
+    log = other.eye().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout
+    t.ok("its job was killed" in log, "lockfs log says why those have gone")
+
+
+def check_presumed(node, other):
+    node.put("fence all\n", ".lockfs", "settings")
+    for number, maker in enumerate(PRESUMED):
+        if maker[0] == "(" or shutil.which(maker.split()[0]):
+            job = f.Job(node, "files/%d.lock" % number, "touch $F.tmp; %s && $WORK; true" % maker)
+            break_lock(other, job.name)
+            t.ok(f.become("ended", job), "with fence all, a break kills the script of `%s`" % maker)
+    program = sys.executable + " -Sc 'import os, time; os.mkdir(os.environ[\"F\"]); time.sleep(600)'"
+    for number, holder in enumerate((program, "sh -c 'set -C; echo $$ >$F; sleep 600'", "sh -c 'mkdir $F; sleep 600'")):
+        caller = f.Job(node, "files/called-%d.lock" % number, holder + " & $WORK; true")
+        t.wait_until(lambda: exists(other, caller.name))
+        t.same((break_lock(other, caller.name).returncode, caller.state()), (0, "runs"),
+               "the script that has called holder %d is spared" % number)
+
+
+def check_silent(cluster, node, other):
+    job = f.Job(node, "files/silent.lock", f.LOCKFILE)
+    cluster.isolate(node)
+    result = break_lock(other, job.name, "-w 0.2")
+    t.ok(result.returncode == 75 and "has not confirmed" in result.stderr and exists(other, job.name),
+         "the lockfile of a silent machine outlasts a break")
+    t.same((break_lock(other, job.name, "--dead").returncode, exists(other, job.name)), (0, False),
+           "--dead removes that lockfile")
+    cluster.heal()
+    t.ok(f.become("ended", job), "the job is killed when its machine is back")
+
+
+def check_lockfile_stop(node, other):
+    job = f.Job(node, "files/stop.lock", f.LOCKFILE)
+    node.process.send_signal(signal.SIGTERM)
+    node.wait()
+    t.ok(f.become("ended", job) and not exists(other, job.name), "a stop kills the job, and frees its lockfile")
+
+
+def check_stop_without_majority(cluster, stopped, node):
+    jobs = [f.Job(node, "files/last.lock", f.LOCKFILE),
+            f.Job(node, "files/last", "exec 9>$F; flock 9; mkdir $F.lck; $WORK; true")]
+    for each in (stopped, node):
+        each.process.send_signal(signal.SIGTERM)
+        each.wait()
+    t.ok(f.become("ended", *jobs), "a stop without a majority kills the jobs")
+    cluster.start(stopped, node)
+    t.ok(t.comes_true(lambda: not exists(node, "files/last.lock") and not exists(node, "files/last.lck")),
+         "the next daemon frees the lockfiles of those jobs")
+
+
+def of_lockfiles():
+    """A break and a stop kill the jobs of lockfiles first, and the other lockfiles of a killed job go too."""
+    cluster = f.cluster("--drain-timeout", "0.5", *c.QUICK[2:])
+    other = cluster.leader()
+    node = cluster.others(other)[0]
+    check_lockfile_break(node, other)
+    check_presumed(node, other)
+    check_silent(cluster, node, other)
+    check_lockfile_stop(node, other)
+    check_stop_without_majority(cluster, cluster.others(other)[1], other)
+
+
+def test():
+    t.separately(forecasts, of_locks, of_lockfiles)
 
 
 t.main(test)

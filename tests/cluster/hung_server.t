@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
-"""The supervisor replaces a server that hangs before a lock is lost, and leaves all others alone."""
+"""The supervisor tells a server that hangs from one that is only slow or idle."""
 
+import os
 import re
 import signal
 import time
@@ -25,7 +26,8 @@ def is_replaced(node):
     return t.comes_true(lambda: s.starts(node) > 1, 20)
 
 
-def test():
+def hung_servers():
+    """The supervisor replaces a server that hangs before a lock is lost, and leaves all others alone."""
     cluster = s.cluster("--ttl", str(TTL_S), environment=lambda _: t.preload("spin"))
     leader, (spinning, idle) = cluster.leader(), cluster.followers()
     leader.make_unlimited()
@@ -54,6 +56,28 @@ def test():
     t.ok(frozen.eye().shell("df " + frozen.mount).returncode == 0 and s.starts(frozen) == 1,
          "a server that was stopped together with its supervisor is not killed")
     t.ok(s.starts(idle) == 1 and holds[idle](), "an idle server is not killed")
+
+
+def slow_entry():
+    """After a server was killed as hung at an entry, the next one gets the time to apply it (rule C28)."""
+    slow_while = t.base() + "/slow"
+    cluster = s.cluster("--ttl", "5", environment=lambda number: {
+        **t.preload("slow_name"), "SLOW_NAME": "slow-%d" % number, "SLOW_WHILE": slow_while})
+    leader, node = cluster.leader(), cluster.followers()[0]
+    name = "slow-%d" % node.number
+    leader.eye().shell("touch " + leader.path(name))
+    open(slow_while, "x").close()
+    leader.eye().shell("mv %s %s" % (leader.path(name), leader.path("moved")))
+
+    t.wait_until(lambda: "takes long to apply" in node.log() or node.log().count("has hung") > 1, 60)
+    os.unlink(slow_while)
+    t.same(node.log().count("has hung"), 1, "one server is killed at the entry, and the next one is not")
+    t.ok(t.wait_until(lambda: node.eye().shell("test -e " + node.path("moved")).returncode == 0, 60),
+         "the node applies the entry, and serves again")
+
+
+def test():
+    t.separately(hung_servers, slow_entry)
 
 
 t.main(test)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""README's line for cron on three machines, of which the first dies in the job; and `lockfs run --ttl`."""
+"""Jobs that cron starts on the machines of a cluster."""
 
 import os
 import re
@@ -9,6 +9,12 @@ import cluster_test as c
 import lockfs_test as t
 
 TTL_S = 5
+
+LOCKFS = os.path.join(t.BUILD, "lockfs")
+ROUND_TRIP_MS = 400
+# The kernel makes one file at a time, and each takes a round trip at least. So the last job
+# waits for longer than the 15 seconds for which the tool lets a node be silent.
+JOBS = 45
 
 
 def set_clock(ahead_s):
@@ -43,7 +49,8 @@ def success_in_doubt(cluster, node):
     cluster.heal()
 
 
-def test():
+def dying_machine():
+    """README's line for cron on three machines, of which the first dies in the job; and `lockfs run --ttl`."""
     line = re.search(r"```crontab\n(?:\S+ +){5}(.*)", t.cat(t.REPOSITORY + "/README.md"))[1]
     with open(t.base() + "/nightly.sh", "w") as file:
         file.write("#!/bin/sh\necho >>ran; mkdir first 2>/dev/null && sleep 1000; true\n")
@@ -74,6 +81,58 @@ def test():
     t.ok(t.comes_true(lambda: "short.lock" not in leader.cat("holders")), "the claim with --ttl has expired")
     t.ok("long.lock" in leader.cat("holders"), "a claim without --ttl keeps the TTL that the cluster had at its grant")
     success_in_doubt(cluster, other)
+
+
+def start_run(node, *words):
+    """Starts `lockfs run`, and returns a function that waits for its status and its output."""
+    log = "%s.%d" % (node.log_path, time.monotonic_ns())
+    process = c.Process(node.init, [LOCKFS, "run", *words, "--", "true"], log, {})
+    return lambda: (process.wait(240), t.cat(log))
+
+
+def other_processes(node):
+    trace = node.log_path + ".strace"
+    node.init.run("strace", "-o", trace, "-e", "trace=openat",
+                  LOCKFS, "run", node.path("x"), "true")
+    t.ok("openat(" in t.cat(trace) and '"/proc"' not in t.cat(trace),
+         "a job that leaves no process behind does not look at all processes of the machine")
+
+
+def first_entries(node):
+    def count():
+        before = int(node.state()["applied_index"])
+        start_run(node, "--once-per", "month", node.path("first%d" % before))()
+        return int(node.state()["applied_index"]) - before
+
+    # The cluster may log something of its own meanwhile.
+    t.ok(t.comes_true(lambda: count() == 6, 20),
+         "a first job logs its file, the grant, the run's beginning, the file's name, the run's end and the release")
+
+
+def crowd(node):
+    began = time.monotonic()
+    jobs = [start_run(node, "--try", "--once-per", "month", node.path("job%d" % number))
+            for number in range(JOBS)]
+    late = start_run(node, "--timeout", "15", "--once-per", "month", node.path("late"))
+    t.same({job() for job in jobs}, {(0, "")}, "all jobs run, although their locks are new")
+    t.ok(time.monotonic() - began > 15, "the last job has stood in line for more than 15 seconds")
+    t.ok("no answer" not in late()[1], "a job whose --timeout ends in the line blames no daemon")
+
+
+def simultaneous_jobs():
+    """Jobs that cron starts at once on a distant machine all run, however long they stand in line."""
+    cluster = c.Cluster("--election-ms", "5000", "--ttl", "120", slow=True,
+                        always=("--op-timeout", "60")).start()
+    leader = cluster.leader()
+    follower = cluster.others(leader)[0]
+    other_processes(leader)
+    first_entries(leader)
+    cluster.set_round_trip(ROUND_TRIP_MS)
+    crowd(follower)
+
+
+def test():
+    t.separately(dying_machine, simultaneous_jobs)
 
 
 t.main(test)

@@ -1,8 +1,5 @@
 #!/usr/bin/python3 -B
-"""
-What `lockfs run` and `lockfs top` say while the nodes elect a leader, have no majority, or have full
-disks: it is true, and tells what to do.
-"""
+"""What the tool says while the cluster cannot grant locks."""
 
 import os
 
@@ -176,13 +173,47 @@ def full_disks(cluster):
          "run succeeds when the disks have room again")
 
 
-def test():
+def run_and_top():
+    """
+    What `lockfs run` and `lockfs top` say while the nodes elect a leader, have no majority, or have full disks: it
+    is true, and tells what to do.
+    """
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", OP_TIMEOUT))
     cluster.start()
     cluster.leader().make_unlimited()
     for part in (once_in_the_cluster, elections, no_majority, full_disks):
         t.note(part.__name__)
         part(cluster)
+
+
+def status(node):
+    code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "status", node.mount])
+    return code, dict(line.split(None, 1) for line in said.splitlines())
+
+
+def holders_and_status():
+    """`holders` in the root and `lockfs status` on three machines, and when the majority is lost."""
+    cluster = c.Cluster(always=("--op-timeout", "1"))
+    cluster.start()
+    leader = cluster.leader()
+    follower, other = cluster.others(leader)
+    holder = other.agent()
+    t.eventually(holder.mkdir, other.path("db"))
+    t.eventually(holder.flock_file, other.path("db", "x"), t.EXCLUSIVE)
+    t.same([[(row.node, row.file) for row in t.eventually(node.rows, "holders")] for node in cluster],
+           [[(other.name, "db/x")]] * 3, "each machine shows the holder of a lock in the root's `holders`")
+    leader.kill()
+    other.kill()
+    t.ok(t.comes_true(lambda: status(follower)[1]["locking"].startswith("FAILS: no majority")),
+         "status says that locking fails without a majority")
+    code, lines = status(follower)
+    t.same((code, lines["held"], lines["state"]), (0, "unknown", "stalled"),
+           "status succeeds without a majority, and counts no holders")
+    t.fails("ETIMEDOUT", "a read of the root's `holders` without a majority", follower.cat, "holders")
+
+
+def test():
+    t.separately(run_and_top, holders_and_status)
 
 
 t.main(test)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The network is cut. The minority loses its claims, and its holders learn that before the next grant."""
+"""The network is cut, or loses large packets."""
 
 import os
 import re
@@ -254,7 +254,8 @@ def one_way(cluster, hears):
     cluster.wait_ready()
 
 
-def test():
+def cuts():
+    """The network is cut. The minority loses its claims, and its holders learn that before the next grant."""
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", str(OP_TIMEOUT_S))).start()
     cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job"))
     cluster.nodes[0].make_unlimited()
@@ -266,6 +267,32 @@ def test():
     one_way(cluster, False)
     nobody_left(cluster)
     c.check_equal(cluster)
+
+
+def wrong_mtu():
+    """No node counts on a voter that large packets do not reach."""
+    cluster = c.Cluster().start()
+    leader = cluster.leader()
+    sound, deaf = cluster.others(leader)
+
+    def all_tolerate(count):
+        return all("\nlockfs_failures_tolerated %d\n" % count in node.cat(".lockfs", "metrics") for node in cluster)
+
+    def is_known():
+        return "stuck" in deaf.state() and all(node.members()[deaf.name][2] == "stuck" for node in (leader, sound))
+
+    cluster.drop([(leader, deaf), (sound, deaf)], longer_than=1400)
+    leader.init.run("sh", "-c", 'head -c 3000 /dev/zero >"$0"', leader.path("files", "data"))
+    t.ok(t.comes_true(is_known, 40 * t.SLOW), "all nodes learn that a voter without large packets is stuck")
+    t.ok(all_tolerate(0), "no node tolerates a failure beside a stuck voter")
+    t.ok("would be no majority" in str(sound.member("remove", leader.name)),
+         "a removal that would rely on a stuck voter is refused")
+    cluster.heal()
+    t.ok(t.comes_true(lambda: all_tolerate(1), 40 * t.SLOW), "a voter counts again when large packets reach it")
+
+
+def test():
+    t.separately(cuts, wrong_mtu)
 
 
 t.main(test)

@@ -1,18 +1,18 @@
 #!/usr/bin/python3 -B
-"""
-A new cluster from a survivor, and from a backup: its tokens are above all old ones, it waits for
-the old claims, and old nodes take no part in it (rule C14).
-"""
+"""Recovery and restore begin a new cluster, whose tokens are above all old ones (rule C14)."""
 
 import os
 import re
 import shutil
+import subprocess
 import time
 
 import cluster_test as c
 import lockfs_test as t
 
 numbers = []
+
+HOUR_S = 3600
 
 
 def grows(node, what):
@@ -216,7 +216,11 @@ def restore(cluster, backup):
     grows(two, "restored a second time from one file")
 
 
-def test():
+def new_clusters():
+    """
+    A new cluster from a survivor, and from a backup: its tokens are above all old ones, it waits for the old
+    claims, and old nodes take no part in it (rule C14).
+    """
     backup = t.base() + "/backup"
     cluster = c.Cluster(*c.QUICK, always=("--snapshot-log-bytes", "1024")).start()
     one = cluster.nodes[0].make_unlimited()
@@ -228,6 +232,70 @@ def test():
     old_majority_returns(cluster)
     restore(cluster, backup)
     old_copies(cluster)
+
+
+def machine():
+    return t.Node(environment=dict(t.preload("shift_clock"), LOCKFS_TEST_CLOCK=t.base() + "/clock"))
+
+
+def set_clock(ahead_s):
+    with open(t.base() + "/clock", "w") as file:
+        file.write("%d" % ahead_s)
+
+
+def live(node, *options):
+    """Runs a cluster. Returns a backup, and a token that was granted after it."""
+    node.start(*options)
+    backup = node.data + ".backup"
+    subprocess.run([t.BUILD + "/lockfs", "backup", "--mount", node.mount, backup], check=True)
+    fd = t.flock_file(node.path("x"), t.EXCLUSIVE)
+    number = t.token_of(fd)
+    os.close(fd)
+    node.stop()
+    return backup, number
+
+
+def restored(backup, *options, node=None):
+    return live(node or machine(), "--restore", backup, "--others-stopped", *options)
+
+
+def restore_is_refused(backup, why, what):
+    result = t.attempt(machine(), "--restore", backup)
+    t.note(result.stderr)
+    t.same((result.returncode, why in result.stderr, "--ignore-clock" in result.stderr),
+           (t.EXIT_REFUSED, True, True), what + " is refused, with a way out")
+
+
+def by_the_clock():
+    """
+    The tokens of a restored cluster begin at the clock and never ahead of it, so they grow whichever backup is
+    restored next. Only --ignore-clock makes an exception (rule C14).
+    """
+    node = machine().start()
+    os.mkdir(node.path("lock"))
+    node.stop()
+    oldest, _ = live(node)
+    node = machine()
+    early, first = restored(oldest, node=node)
+    t.ok(node.says("with 2 locks of"), "a restore counts the locks")
+    set_clock(HOUR_S)
+    _, second = restored(early)
+    early, third = restored(oldest)
+    t.ok(first < second < third, "tokens grow, also if an older backup follows one of a young cluster")
+
+    restore_is_refused(early, "Wait until", "a restore within 17 minutes of the last one")
+    node = machine()
+    _, fourth = restored(early, "--ignore-clock", node=node)
+    t.ok(fourth >= third + 10**9 and node.says("ahead of the clock"),
+         "a restore with --ignore-clock raises the tokens by 10^9, and warns")
+
+    set_clock(-HOUR_S)
+    restore_is_refused(oldest, "set the clock", "a backup from the future")
+    t.ok(restored(oldest, "--ignore-clock")[1] > 10**9, "--ignore-clock restores a backup from the future")
+
+
+def test():
+    t.separately(new_clusters, by_the_clock)
 
 
 # Numbers near 2^62 are ahead of any clock.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The supervisor signals the holders that no server signals, and gives the mount up only when it must."""
+"""Whom the supervisor signals, and when it gives the mount up."""
 
 import glob
 import os
@@ -11,7 +11,49 @@ import cluster_test as c
 import supervised_test as s
 from cluster_test import t
 
+USER = 4242
+
 SHORT_S = 5 * t.SLOW
+
+
+def holder(node, name, asks_as, then):
+    """A process that asks for the signal with some real, effective and saved user ids, and then has others."""
+    agent = node.agent()
+    fd = agent.acquire(node.unlimited(name))
+    agent.setresuid(*asks_as)
+    agent.on_loss(fd, signal.SIGUSR1)
+    agent.setresuid(*then)
+    return agent
+
+
+def check(node, sender, lose):
+    names = [sender + str(number) for number in range(3)]
+    # The first one changes as it does when it executes su. Signals are sent in this order.
+    became_root = holder(node, names[0], (USER, USER, 0), (0, 0, 0))
+    user = holder(node, names[1], (USER, USER, USER), (USER, USER, USER))
+    root = holder(node, names[2], (0, USER, 0), (0, 0, 0))
+    lose(names)
+    t.ok(t.comes_true(user.signals_seen), "the %s signals an ordinary user's process" % sender)
+    t.ok(t.comes_true(root.signals_seen), "the %s signals root's process that asked under another effective user" % sender)
+    t.ok(t.comes_true(lambda: "process %d gets no signal" % became_root.getpid() in node.log(), 5) and
+         not became_root.signals_seen(), "the %s does not signal a process that has become root, and says so" % sender)
+
+
+def signal_rights():
+    """Server and supervisor send the signal at a loss only where the user who asked for it could."""
+    node = s.Lone(environment=s.stallable("rights")).start().make_unlimited()
+
+    def force(names):
+        for name in names:
+            node.eye().force(node.unlimited(name))
+
+    def kill_servers(_):
+        kill = s.stall(node)
+        for _ in range(3):
+            kill()
+    check(node, "server", force)
+    check(node, "supervisor", kill_servers)
+    node.die()
 
 
 def environment(name):
@@ -119,7 +161,8 @@ def wrong_options_and_no_server():
     node.die()
 
 
-def test():
+def deadlines():
+    """The supervisor signals the holders that no server signals, and gives the mount up only when it must."""
     wrong_options_and_no_server()
     crash_loop()
     cluster = s.cluster("--ttl", "120s", environment=environment)
@@ -130,6 +173,10 @@ def test():
     new_key(one, three)
     successor_without_supervisor(cluster, three)
     one.die()  # its caller of force would wait for the TTL
+
+
+def test():
+    t.separately(signal_rights, deadlines)
 
 
 t.main(test)

@@ -420,6 +420,7 @@ class Node:
         self.environment = environment or {}
         self.process = None
         self.is_new = not data
+        self.is_finished = False
         self.ahead_s = old_uptime(3)
         os.makedirs(self.mount, exist_ok=True)
         os.makedirs(self.data, exist_ok=True)
@@ -1067,6 +1068,26 @@ def _finish(node):
     _unmount_all(node.mount)
 
 
+def _end_part():
+    for agent in reversed(list(_agents)):
+        agent.kill()
+    while _at_end:
+        _at_end.pop(0)()
+    for node in _nodes:
+        if not node.is_finished:
+            node.is_finished = True
+            _finish(node)
+
+
+def separately(*parts):
+    """Runs parts of a test that share no daemon. The agents, daemons and machines of each end before the next."""
+    for part in parts:
+        note(part.__name__)
+        part()
+        _end_part()
+        _end_processes()
+
+
 def for_all_users(program):
     """A copy of a program that every user can run: the repository may lie in a private folder."""
     copy = os.path.join(_base, os.path.basename(program))
@@ -1101,12 +1122,7 @@ def main(body, limit_s=240, old=0):
         except Exception:
             ok(False, "the test runs to its end")
             note(traceback.format_exc())
-        for agent in reversed(list(_agents)):
-            agent.kill()
-        for call in _at_end:
-            call()
-        for node in _nodes:
-            _finish(node)
+        _end_part()
         if _failed:
             for node in _nodes:
                 lines = node.log().splitlines()

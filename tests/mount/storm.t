@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Many processes lock, wait, give up, unlink and die. In the end nothing is left of them."""
+"""Many processes at once: they exclude each other, and nothing is left of them."""
 
 import collections
 import os
@@ -9,10 +9,41 @@ import time
 
 import lockfs_test as t
 
+PROCESSES, ROUNDS = 200, 10
+
 AGENTS, SECONDS, KILLS = 12, 6, 30
 LOCKS, NAMES = ("a", "b", "a/c"), ("x", "y")
 # What a call may say while others unlink and remove. Anything else is wrong.
 EXPECTED = {"EEXIST", "ENOENT", "EAGAIN", "EINTR", "ESTALE", "EPERM", "ENOTEMPTY", "ENODATA"}
+
+
+def count(lock, name):
+    counter = t.base() + "/counter"
+    with open(counter, "w") as file:
+        file.write("0\n")
+    result = t.run([t.helper("counter"), lock, counter, str(PROCESSES), str(ROUNDS)], timeout_s=120)
+    t.note(result.stdout + result.stderr)
+    words = result.stdout.split()
+    numbers = dict(zip(words[::2], map(int, words[1::2])))
+    t.same((result.returncode, numbers.get("failures")), (0, 0),
+           name + ": all contending processes end without a failure")
+    with open(counter) as file:
+        t.same(int(file.read()), PROCESSES * ROUNDS, name + ": no update is lost")
+    t.same(numbers.get("overlaps"), 0, name + ": no two processes hold the lock at once")
+    t.ok(numbers.get("waits", 0) > 0, name + ": some processes had to wait")
+
+
+def contention():
+    """200 processes on one lock, and a counter that nothing else protects."""
+    node = t.Node().start().make_unlimited()
+    os.mkdir(node.path("lock"))
+    count(node.path("lock", "x"), "in a lock")
+    t.same((t.cat(node.path("lock", "holders")), t.cat(node.path("lock", "waiters"))), ("", ""),
+           "no holder and no waiter is left after the contention")
+    for where, path in (("in the root", node.path), ("in an unlimited lock", node.unlimited)):
+        count(path("x"), where)
+        t.same((t.cat(path("holders")), t.cat(path("waiters"))), ("", ""),
+               where + ": no holder and no waiter is left after the contention")
 
 
 def storm(directory, seed, seconds):
@@ -61,7 +92,8 @@ def storm(directory, seed, seconds):
     return seen
 
 
-def test():
+def random_calls():
+    """Many processes lock, wait, give up, unlink and die. In the end nothing is left of them."""
     t.ACTS["storm"] = storm
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
@@ -95,6 +127,10 @@ def test():
     result = t.run(["sh", "-c", 'rm -rf "$1"/*', "sh", node.path()])
     t.same((result.returncode, set(os.listdir(node.mount)) - {".lockfs", "holders"}), (1, {"files"}),
            "rm -rf removes all locks after the storm")
+
+
+def test():
+    t.separately(contention, random_calls)
 
 
 t.main(test)

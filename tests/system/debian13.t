@@ -18,8 +18,8 @@ test "$(lockfs token 9)" = "$before"
 def test():
     root = s.debian("trixie", "make")
     s.must("rsync", "-a", "--delete", "--exclude=/build", "--exclude=/.git", t.REPOSITORY + "/", root + "/src")
-    for script in ("make demo", "make deb WERROR=1", INSTALL, "tests/mount/flock.t", "tests/mount/log_format.t",
-                   "tests/mount/idle.t", TAKEOVER):
+    for script in ("make demo", "make deb WERROR=1", INSTALL, "tests/mount/flock.t", "tests/mount/monitoring.t",
+                   "tests/mount/footprint.t", TAKEOVER):
         result = t.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$0" && ' + ENTER, root,
                         "cd /src; exec 2>&1; " + script], 1500,
                        env=dict(s.ENVIRONMENT, LOCKFSD="/src/build/deb/lockfs/build/gcc/lockfsd", OLD="0"))

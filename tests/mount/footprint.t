@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""A daemon that has nothing to do is small and sleeps."""
+"""The daemon is small, sleeps while it is idle, and does not grow by its work."""
 
 import os
 import time
@@ -14,6 +14,12 @@ CHARGED_KIB = 100 << 10
 CHARGED_SANITIZED_KIB = 200 << 10
 SECONDS = 3
 WAKEUPS = 5
+
+CYCLES, PROCESSES = 20000 if t.FULL else 5000, 8
+# Tables that are large and thinly used get their pages one by one, by chance.
+WARM_UP, MEASURED = 3, 5
+GROWTH_KIB = 4096
+PROCESSES_KNOWN = 128  # fs/base/limits.h
 
 
 def wakeups(node):
@@ -55,7 +61,8 @@ def _settled(node):
     return wakeups(node) == before
 
 
-def test():
+def idle():
+    """A daemon that has nothing to do is small and sleeps."""
     node = t.Node().start()
     measure(node, "after the start")
     limit = RESIDENT_SANITIZED_KIB if t.SLOW > 1 else RESIDENT_KIB
@@ -75,6 +82,37 @@ def test():
     a.close(fd)
     b.finish()
     b.kill()
+
+
+def churn(node):
+    result = t.run([t.helper("churn"), node.path("all"), str(PROCESSES), str(CYCLES)], 120)
+    if result.returncode != 0:
+        t.note(result.stderr)
+    return result.returncode == 0
+
+
+def no_growth():
+    """Memory stays the same over 25,000 operations, and with FULL=1 over 100,000."""
+    # What ASan keeps back after free() would look like a leak.
+    options = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
+    node = t.Node(environment={"ASAN_OPTIONS": options}).start()
+    os.mkdir(node.path("all"))
+    sizes = [node.rss_kib()]
+    for _ in range(WARM_UP + MEASURED):
+        t.ok(churn(node), "%d cycles of churn succeed" % CYCLES)
+        sizes.append(node.rss_kib())
+    t.note("resident: %s KiB" % sizes)
+    t.ok(sizes[-1] - sizes[WARM_UP] < GROWTH_KIB, "the last %d cycles take less than %d KiB"
+         % (MEASURED * CYCLES, GROWTH_KIB))
+    descriptors = len(os.listdir("/proc/%d/fd" % node.server_pid()))
+    t.ok(descriptors < 64 + PROCESSES_KNOWN, "the daemon has few descriptors open: %d" % descriptors)
+    t.same(t.cat(node.path("all", "holders")), "", "no holder is left after the churn")
+    t.same([name for name in os.listdir(node.path("all")) if name.startswith("churn")], [],
+           "no file is left after the churn")
+
+
+def test():
+    t.separately(idle, no_growth)
 
 
 t.main(test)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""In a lock a lockfile ends with its close. The log and `lockfs doctor` name the scripts that do not expect it. Only mv(1) is refused."""
+"""The daemon warns of programs that take a lock for a folder, or put a lockfile into one."""
 
 import os
 import shutil
@@ -15,6 +15,71 @@ WORK = 'sleep 0.3; test -s "$1"'
 KEEPS = '(set -Ce; exec 9>"$1"; echo $$ >&9; %s); a=$?; (set -Ce; { echo $$; %s; } >"$1"); exit $((a + $?))' % (WORK, WORK)
 
 
+def warnings(node, lock):
+    return [line for line in node.log().splitlines()
+            if " %s/" % lock in line and "belongs in %s/files" % node.mount in line]
+
+
+def warns(node, lock, words, act):
+    """Some warnings need a quick close, so `act` is repeated on a busy machine."""
+    os.mkdir(node.path(lock))
+
+    def warned():
+        act(node.path(lock))
+        return any(words in line for line in warnings(node, lock))
+    t.ok(t.comes_true(warned), "%s: the log says '%s', and names files" % (lock, words))
+
+
+def holding(act):
+    def held(lock):
+        fd = t.acquire(lock + "/x")
+        t.outcome(act, lock)
+        os.close(fd)
+    return held
+
+
+def session_file(lock):
+    fd = t.plain(lock + "/x")
+    t.flock(fd, t.EXCLUSIVE)
+    os.write(fd, b"data")
+    os.close(fd)
+
+
+def proper_use(node):
+    for lock in ("proper", "files/folder"):
+        os.mkdir(node.path(lock))
+        os.close(t.flock_file(node.path(lock, "x"), t.EXCLUSIVE))
+    session_file(node.mount)
+    session_file(node.path("files/folder"))
+    os.rename(node.path("x"), node.path("y"))
+    holder = t.Agent()
+    holder.acquire(node.path("proper", "x"))
+    t.fails("EEXIST", "another process's O_EXCL in a lock that is used properly", t.acquire, node.path("proper", "y"))
+    holder.kill()
+
+
+def lock_as_folder():
+    """A program that takes a lock for a folder: the log says so, and names the directory for files."""
+    for lock, words, act in (
+            ("written", "discarded its content", lambda lock: t.shell("set -C; echo data >%s/x" % lock)),
+            ("flocked", "discarded its content", session_file),
+            ("closed", "closed this file at once", lambda lock: os.close(t.acquire(lock + "/x"))),
+            ("second", "second file", holding(lambda lock: t.acquire(lock + "/y"))),
+            ("unclaimed", "has not locked", lambda lock: t.shell("echo data >%s/x" % lock)),
+            ("symlinked", "link or rename", lambda lock: t.outcome(os.symlink, "1", lock + "/x")),
+            ("linked", "link or rename", lambda lock: t.outcome(os.link, lock + "/../y", lock + "/x")),
+            ("moved", "link or rename", lambda lock: t.outcome(os.rename, lock + "/../y", lock + "/x")),
+            ("renamed", "link or rename", holding(lambda lock: os.rename(lock + "/x", lock + "/y")))):
+        # Each case has a daemon of its own, since warnings are rate-limited.
+        node = t.Node().start()
+        proper_use(node)
+        warns(node, lock, words, act)
+        t.same([line for line in node.log().splitlines()
+                if "expects a folder" in line and line not in warnings(node, lock)], [],
+               lock + ": the proper use of other locks has caused no warning")
+        node.stop()
+
+
 def check_moves(node):
     for number, mv in enumerate(["mv"] + ["busybox mv"] * bool(shutil.which("busybox"))):
         for what, move in (("a directory into the root", 'd "$2"'), ("a file into a lock", 'd/data "$2"/')):
@@ -25,7 +90,11 @@ def check_moves(node):
                        "%s of %s fails and keeps its source" % (mv, what))
 
 
-def test():
+def lockfile_in_lock():
+    """
+    In a lock a lockfile ends with its close. The log and `lockfs doctor` name the scripts that do not expect it.
+    Only mv(1) is refused.
+    """
     node = t.Node().start()
     lockfile = node.path("app", "job.lock")
 
@@ -69,8 +138,12 @@ def test():
 
     for _ in range(3):
         os.close(t.acquire(lockfile))
-    t.ok("lockfile_in_loc of user 0" in doctor(), "doctor names a program that is no shell")
+    t.ok(t.cat("/proc/self/comm").strip() + " of user 0" in doctor(), "doctor names a program that is no shell")
     check_moves(node)
+
+
+def test():
+    t.separately(lock_as_folder, lockfile_in_lock)
 
 
 t.main(test)
