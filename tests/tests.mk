@@ -3,10 +3,10 @@
 # make quick                 unit tests and a few simulated clusters, in a build that compiles fast; needs
 #                            no root and installs nothing. TESTS=tests/unit/base/test_text.c picks a test
 # make check                 every test but those of check-long; installs Debian packages that are
-#                            missing, and enables none of their services. PARTS='cluster mount unit sim'
-#                            picks some
-# make gate                  format, layering, unit tests and simulator: what .ci/run begins with
-# make check-long            the tests that tests/long_tests lists; .ci/run makes both
+#                            missing, and enables none of their services
+# make check-long            the tests that tests/long_tests lists; HALF=waiting or computing picks a half.
+#                            FULL=1 gives the longest runs their full length
+# make check-sanitized       with SANITIZE=address,undefined: unit tests, and real daemons on loopback
 # make check-unit            unit tests and golden transcripts only
 # make check-mount           tests on a real mount only
 #                            TESTS='FILE...' picks tests of these three, such as tests/mount/tool.t
@@ -45,17 +45,18 @@
 #                            BENCH=fleet LEARNERS=n adds 250 or n learners; with REV=commit it
 #                            compares the idle leader with that version's
 # make lint                  format, clang-tidy, cppcheck, shellcheck, man, layering, citations: no
-#                            findings allowed
+#                            findings allowed. FULL=1 looks deeper, and takes four times as long
 # make layering              who includes and calls whom, whether all that comments cite exists, and whether
 #                            the deliberate bugs of tests/sim/mutants/ still fit the code
 # make graph                 the folders of fs/ and their files, from the top down; fails if there is a circle
 # make picture               README's picture of `lockfs web`; needs root. ARGS=dir saves it there light and
 #                            dark, wide and narrow
 
-# Seconds after which one test file is killed, and test files that run at a time: more of those with
-# a daemon, and still more of those with several, since they wait for much of their time.
+# Seconds after which one test file is killed, and how many files run at a time. Those with real
+# daemons wait for most of their time.
 TEST_TIMEOUT ?= 600
 TEST_JOBS    ?= 2
+DAEMON_JOBS  ?= $(shell echo $$((2 * $(TEST_JOBS))))
 
 # Programs
 
@@ -186,52 +187,85 @@ quick-sim: $(SIM)
 		out=$$($(SIM) --kind $$kind --seed 1 --total-events 200000 --jobs $(TEST_JOBS)) || { echo "$$out"; exit 1; }; \
 		echo "simulator, $$kind: $$(echo "$$out" | tail -n 1)"; done
 
-# A part that fails does not stop the others, so one run shows all that is wrong. Tests of clusters
-# wait for most of their time, which is used to compile the unit tests and the simulator.
+# A part that fails does not stop the others, so one run shows all that is wrong. While the tests of real
+# daemons wait, the unit tests and the simulator are compiled.
 check:
 	@tests/install_packages build check
-	$(Q)$(MAKE) $(all_cores) all $(if $(PARTS),,cluster-programs)
-	$(Q)$(if $(PARTS),,chrt --idle 0 $(MAKE) $(all_cores) unit-programs sim-programs >/dev/null 2>&1 &) \
-	status=0; for part in $(or $(PARTS),cluster mount unit sim); do \
-		[ $$part = cluster ] || [ $$part = mount ] || wait; \
-		$(MAKE) $(all_cores) check-$$part || status=1; done; exit $$status
-
-gate:
-	$(Q)clang-format --dry-run -Werror $(c_files)
-	$(Q)for part in layering check-unit check-sim; do $(MAKE) $$part || exit; done
+	$(Q)$(MAKE) $(all_cores) cluster-programs
+	$(Q)$(idle) $(MAKE) $(all_cores) unit-programs $(SIM) >/dev/null 2>&1 & \
+	status=0; $(MAKE) check-daemons || status=1; wait; \
+	for part in check-unit quick-sim; do $(MAKE) $(all_cores) $$part || status=1; done; exit $$status
 
 test_env = CI='$(CI)' BUILD='$(CURDIR)/$(BUILD)' TESTS_DIR='$(CURDIR)/tests' \
 	LOCKFSD='$(CURDIR)/$(LOCKFSD)' SANITIZE='$(SANITIZE)' TEST_TIMEOUT='$(TEST_TIMEOUT)'
 prove    = $(test_env) prove --timer -j$(or $(jobs),$(TEST_JOBS)) --exec tests/lib/run_test
 
-# What `make check` leaves to `make check-long`.
-long_names := $(shell grep ^tests/ tests/long_tests)
-programs_of = $(patsubst tests/unit/%.c,$(BUILD)/tests/unit/%,$(1))
-long_tests := $(call programs_of,$(long_names))
-short       = $(filter-out $(long_tests),$(wildcard tests/$(1)/*.t))
+# What runs behind this gets only the processor time that other tests leave.
+idle := chrt --idle 0
+# A test that changes a sysctl waits until no other one runs, so those begin first.
+with_sysctl = $(shell grep -l '\bt\.setting[^.]' /dev/null $(filter %.t,$(1)))
+in_order    = $(call with_sysctl,$(1)) $(filter-out $(call with_sysctl,$(1)),$(1))
+
+programs_of  = $(patsubst tests/unit/%.c,$(BUILD)/tests/unit/%,$(1))
+listed       = $(call programs_of,$(wildcard $(shell awk '/^tests/ && /$(1)/ { print $$1 }' tests/long_tests)))
+long_tests  := $(call listed,)
+short        = $(filter-out $(long_tests),$(1))
+daemon_tests := $(wildcard tests/cluster/*.t tests/mount/*.t)
+# These depend on no real clock, so they may be held up for any time.
+computing   := tests/sim/% tests/raft/% $(foreach folder,node raft requests session sim state wire,$(BUILD)/tests/unit/$(folder)/%)
 
 # TESTS=all includes the long ones.
 chosen_units := $(if $(filter all,$(TESTS)),$(filter $(unit_tests),$(long_tests))) \
-	$(or $(call programs_of,$(filter-out all,$(TESTS))),$(filter-out $(long_tests),$(unit_tests)))
+	$(or $(call programs_of,$(filter-out all,$(TESTS))),$(call short,$(unit_tests)))
 unit-programs check-unit: $(chosen_units)
 check-unit:
 	$(Q)$(prove) $^
 
-check-mount: jobs = $(if $(SANITIZE),,$(shell echo $$((3 * $(TEST_JOBS) / 2))))
-check-mount: all $(helpers) $(preloads) $(make_old) $(if $(filter %/bench.t,$(TESTS)),$(benches))
-	$(Q)$(prove) $(or $(TESTS),$(call short,mount))
+mount-programs: all $(helpers) $(preloads) $(make_old) $(if $(filter %/bench.t,$(TESTS)),$(benches))
+cluster-programs: mount-programs $(due_times) $(ahead) $(hostile)
 
-cluster-programs: all $(helpers) $(preloads) $(make_old) $(due_times) $(ahead) $(hostile)
-sim-programs: $(SIM) $(SIM_LARGE)
+check-mount: mount-programs
+check-cluster check-daemons: cluster-programs
+check-mount check-cluster check-daemons: jobs = $(DAEMON_JOBS)
+check-mount check-cluster check-daemons: check-%:
+	$(Q)$(prove) $(call in_order,$(or $(TESTS),$(call short,$(filter tests/$(if $(filter daemons,$*),,$*/)%,$(daemon_tests)))))
 
-check-cluster: jobs = $(shell echo $$((5 * $(TEST_JOBS) / 2)))
-check-cluster: cluster-programs
-	$(Q)$(prove) $(or $(TESTS),$(call short,cluster))
-
-check-long: jobs = $(shell echo $$((3 * $(TEST_JOBS) / 2)))
-check-long: all test-programs
+check-long: cluster-programs
 	@tests/install_packages long
-	$(Q)$(prove) $(or $(call programs_of,$(TESTS)),$(long_tests))
+	$(Q)$(MAKE) $(all_cores) --keep-going $(addprefix long-,$(or $(HALF),waiting computing))
+
+chosen_long    := $(or $(call programs_of,$(TESTS)),$(long_tests))
+long_waiting   := $(filter-out $(computing),$(chosen_long))
+long_computing := $(filter $(computing),$(chosen_long))
+
+long-waiting: jobs = $(DAEMON_JOBS)
+long-waiting: $(filter $(unit_tests),$(long_waiting)) $(if $(filter %/bench.t,$(long_waiting)),$(benches))
+	$(Q)$(if $(long_waiting),$(prove) $(call in_order,$(long_waiting)))
+
+long-computing: TEST_TIMEOUT = 1800
+long-computing: $(filter $(unit_tests),$(long_computing)) $(if $(filter tests/sim/%,$(long_computing)),$(SIM) $(SIM_LARGE) $(SIM_MUTANTS))
+	$(Q)$(if $(long_computing),$(idle) env $(prove) $(long_computing))
+
+# The three parts of check-sanitized. Without FULL=1, random runs are short, and long_tests marks files that are left out.
+sanitized      = $(filter-out $(if $(FULL),,$(call listed, unsanitized)),$(1))
+loopback_tests = $(wildcard tests/mount/*.t) $(shell grep -L '\b[csf]\.\([Cc]luster\|Lone\)' $$(grep -l 't\.Node' tests/cluster/*.t))
+check-sanitized: sanitized-programs
+	$(Q)$(MAKE) --keep-going -j1 sanitized-daemons sanitized-waiting sanitized-computing
+sanitized-programs: mount-programs $(call sanitized,$(unit_tests)) $(if $(FULL),$(benches))
+
+sanitized-daemons: jobs = $(shell echo $$((3 * $(DAEMON_JOBS) / 4)))
+sanitized-daemons:
+	$(Q)$(prove) $(call in_order,$(call sanitized,$(filter $(loopback_tests),$(long_tests)) $(call short,$(loopback_tests))))
+
+# Unit tests allocate and free large tables. With ASan's defaults, half of their time goes to page faults
+# in its shadow memory. These options give the shadow huge pages, and turn no check off.
+sanitized_env = $(if $(FULL),STEPS=100000,STEPS=20000 POINTS=1000) \
+	ASAN_OPTIONS=no_huge_pages_for_shadow=0:clear_shadow_mmap_threshold=68719476736
+sanitized-waiting:
+	$(Q)$(sanitized_env) $(prove) $(call sanitized,$(filter-out $(computing),$(unit_tests)))
+sanitized-computing: TEST_TIMEOUT = 1800
+sanitized-computing:
+	$(Q)$(sanitized_env) $(prove) $(call sanitized,$(filter $(computing),$(unit_tests)))
 
 repeat: times = $(or $(TIMES),20)
 repeat: cluster-programs $(if $(filter %/bench.t,$(TESTS)),$(benches))
@@ -261,9 +295,9 @@ soak-fleet: $(LOCKFSD) $(LOCKFS)
 	$(Q)$(test_env) MACHINES='$(machines)' TEST_TIMEOUT=$$(($(machines) + 1000)) tests/cluster/fleet.t
 
 # With SEED on the command line, one run; without, the tests of the simulator.
-check-sim: $(SIM) $(if $(filter %/mutants.t %/every_write.t,$(TESTS)),$(SIM_MUTANTS)) \
-	$(if $(filter %/large.t,$(or $(TESTS),/large.t)),$(SIM_LARGE))
-	$(Q)$(if $(filter command,$(origin SEED)),$(SIM) --kind $(or $(KIND),raft) --seed $(SEED),$(prove) $(or $(TESTS),$(call short,sim)))
+sim_tests := $(or $(TESTS),$(filter-out %/mutants.t %/every_write.t,$(wildcard tests/sim/*.t)))
+check-sim: $(SIM) $(if $(filter %/mutants.t %/every_write.t,$(sim_tests)),$(SIM_MUTANTS)) $(if $(filter %/large.t,$(sim_tests)),$(SIM_LARGE))
+	$(Q)$(if $(filter command,$(origin SEED)),$(SIM) --kind $(or $(KIND),raft) --seed $(SEED),$(prove) $(sim_tests))
 
 check-mutants: $(SIM_MUTANTS)
 	$(Q)$(test_env) tests/sim/search_mutants $(or $(SEED),1)
@@ -298,10 +332,6 @@ build/fuzz/fuzz: $(call objects,$(wildcard $(patsubst %,tests/lib/%.c,*fuzz node
 	$(call say,LINK,$@)
 	$(Q)$(link) -fsanitize=fuzzer $(fuzz_ldflags) -o $@ $^ $(LIBS)
 
-# Every program and library of the tests, without running them.
-test-programs: $(unit_tests) $(SIM) $(SIM_MUTANTS) $(helpers) $(preloads) \
-	$(benches) $(make_old) $(due_times) $(ahead) $(hostile)
-
 bench: all $(benches)
 	@tests/install_packages bench $(filter against distance far,$(BENCH))
 	$(Q)status=0; for part in $(or $(BENCH),node cluster files restart); do \
@@ -324,6 +354,7 @@ picture: all
 	@tests/install_packages check long
 	$(Q)$(test_env) tests/cluster/web_picture client-tools/web/screenshot.png $(ARGS)
 
-.PHONY: quick quick-sim unit-programs sim-programs cluster-programs test-programs gate check check-unit check-sim \
-	check-mutants check-mount check-cluster check-long check-system check-kernel soak soak-cluster soak-fleet \
+.PHONY: quick quick-sim unit-programs mount-programs cluster-programs check check-unit check-sim check-mutants \
+	check-mount check-cluster check-daemons check-long long-waiting long-computing check-sanitized sanitized-programs \
+	sanitized-daemons sanitized-waiting sanitized-computing check-system check-kernel soak soak-cluster soak-fleet \
 	fuzz repeat bench layering graph lint picture

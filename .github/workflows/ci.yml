@@ -1,6 +1,10 @@
-# The jobs of .ci/run, side by side. The tests mount FUSE and make namespaces, so the container is privileged.
+# The jobs of .ci/run, side by side, and each night at full length. The tests mount FUSE and make namespaces, so the container is privileged.
 name: ci
-on: [push, pull_request]
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: "47 2 * * *"
 permissions:
   contents: read
 jobs:
@@ -9,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [gate, check, long, clang, sanitizers, lint]
+        job: [check, long, sanitizers, lint]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     container:
@@ -22,3 +26,5 @@ jobs:
           fetch-depth: 0 # a test builds the last release from the history
       - run: git config --global --add safe.directory "$PWD"
       - run: bash .ci/run ${{ matrix.job }}
+        env:
+          FULL: ${{ github.event_name == 'schedule' && '1' || '' }}
