@@ -186,66 +186,6 @@ void lock_table__lose(struct applying *applying)
         lock_table__end_unclean(applying, slot, cause, false);
 }
 
-/* Returns whether the claim was not revoked before. */
-static bool revoke(struct applying *applying, uint32_t slot)
-{
-    struct claim *claim = claim_at(applying->table, slot);
-    lock_table__drop_waits_of(applying, claim->session, claim->handle, CAUSE_FORCED);
-    if (claim->revoked)
-        return false;
-    if (claim->manual) { /* no node has to confirm this */
-        lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
-        lock_table__end_claim(applying, slot, CAUSE_FORCED);
-        return true;
-    }
-    claim->revoked = true;
-    lock_table__break_run(applying->table, claim->order);
-    lock_table__count_loss(applying->table, claim);
-    lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
-    return true;
-}
-
-/* All that a handle holds is on one file. */
-struct command_result lock_table__force(struct applying *applying)
-{
-    struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    uint32_t lock = lock_table__lock(table, command->lock);
-    uint32_t file = lock ? lock_table__file(table, lock, command->name) : 0;
-    uint32_t only = command->token ? lock_table__claim(table, command->token) : 0;
-    if (!file || !file_at(table, file)->claims_count ||
-        (command->token && (!only || claim_at(table, only)->file != file)))
-        return (struct command_result){.error = -ENODATA};
-    if (!only && lock_table__exceeds(table, file_at(table, file)->claims_count, LIMIT_FILE_RANGES))
-        return (struct command_result){.error = -ENOLCK};
-
-    struct command_result result = {0};
-    const struct claim who = *claim_at(table, only);
-    uint32_t next;
-    for (uint32_t slot = file_at(table, file)->claims.head; slot; slot = next) {
-        const struct claim *claim = claim_at(table, slot);
-        next = claim->in_file.next;
-        if (!only || (claim->session == who.session && claim->handle == who.handle))
-            result.forced += revoke(applying, slot);
-    }
-    return result;
-}
-
-/* The claim must be revoked, so that a node that lives after all tells its holder as it does of any
- * revocation. The waits end so that the lock does not pass to the same machine again. */
-int lock_table__declare_dead(struct applying *applying)
-{
-    const uint32_t slot = lock_table__claim(applying->table, applying->command->token);
-    const struct claim *claim = claim_at(applying->table, slot);
-    if (!slot)
-        return -ENODATA;
-    if (!claim->revoked)
-        return -EBUSY;
-    lock_table__drop_waits(applying, claim->session, CAUSE_FORCED);
-    lock_table__end_claim(applying, slot, CAUSE_FORCED);
-    return 0;
-}
-
 /* The commands of a leader */
 
 int lock_table__expire_claim(struct applying *applying)
