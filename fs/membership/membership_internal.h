@@ -1,5 +1,6 @@
 /* The state of the protocol, and the functions that its files share. The files are listed from top
- * to bottom: each calls only those below it. membership.c, start.c and role.c are above all. */
+ * to bottom: each calls only those below it. membership.c, start.c and report_role.c are above all.
+ */
 #ifndef FS_MEMBERSHIP_MEMBERSHIP_INTERNAL_H
 #define FS_MEMBERSHIP_MEMBERSHIP_INTERNAL_H
 
@@ -97,7 +98,7 @@ struct start {
     bool has_joined;
 };
 
-/* The wait of a node that has joined: see role.c. */
+/* The wait of a node that has joined: see report_role.c. */
 struct role_wait {
     enum { ROLE_UNASKED, ROLE_AWAITS_NAME, ROLE_AWAITS_VOTE, ROLE_REPORTED } state;
     uint64_t since_ms;
@@ -122,7 +123,7 @@ struct search {
     } key;
 };
 
-/* See votes.c. */
+/* See report_votes.c. */
 struct majority_watch {
     uint64_t reached_ms;  /* when a majority of the voters was last reached */
     uint64_t voters_hash; /* of their ids; 0 before the first check */
@@ -249,7 +250,7 @@ static inline const struct member *members_end(const struct membership *membersh
     return membership->members + membership->cluster.members_count;
 }
 
-/* tasks.c: commands of the operator. It only has membership_do_task(). */
+/* operator_commands.c: commands of the operator. It only has membership_do_task(). */
 
 /* hellos.c and admit.c have the handlers of the network for members and for strangers. */
 
@@ -274,7 +275,7 @@ void membership__question_refused(struct membership *membership, enum peer_refus
 /* On a learner: handles what membership__answer_with_voters() has made on another member. */
 void membership__take_voters(struct membership *membership, struct span said);
 
-/* votes.c: messages about the voters. */
+/* report_votes.c: messages about the voters. */
 
 /* Call this once a second. It reports the voters when they change, or when no majority of them has
  * been reached for a while. */
@@ -314,7 +315,7 @@ bool membership__take_offer(struct membership *membership, const struct peer_key
 /* Uses the key with this number from now on, if it was offered. */
 void membership__adopt_key(struct membership *membership, uint64_t number);
 
-/* follow.c: the members follow their records in the lock table. */
+/* follow_records.c: the members follow their records in the lock table. */
 
 /* The first runs at the end of each turn. The second runs once a second, and also connects to
  * members that have joined after this one. */
