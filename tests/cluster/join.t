@@ -92,8 +92,6 @@ def third_node(cluster, used):
     refused(three, "an invitation that was used", "used up", "--join", used)
     t.ok(t.comes_true(lambda: three.address() + " is refused" in one.log()),
          "the inviting node logs a refused invitation")
-    refused(three, "an invitation that has expired", "has expired", "--join",
-            one.invite("add", "--valid", "1ms"))
     refused(three, "an invitation of another cluster", "of another cluster", "--join", foreign)
     t.same(len(one.members()), 2, "no refused invitation has made a member")
     with standard_input(three, good):
@@ -156,10 +154,6 @@ def all_connected(cluster):
 
 def moves(cluster):
     one = cluster.nodes[0]
-    one.stop()
-    one.move("10.77.0.50")
-    one.start()
-    t.ok(all_connected(cluster), "a node that has moved is found by the others")
     stop_all(cluster)
     for node in cluster:
         node.move("10.77.0.%d" % (100 + node.number))

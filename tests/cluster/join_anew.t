@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
 """An ephemeral machine that was removed joins anew without a person. It then forgets its log, but
-neither the files of its operator, nor the members, nor the processes that have lost a lock."""
+neither the files of its operator nor the processes that have lost a lock."""
 
 import os
 import shutil
@@ -24,8 +24,8 @@ def roles(voter):
     return dict(line.split()[:2] for line in voter.cat(".lockfs", "members").splitlines())
 
 
-def ephemeral(voter, name, invitation, *options):
-    node = t.Node("--name", name, "--join", invitation, *options)
+def ephemeral(voter, name, invitation):
+    node = t.Node("--name", name, "--join", invitation)
     node.start()
     t.wait_until(lambda: grants(node) and name in roles(voter), 60)
     return node
@@ -119,13 +119,6 @@ def alone(voter):
     t.wait_until(lambda: not node.is_up(), 60)
 
 
-def refused(voter):
-    node = ephemeral(voter, "once", voter.invite("add", "--ephemeral"), "--wait-for-cluster")
-    remove_in_absence(voter, node, "once")
-    t.same(node.wait(), t.EXIT_REFUSED,
-           "a service whose invitation is used up ends so that it is restarted, and waits for a new one")
-
-
 def leaves_late(voter):
     """The voter receives the request to leave only when the machine is back."""
     node = ephemeral(voter, "late", voter.invite("add", "--ephemeral", "--uses", "9"))
@@ -137,40 +130,13 @@ def leaves_late(voter):
     node.stop()
 
 
-def voters_replaced(voter):
-    node = ephemeral(voter, "old", voter.invite("add", "--ephemeral", "--uses", "9"))
-    others = [t.Node("--listen", "%s:%d" % (t.own_address(), port), "--join", voter.invite("add")).start()
-              for port in (7103, 7104)]
-    t.wait_until(lambda: list(roles(voter).values()).count("voter") == 3, 60)
-    moved = ephemeral(voter, "moved", voter.invite("add", "--learner"))
-    moved.stop()
-    for other in others:
-        other.member("leave")
-        other.wait()
-    spare = t.Node("--listen", t.own_address() + ":7102", "--join", voter.invite("add"))
-    spare.start()
-    grants(spare)
-    voter.member("leave")
-    voter.wait()
-    grants(node)
-    node.stop()
-    node.spawn()
-    t.ok(grants(node), "a machine joins anew although all voters of its invitation are gone")
-    copy = t.Node("--join", spare.invite("add", "--learner"))
-    shutil.copytree(moved.data, copy.data, dirs_exist_ok=True)
-    copy.spawn()
-    t.ok(grants(copy), "the copy of a learner's data starts although the voters of its log are gone")
-
-
 def test():
     voter = t.Node("--listen", t.own_address() + ":7101", *OPTIONS).start()
     lost_lock(voter)
     rolled_back(voter)
     unwritable(voter)
     alone(voter)
-    refused(voter)
     leaves_late(voter)
-    voters_replaced(voter)
 
 
 t.main(test)

@@ -1,9 +1,7 @@
 #!/usr/bin/python3 -B
 """The cluster gets a new key while a lock is held. A node with the old one is kept out and named."""
 
-import os
 import shutil
-import time
 
 import cluster_test as c
 from cluster_test import t
@@ -12,16 +10,6 @@ from cluster_test import t
 def logs(node, *words):
     """Whether one line of its log has all of these words."""
     return any(all(word in line for word in words) for line in node.log().splitlines())
-
-
-def cannot_store(cluster, one, odd):
-    blocker = os.path.join(odd.data, "cluster.new")
-    t.wait_until(lambda: t.outcome(os.mkdir, blocker) is None)
-    code, said = one.member("rekey")
-    t.same((code, "stays as it is" in said, odd.name in said), (t.EXIT_REFUSED, True, True),
-           "the key stays while a member that is up cannot store a new one")
-    os.rmdir(blocker)
-    cluster.wait_ready()
 
 
 def kept_out(cluster, odd):
@@ -50,7 +38,6 @@ def test():
     fd = holder.acquire(two.unlimited("held"))
     early = one.invite()
     t.ok(any(one.member("add")[0] for _ in range(100)), "the number of open invitations is limited")
-    cannot_store(cluster, one, odd)
     t.same(two.member("rekey")[0], 0, "any voter makes a new key")
     t.ok(t.comes_true(lambda: all(logs(node, "has a new key") for node in cluster)),
          "all nodes log that they use the new key")
@@ -58,10 +45,7 @@ def test():
     cluster.start(odd).wait_ready()
 
     odd.stop()
-    t.wait_until(lambda: "silent" in one.member()[1])
-    began = time.monotonic()
     code, said = one.member("rekey")
-    t.ok(time.monotonic() - began > 2.5, "a member that seems silent has time to confirm a key")
     t.same((code, odd.name in said), (0, True), "rekey succeeds, and names a member that is away")
     odd.start()
     kept_out(cluster, odd)

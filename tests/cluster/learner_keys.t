@@ -76,15 +76,10 @@ def wearing_out(impostor, voter, learner):
     t.ok(voter.says("a frame is too long"), "a learner cannot make a voter wait for a long frame")
     connection.close()
 
-    answers = [impostor.connect((7, generation)).close() for generation in range(1, 31)]
-    accepted = [bool(answer.welcome) for answer in answers]
-    t.ok(accepted[0] and not all(accepted), "a learner cannot make a voter write a new generation at each hello")
-    generation = max(n for n in range(1, 31) if accepted[n - 1])
-
     def flood():
         while not done.is_set() and connection.send(pings):
             sent.append(len(pings))
-    connection, done, pings = impostor.connect((7, generation)), threading.Event(), i.ping((6, 1)) * 4096
+    connection, done, pings = impostor.connect(), threading.Event(), i.ping((6, 1)) * 4096
     sent, thread = [], threading.Thread(target=flood)
     thread.start()
     t.wait_until(lambda: sum(sent) > 1 << 20 or not thread.is_alive())

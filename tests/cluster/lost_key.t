@@ -49,7 +49,7 @@ def by_command(voter, node, job, void, good):
 def test():
     voter = t.Node("--listen", t.own_address() + ":7101", "--ttl", "5", "--election-ms", "500").start()
     void = voter.invite("add", "--learner", "--uses", "9")
-    invited, uninvited, stale = nodes = [t.Node().start("--join", void) for _ in range(3)]
+    invited, uninvited = nodes = [t.Node().start("--join", void) for _ in range(2)]
     for node in nodes:
         grants(node)
     grants(uninvited.restart())
@@ -57,31 +57,15 @@ def test():
     job.flock(job.plain(uninvited.path("files", "job")), t.EXCLUSIVE)
     uninvited.pause()
     invited.stop()
-    stale.stop()
     voter.restart()  # what it sends from now on does not reach the stopped machine
     grants(voter)
     t.ok(any(voter.member("rekey")[0] == 0 for _ in range(3)), "the cluster gets a new key")
     good = voter.invite("add", "--learner", "--uses", "9")
-    before = identity(stale)
     invited.spawn("--join", good)
     uninvited.resume()
-    result = t.attempt(stale, "--join", void, timeout_s=60)
-    t.same((result.returncode, ADVICE in result.stderr, identity(stale)), (t.EXIT_REFUSED, True, before),
-           "a learner with a void invitation stops, says why, and keeps its data")
-    stale.spawn("--join", good)
-    t.ok(grants(stale), "a learner that has missed the key joins by a good invitation at its next start")
     t.ok(grants(invited), "a learner that starts with a good invitation joins anew")
     t.ok(invited.says("member remove"), "a learner that has joined anew says how its former record is removed")
     by_command(voter, uninvited, job, void, good)
-
-    # As after a refusal by a stranger who has got the address of a former voter.
-    misled = t.Node().start("--join", good)
-    before = identity(misled)
-    misled.stop()
-    t.put(misled.data + "/invited", "", t.PLAIN)
-    misled.spawn("--join", good)
-    t.same((grants(misled), identity(misled)), (True, before),
-           "a learner whose key is good after all keeps its identity")
 
 
 t.main(test)

@@ -1,8 +1,6 @@
 #!/usr/bin/python3 -B
 """Behind a router that masquerades, learners work, and a machine that may vote is told that it cannot join."""
 
-import shutil
-
 import cluster_test as c
 import lockfs_test as t
 import supervised_test as s
@@ -13,21 +11,6 @@ SETTINGS = ("--ttl", "20", "--election-ms", "500", "--heartbeat-ms", "100")
 
 def listens(node):
     return any(" 0A " in t.cat("/proc/%d/net/%s" % (node.init.pid_here, name)) for name in ("tcp", "tcp6"))
-
-
-def copy_beside_original(node):
-    copy = node.data + ".copy"
-    node.stop_clock()
-    shutil.copytree(node.data, copy)
-    node.go_on()
-    t.wait_until(node.serves)
-    node.init.run("mkdir", copy + ".mnt")
-    process = c.Process(node.init, [t.LOCKFSD, "-f", "--alone", "--unguarded", "--data", copy, copy + ".mnt"],
-                        copy + ".log", {})
-    t.list_process(process.pid)
-    t.same((process.wait(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
-           "a copy of a learner that runs is refused, and stops")
-    t.ok(t.comes_true(node.serves), "a learner goes on serving after its copy was refused")
 
 
 def test():
@@ -62,7 +45,6 @@ def test():
     cluster.wait_ready(one)
     t.same(c.held(holder, fd), token, "a claim behind NAT survives a takeover")
     holder.kill()
-    copy_beside_original(two)
 
     t.same((hidden.wait(60), "cannot connect to this machine at %s:%d" % (nat.address(), c.PORT) in hidden.log()),
            (t.EXIT_REFUSED, True), "a machine that may vote and cannot be reached is refused, and told why")

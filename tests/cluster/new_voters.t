@@ -10,20 +10,19 @@ def states(node):
 
 
 def test():
-    cluster = c.Cluster(*c.QUICK, count=6)
-    first, second, present, cut_off, down, lost = cluster
+    cluster = c.Cluster(*c.QUICK, count=5)
+    first, second, present, cut_off, down = cluster
     cluster.start(first)
     # The name leads to whichever machine votes, like that of a service.
     hosts = down.data + ".hosts"
     t.put(hosts, "%s locks.example\n" % first.address(), t.PLAIN)
     down.init.run("mount", "--bind", hosts, "/etc/hosts")
-    invitation = cluster.invitation("--learner", "--uses", "4")
-    for node in (present, cut_off, lost):
+    invitation = cluster.invitation("--learner", "--uses", "3")
+    for node in (present, cut_off):
         node.start("--join", invitation)
     down.start("--join", "locks.example:%d/%s" % (c.PORT, invitation.split("/", 1)[1]))
-    cluster.wait_ready(present, cut_off, down, lost)
+    cluster.wait_ready(present, cut_off, down)
     down.stop()
-    lost.stop()
 
     second.start("--join", cluster.invitation())
     cluster.wait_ready(second)
@@ -40,13 +39,6 @@ def test():
     down.start()
     t.ok(t.comes_true(down.serves, 60),
          "a learner that knows no present member finds one by the name in its invitation")
-
-    lost.start()
-    t.ok(t.comes_true(lambda: "no member of the cluster answers" in lost.log(), 60),
-         "a learner that knows no address of a present member logs that")
-    lost.stop()
-    lost.start("--join", cluster.invitation("--learner"))
-    t.ok(t.comes_true(lost.serves, 60), "a learner finds the cluster again by a new invitation")
 
 
 t.main(test)

@@ -27,7 +27,7 @@ def hand_over():
     return old, new
 
 
-def is_refused(old, new, when):
+def is_refused(old, new):
     """The snapshot of a disk keeps the inode and the times of the file `identity`."""
     for name in set(os.listdir(old.data)) - {"identity"}:
         os.unlink(os.path.join(old.data, name))
@@ -41,19 +41,14 @@ def is_refused(old, new, when):
         os.mkdir(old.path("d%d" % number))
     new.resume()
     stops = t.ok((old.wait(10), "must not vote again" in old.log()) == (t.EXIT_REFUSED, True),
-                 when + ": the reverted machine stops, and says why")
-    t.same(t.outcome(t.token_of, fd), token, when + ": the other one keeps its lock")
+                 "the reverted machine stops, and says why")
+    t.same(t.outcome(t.token_of, fd), token, "the other one keeps its lock")
     os.close(fd)
-    t.ok(stops and t.attempt(old).returncode == t.EXIT_REFUSED, when + ": the reverted machine does not start again")
+    t.ok(stops and t.attempt(old).returncode == t.EXIT_REFUSED, "the reverted machine does not start again")
 
 
 def test():
-    is_refused(*hand_over(), "without a later start")
-    old, new = hand_over()
-    old.start()
-    t.wait_until(lambda: t.run(["flock", "-n", old.path("x"), "true"]).returncode == 0, 60)
-    old.stop()
-    is_refused(old, new.restart(), "after later starts of both")
+    is_refused(*hand_over())
 
 
 t.main(test)

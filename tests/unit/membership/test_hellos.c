@@ -161,6 +161,18 @@ static void test_only_voter(void)
     }
 }
 
+static void test_outdated_rival(void)
+{
+    struct site *site = site_open(1, 1, 0);
+    struct machine **m = site->machines;
+    machine_stored(m[1], 2)->starts++;
+    machine_start(m[1]);
+    tap_ok(machine_hear(m[1], &m[2]->file, (struct cluster_view){9, 1}) == PEER_REFUSED_OUTDATED &&
+               !m[1]->run.has_stopped,
+           "the only voter runs on if the other one that claims the vote has an earlier start");
+    site_close(site);
+}
+
 static void test_removal(void)
 {
     struct site *site = site_open_running(3, 0, 1);
@@ -228,6 +240,7 @@ int main(void)
     test_copy_beside_original(4, "a learner");
     test_copy_after_votes_have_moved();
     test_only_voter();
+    test_outdated_rival();
     test_removal();
     test_writes_for_learner();
     test_moves();
