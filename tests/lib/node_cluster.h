@@ -107,7 +107,6 @@ struct nodes_server {
     struct node *node; /* NULL: it is down */
     void *memory;
     const char *failed;
-    bool is_mirrored; /* from its next start on, so that nodes_take_over() is possible */
     struct mirror *mirror;
     struct mirror_image *inherited;
 
@@ -121,6 +120,7 @@ struct nodes_server {
     uint32_t ttl_ms; /* `--ttl` */
     uint32_t format; /* the latest one that its daemon knows */
     uint64_t compare_ms;
+    bool is_mirrored; /* from its next start on, so that nodes_take_over() is possible */
     bool creates_default_directory;
     bool compares_dates; /* from its next start on; the test notes the dates in `peers` */
     /* The peers as the network layer reports them. They are up unless the test changes that. */
