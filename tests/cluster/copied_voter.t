@@ -57,25 +57,22 @@ def copy_of_running(cluster, victim):
 
 
 def with_later_entries(cluster, leader, victim):
+    """If a ping has reported the entry, there is a witness, and the copy catches up. Else it is refused."""
     copy = copy_of_running(cluster, victim)
-    last = victim.data + ".last"
     leader.eye().mkdir(leader.path("later"))
     t.ok(t.comes_true(lambda: "later" in victim.ls()), "the voter has applied an entry since the copy was made")
     victim.stop()
-    shutil.copytree(victim.data, last)
-    refused(cluster, victim, copy, "a copy of the last start's", "older copy")
-    outdated = victim.data + ".outdated"
-    shutil.move(victim.data, outdated)
-    shutil.move(last, victim.data)
-    victim.start()
-    cluster.wait_ready(victim)
-    t.ok(True, "the last data directory is accepted after a copy of the same start was refused")
-    victim.kill()
-    leader.kill()
     shutil.rmtree(victim.data)
-    shutil.move(outdated, victim.data)
-    t.same(victim.refused()[0], t.EXIT_REFUSED, "the copy is refused also when that leader is gone")
-    leader.start()
+    shutil.move(copy, victim.data)
+    before = len(victim.log())
+    victim.spawn()
+    t.ok(t.comes_true(lambda: any(words in victim.said(before) for words in ("was rolled back", "must not vote again")), 60),
+         "a copy of the last start says that it lacks entries")
+    if "was rolled back" in victim.said(before):
+        t.ok(t.comes_true(lambda: t.outcome(victim.serves) is True and "later" in victim.ls(), 60),
+             "a copy that lacks entries serves once it has them again")
+    else:
+        t.same((victim.wait(), victim.refused()[0]), (t.EXIT_REFUSED,) * 2, "a copy that lacks entries stops for good")
 
 
 def start_copy(machine, copy):
@@ -134,7 +131,7 @@ def test():
     beside_the_node(cluster, cluster.followers()[0])
     with_a_stale_voter(cluster, *cluster)
     with_a_later_start(cluster, cluster.followers()[0])
-    # Only the leader knows which entries a node has confirmed, so load must not cause an election.
+    # Without a witness only the leader knows which entries a node has confirmed, so load must not cause an election.
     cluster = c.Cluster("--ttl", "30", "--election-ms", "3000").start()
     leader = cluster.leader()
     with_later_entries(cluster, leader, cluster.others(leader)[0])

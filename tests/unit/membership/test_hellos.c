@@ -52,6 +52,16 @@ static void test_older_original(void)
     site_close(site);
 }
 
+static void test_forgotten_entries(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    machine_act(site->machines[2], (struct node_action){.type = NODE_ACTION_OUTDATED});
+    tap_ok(is_refused_for_good(site->machines[2]),
+           "a voter that lacks what it has confirmed stops, and starts no more even if it meets "
+           "nobody");
+    site_close(site);
+}
+
 /* One member claims again and again that node 1 has started later. */
 static void test_wrong_member(uint64_t liar, const char *what)
 {
@@ -232,6 +242,7 @@ int main(void)
 {
     test_count_of_starts();
     test_older_original();
+    test_forgotten_entries();
     test_wrong_member(3, "one voter");
     test_wrong_member(4, "a spare");
     test_wrong_member(5, "a learner");
