@@ -637,9 +637,10 @@ def installs(_):
     """make install, with the manual and the completion."""
     root = os.path.join(t.base(), "root")
     clean = {key: value for key, value in os.environ.items() if not key.startswith("MAKE")}
-    result = t.run(["make", "-s", "-C", t.REPOSITORY, "BUILD=" + t.BUILD, "-o",
-                    t.BUILD + "/lockfsd", "-o", t.BUILD + "/lockfs", "install", "DESTDIR=" + root,
-                    "PREFIX=/usr"], env=clean)
+    built = os.stat(t.BUILD + "/flags").st_mtime_ns
+    result = t.run(["make", "-s", "-C", t.REPOSITORY, "BUILD=" + t.BUILD, "--old-file=all", "install",
+                    "DESTDIR=" + root, "PREFIX=/usr"], env=clean)
+    t.same(os.stat(t.BUILD + "/flags").st_mtime_ns, built, "this test leaves the build alone, which other tests use")
     t.same((result.returncode, result.stderr), (0, ""), "make install succeeds")
     installed = sorted(os.path.relpath(os.path.join(where, name), root + "/usr")
                        for where, _, names in os.walk(root) for name in names)
