@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -60,7 +61,9 @@ static struct fresh fresh_node(uint8_t boot)
                                  .file_inode = 1,
                                  .ttl_ms = 10000,
                                  .op_timeout_ms = 5000};
-    struct fresh fresh = {.memory = calloc(1, node_size(&fixture_limits))};
+    /* Thousands of nodes are made, and ASan would mark every byte of each that calloc() gives. */
+    struct fresh fresh = {.memory = mmap(NULL, node_size(&fixture_limits), PROT_READ | PROT_WRITE,
+                                         MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)};
     fresh.node = node_init(fresh.memory, &fixture_limits, &config);
     return fresh;
 }
@@ -76,7 +79,7 @@ static int load(const struct disk *disk, const char *directory, struct snapshot_
     int error = snapshot_load(disk, directory, fresh.node, ret_info, message, sizeof message);
     if (!error)
         *ret_digest = lock_table_digest(node_table(fresh.node));
-    free(fresh.memory);
+    munmap(fresh.memory, node_size(&fixture_limits));
     return error;
 }
 
@@ -116,7 +119,7 @@ static void test_round_trip(void)
         records++, last = len;
     tap_ok(last > 10 && memmem(record, last, "test", 4),
            "a snapshot has the process that lost a claim");
-    free(fresh.memory);
+    munmap(fresh.memory, node_size(&fixture_limits));
 
     fresh = fresh_node(7);
     snapshot_load(calls, DIRECTORY, fresh.node, &info, message, sizeof message);
@@ -126,7 +129,7 @@ static void test_round_trip(void)
         records_after_boot++;
     tap_equal(records_after_boot, records - 1,
               "the process that lost a claim is forgotten after a boot");
-    free(fresh.memory);
+    munmap(fresh.memory, node_size(&fixture_limits));
 
     powerless_disk_free(disk);
     fixture_close(fixture);
