@@ -77,9 +77,9 @@ ifeq ($(origin CFLAGS),file)
 $(foreach folder,tests ahead counted large mutants,$(BUILD)/$(folder)/%.o): private CFLAGS = -O1 -g1
 $(BUILD)/tests/unit/%.o: private CFLAGS = $(if $(SANITIZE),-O0,-O1) -g1
 endif
-# gold links the many unit tests in half the time.
+# gold links the many unit tests in half the time, but warns of the symbols of clang's ASan.
 $(unit_tests): private required_ldflags += $(fast_linker)
-fast_linker := $(call if_known,-fuse-ld=gold)
+fast_linker := $(if $(SANITIZE),,$(call if_known,-fuse-ld=gold))
 
 $(testlib): $(lib_o) tests/lib $(BUILD)/flags
 	$(archive)
@@ -208,7 +208,7 @@ in_order    = $(call with_sysctl,$(1)) $(filter-out $(call with_sysctl,$(1)),$(1
 
 programs_of  = $(patsubst tests/unit/%.c,$(BUILD)/tests/unit/%,$(1))
 listed       = $(call programs_of,$(wildcard $(shell awk '/^tests/ && /$(1)/ { print $$1 }' tests/long_tests)))
-long_tests  := $(call listed,)
+long_tests  := $(call listed,) $(filter-out $(call listed,),$(wildcard tests/sim/*.t tests/raft/*.t))
 short        = $(filter-out $(long_tests),$(1))
 daemon_tests := $(wildcard tests/cluster/*.t tests/mount/*.t)
 # These depend on no real clock, so they may be held up for any time.
