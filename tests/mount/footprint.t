@@ -15,9 +15,9 @@ CHARGED_SANITIZED_KIB = 200 << 10
 SECONDS = 3
 WAKEUPS = 5
 
-CYCLES, PROCESSES = 20000 if t.FULL else 5000, 8
+CYCLES, PROCESSES = 20000, 8
 # Tables that are large and thinly used get their pages one by one, by chance.
-WARM_UP, MEASURED = 3, 5
+WARM_UP, MEASURED = 3, 5 if t.FULL else 2
 GROWTH_KIB = 4096
 PROCESSES_KNOWN = 128  # fs/base/limits.h
 
@@ -92,7 +92,7 @@ def churn(node):
 
 
 def no_growth():
-    """Memory stays the same over 25,000 operations, and with FULL=1 over 100,000."""
+    """Memory stays the same over 40,000 operations, and with FULL=1 over 100,000."""
     # What ASan keeps back after free() would look like a leak.
     options = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
     node = t.Node(environment={"ASAN_OPTIONS": options}).start()
