@@ -75,7 +75,6 @@ pure_c     := fs/node.c $(wildcard $(patsubst %,fs/%/*.c,base wire state state/*
 # What is not shipped is compiled in half the time, unless the user has chosen the flags.
 ifeq ($(origin CFLAGS),file)
 $(foreach folder,tests ahead counted large mutants,$(BUILD)/$(folder)/%.o): private CFLAGS = -O1 -g1
-$(BUILD)/tests/unit/%.o: private CFLAGS = $(if $(SANITIZE),-O0,-O1) -g1
 endif
 # gold links the many unit tests in half the time, but warns of the symbols of clang's ASan.
 $(unit_tests): private required_ldflags += $(fast_linker)
