@@ -12,8 +12,12 @@
  */
 #include "internal.h"
 
-static void lose_unknown_tail(struct raft *raft)
+/* Votes that were cast or promised before are void, since they were unconditional. */
+static void lose_unknown_tail(struct raft *raft, struct raft_actions *actions)
 {
+    if (raft->role != RAFT_FOLLOWER)
+        raft__become_follower(raft, raft->term, actions);
+    raft->owed_vote = 0;
     raft->disk = RAFT__DISK_DOUBTFUL;
     raft->high_water_index = raft->high_water_term = UINT64_MAX;
 }
@@ -27,14 +31,14 @@ void raft__on_witnessed(struct raft *raft, uint64_t index, uint64_t term,
     if (raft->disk == RAFT__DISK_CURRENT || raft->disk == RAFT__DISK_PAUSED)
         raft__become_failed(raft, RAFT__FAILURE_FORGOTTEN, actions);
     else
-        lose_unknown_tail(raft);
+        lose_unknown_tail(raft, actions);
 }
 
 /* Without a boot, the disk has lost acknowledged writes, and may do so again. */
 void raft__on_unknown_confirmation(struct raft *raft, struct raft_actions *actions)
 {
     if (raft->disk == RAFT__DISK_DOUBTFUL)
-        lose_unknown_tail(raft);
+        lose_unknown_tail(raft, actions);
     else
         raft__become_failed(raft, RAFT__FAILURE_FORGOTTEN, actions);
 }
@@ -46,9 +50,12 @@ void raft__on_caught_up(struct raft *raft)
     raft->disk = RAFT__DISK_CURRENT;
 }
 
-/* A machine that is rolled back with its memory does not boot, but its clock has missed time. */
-void raft__doubt_after_pause(struct raft *raft)
+/* A machine that is rolled back with its memory does not boot, but its clock has missed time. A
+ * leader may have been replaced in that time, and the voters that know it may be rolled back. */
+void raft__doubt_after_pause(struct raft *raft, struct raft_actions *actions)
 {
+    if (raft->role == RAFT_LEADER && !raft__is_only_voter(raft))
+        raft__become_follower(raft, raft->term, actions);
     if (raft->disk != RAFT__DISK_DOUBTFUL)
         raft->disk = RAFT__DISK_PAUSED;
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client-tools/base/display.h"
 #include "client-tools/control/member_list.h"
@@ -364,18 +365,21 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
 static void add_queue(struct page *page, const struct top *top, const struct top_lock *lock,
                       size_t end)
 {
-    add(page, TOP_BOLD, "%-7s %6s %-9s  %-12s %7s %-8s %6s  %s", "", "SINCE", "MODE", "MACHINE",
-        "PID", "USER", "TOKEN", "COMMAND");
+    int token_width = 6;
+    for (size_t i = lock->begin; i < lock->begin + lock->holders; i++)
+        token_width = MAX(token_width, (int)strlen(top->claims[i].row.columns[COLUMN_TOKEN]));
+    add(page, TOP_BOLD, "%-7s %6s %-9s  %-12s %7s %-8s %*s  %s", "", "SINCE", "MODE", "MACHINE",
+        "PID", "USER", token_width, "TOKEN", "COMMAND");
     for (size_t i = lock->begin;
          i < lock->begin + lock->holders + lock->waiters && page->count < end; i++) {
         const struct listed_claim *claim = &top->claims[i];
         char *const *columns = claim->row.columns;
         char manual[64];
         print_manual(manual, sizeof manual, &claim->row);
-        add(page, TOP_PLAIN, "%-7s %6s %-9s  %-12.12s %7s %-8s %6s  %s%s%s",
+        add(page, TOP_PLAIN, "%-7s %6s %-9s  %-12.12s %7s %-8s %*s  %s%s%s",
             claim->waits ? "waits" : "holds", display_seconds(claim->row.seconds).text,
             columns[COLUMN_MODE], claim->row.node, columns[COLUMN_PID], row_user(&claim->row),
-            columns[COLUMN_TOKEN], manual, name_of(&claim->row),
+            token_width, columns[COLUMN_TOKEN], manual, name_of(&claim->row),
             claim->row.deadlock  ? " deadlock"
             : claim->row.standby ? " standby"
             : claim->row.ended   ? " ended"

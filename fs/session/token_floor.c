@@ -17,14 +17,19 @@ static uint64_t tokens_per_ms(uint64_t term, uint64_t token)
     return token / term >= 500 ? 1000 : LIMIT_TOKENS_PER_MS;
 }
 
-static uint64_t floor_by_term(const struct raft *raft, uint64_t token)
+static uint64_t floor_by_term(const struct raft *raft, uint64_t token, int64_t date_ms)
 {
     const uint64_t term = raft_get_term(raft);
     const bool is_date = term >= DATE_MS_MIN && term <= RAFT_DATE_MS_MAX;
     const uint64_t rate = tokens_per_ms(term, token);
     const uint64_t by_date = is_date ? term * rate : 0;
-    if (raft_has_leapt(raft))
-        return by_date > token ? by_date : token + LIMIT_TOKEN_GAP;
+    if (raft_has_leapt(raft)) {
+        /* The clock is behind now, or was ahead at an earlier leap. */
+        const bool is_date_useless =
+            by_date <= token || (int64_t)term - LIMIT_DATE_ERROR_MS > date_ms;
+        return is_date_useless && by_date < token + LIMIT_TOKEN_GAP ? token + LIMIT_TOKEN_GAP
+                                                                    : by_date;
+    }
     /* Ordinary elections raise the term too, but by far less than a leap. */
     return by_date > token + rate * RAFT_TERM_LEAP / 2 ? by_date : 0;
 }
@@ -42,7 +47,7 @@ void session__skip_lost_tokens(struct session *session)
     const struct raft *raft = replica_raft(session->replica);
     struct lock_table_counts counts;
     lock_table_get_counts(session->table, &counts);
-    const uint64_t by_term = floor_by_term(raft, counts.token);
+    const uint64_t by_term = floor_by_term(raft, counts.token, session->step->wall_ms);
     const uint64_t by_tail = floor_by_lost_tail(raft, &counts);
     struct command command = {.type = COMMAND_TOKEN_FLOOR,
                               .cluster.token_floor = by_term > by_tail ? by_term : by_tail};

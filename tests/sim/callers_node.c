@@ -286,6 +286,7 @@ void callers_notice(struct server *server, const struct node_notice *notice)
                        !members_has_left(server));
 
     switch (notice->type) {
+    case NODE_NOTICE_GRANT_IN_DOUBT:
     case NODE_NOTICE_SESSION_LAPSED:
         sim->stats->sessions_lapsed++;
         callers_of(server)->lapses++;

@@ -219,6 +219,81 @@ static void test_pause(void)
     nodes_close(nodes);
 }
 
+static void test_entry_from_before_leap(void)
+{
+    struct nodes_file first;
+    struct nodes_file second;
+    uint64_t lost = 0;
+    begin(3);
+    nodes_lead(nodes, 3);
+    nodes_open_file(nodes, 3, "job", "second", PID + 1, &second);
+    nodes_end_loans(nodes);
+    nodes_copy(nodes, 2, OLD_DISK);
+    nodes_cut(nodes, 3);
+    const uint32_t slot = nodes_ask_flock(nodes, &second, NODE_FLOCK_EXCLUSIVE, true, PID + 1);
+    nodes_elect(nodes, 3);
+    nodes_claim(nodes, 1, "job", "first", PID, &first);
+    nodes_token(nodes, &first, &lost);
+    nodes_cut(nodes, 1);
+    roll_back(2);
+    nodes_heal(nodes, 3);
+    const int answer = nodes_wait(nodes, 3, slot, 5000);
+    tap_ok(nodes_noticed(nodes, 3, NODE_NOTICE_GRANT_IN_DOUBT),
+           "a former leader commits its old request in the place of a lost grant");
+    uint64_t token = 0;
+    if (answer == 0)
+        nodes_token(nodes, &second, &token);
+    tap_ok(lost && answer != -EINPROGRESS && (answer != 0 || token > lost),
+           "the caller of the old request does not get the lost token (%d)", answer);
+    nodes_close(nodes);
+}
+
+static void test_paused_leader(void)
+{
+    begin(3);
+    nodes_lead(nodes, 3);
+    nodes_copy(nodes, 2, OLD_DISK);
+    nodes_cut(nodes, 3);
+    nodes_stop(nodes, 3);
+    const uint64_t stopped_ms = nodes_at(nodes, 3)->now_ms;
+    nodes_run(nodes, 3000);
+    const uint64_t last = grant_some(1);
+    nodes_cut(nodes, 1);
+    roll_back(2);
+    nodes_run(nodes, 20000);
+    const uint64_t missed_ms = nodes_at(nodes, 3)->now_ms - stopped_ms;
+    nodes_at(nodes, 3)->now_ms = stopped_ms;
+    nodes_heal(nodes, 3);
+    nodes_continue(nodes, 3);
+    nodes_event(nodes, 3,
+                &(struct node_event){.type = NODE_EVENT_TURN_END, .paused_ms = missed_ms});
+    nodes_run(nodes, 3000);
+    tap_ok(last && next_token(3) > last,
+           "a leader whose machine was paused all the while repeats no token");
+    const uint64_t token = next_token(3);
+    nodes_crash(nodes, 2, false);
+    nodes_at(nodes, 2)->has_booted = false;
+    nodes_start(nodes, 2);
+    nodes_run(nodes, 5000);
+    tap_ok(next_token(3) == token + 1, "a later election does not count that pause again");
+    nodes_close(nodes);
+}
+
+static void test_clock_once_ahead(void)
+{
+    begin(1);
+    nodes_at(nodes, 1)->wall_ahead_ms = 86400000;
+    boot(1);
+    nodes_run(nodes, 2000);
+    nodes_at(nodes, 1)->wall_ahead_ms = 0;
+    const uint64_t first = next_token(1);
+    boot(1);
+    nodes_run(nodes, 2000);
+    tap_ok(next_token(1) > first + LIMIT_TOKEN_GAP,
+           "a clock that was ahead does not shorten the next leap");
+    nodes_close(nodes);
+}
+
 static void test_memory_rolled_back(void)
 {
     begin(3);
@@ -241,6 +316,9 @@ int main(void)
     test_dead_voter_and_boot();
     test_only_voter();
     test_pause();
+    test_entry_from_before_leap();
+    test_paused_leader();
+    test_clock_once_ahead();
     test_memory_rolled_back();
     return tap_done();
 }
