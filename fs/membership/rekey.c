@@ -11,7 +11,8 @@
  * Several voters may make a change at once. A member keeps each key that it has confirmed until it
  * uses a later one, or knows that the change was given up. If it has no room, it confirms no more.
  *
- * A learner is offered only its own next key. It can neither begin nor prevent a change.
+ * A learner is offered only its own next key. It can neither begin nor prevent a change. A spare
+ * begins one only if there are no learners, since they do not connect to it.
  */
 #include <sys/param.h>
 
@@ -45,14 +46,29 @@ static bool store_new_key(struct membership *membership, struct peer_key *ret_ke
     return membership__take_offer(membership, ret_key);
 }
 
+/* Returns NULL if this node can offer a key to all members that are up. */
+static const char *why_not_now(const struct membership *membership)
+{
+    if (membership->rekey.key.number)
+        return "a new key is being handed out already";
+    /* A node that is cut off may not know who votes. */
+    const char *problem = node_log_problem(membership->node);
+    if (problem || is_voter(membership, membership->cluster.id))
+        return problem;
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (member->stored->learner)
+            return "this machine is a spare, and learners connect only to voters: change the key "
+                   "on a voter";
+    return NULL;
+}
+
 void membership__begin_rekey(struct membership *membership, uint64_t handle)
 {
     static const struct command withdraw_invitations = {.type = COMMAND_INVITE};
     struct rekey rekey = {.handle = handle};
-    /* A node that is cut off may not know who votes. */
-    const char *problem = membership->rekey.key.number ? "a new key is being handed out already"
-                                                       : node_log_problem(membership->node);
     membership__follow_all(membership);
+    const char *problem = why_not_now(membership);
     if (!problem && !membership__has_room_for_key(membership))
         problem = KEYS_ARE_OPEN;
     if (!problem && !store_new_key(membership, &rekey.key))

@@ -191,6 +191,22 @@ static void test_room_for_offers(void)
     site_close(site);
 }
 
+static void test_spare(uint32_t learners)
+{
+    struct site *site = site_open_running(3, 1, learners);
+    struct machine *spare = site->machines[4];
+    rekey(spare);
+    site_run(site, CONFIRM_MS);
+    if (learners)
+        tap_ok(spare->run.task == TASK_FAILED && strstr(spare->run.answer, "on a voter") &&
+                   newest_of(spare) == SITE_FIRST_KEY,
+               "a spare refuses a change, since it would lock out the learners");
+    else
+        tap_ok(spare->run.task == TASK_DONE && key_of(spare) > SITE_FIRST_KEY,
+               "a spare changes the key of a cluster without learners");
+    site_close(site);
+}
+
 int main(void)
 {
     test_change();
@@ -201,5 +217,7 @@ int main(void)
     test_overlapping_changes(false);
     test_overlapping_changes(true);
     test_room_for_offers();
+    test_spare(0);
+    test_spare(1);
     return tap_done();
 }
