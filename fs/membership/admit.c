@@ -152,13 +152,15 @@ void membership_stranger(struct membership *membership, const char *address,
         membership__answer_with_voters(membership, answer);
         return;
     }
-    struct cluster_member member = *cluster_member(theirs, theirs->id);
+    /* Its start and generation are taken when its hello is accepted, as those of any member. */
+    const struct cluster_member *said = cluster_member(theirs, theirs->id);
+    struct cluster_member member = {
+        .id = said->id, .identity = said->identity, .learner = hello->learner};
     struct member_view record;
-    member.learner = hello->learner;
     if (lock_table_get_member(node_table(membership->node), member.id, &record))
         member.identity = record.identity;
     if (member.learner)
         membership__host_of(address, member.address);
-    if (member.learner || membership__address_of(member.address, address, member.address))
+    if (member.learner || membership__address_of(said->address, address, member.address))
         membership__add_member(membership, &member);
 }

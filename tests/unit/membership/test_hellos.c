@@ -238,6 +238,25 @@ static void test_moves(void)
     site_close(site);
 }
 
+static void test_generation_of_stranger(void)
+{
+    struct site *site = site_open(3, 0, 0);
+    struct machine **m = site->machines;
+    struct peer_hello hello = {.from = 3, .to = 1, .credential = SITE_FIRST_KEY};
+    struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
+    m[1]->file.members_count = 2;
+    machine_stored(m[3], 3)->generation = 5;
+    machine_start(m[1]);
+    machine_start(m[3]);
+    membership_make_hello(m[3]->run.membership, &hello);
+    membership_stranger(m[1]->run.membership, "10.0.0.3", &hello, &answer);
+    membership_hello(m[1]->run.membership, "10.0.0.3", &hello, &answer);
+    const struct cluster_member *stored = cluster_member(&m[1]->file, 3);
+    tap_ok(answer.refusal == PEER_WELCOME && stored && stored->generation == 5,
+           "the generation of a member that was unknown is stored before its hello is answered");
+    site_close(site);
+}
+
 int main(void)
 {
     test_count_of_starts();
@@ -255,5 +274,6 @@ int main(void)
     test_removal();
     test_writes_for_learner();
     test_moves();
+    test_generation_of_stranger();
     return tap_done();
 }
