@@ -191,6 +191,15 @@ static void take_description(struct membership *membership, struct member *membe
         member->announced_address[0] = '\0';
 }
 
+/* A copy that waits for consent answers nothing. While this node dials it in place of the original
+ * that has come back, the original gets no vote and no entry from here. */
+static void prefer_original(struct membership *membership, const struct member *member)
+{
+    if (is_connected(membership, member->id) && !member->leads_to_original &&
+        member->announced_address[0])
+        membership__move_member(membership, member, member->announced_address);
+}
+
 /* Two nodes each believe that they are the only voter. One of them was reverted to a time when it
  * had the vote, so both must doubt their data. */
 static enum peer_refusal refuse_rival(struct membership *membership, struct member *rival,
@@ -232,6 +241,8 @@ static enum peer_refusal check_hello(struct membership *membership, struct membe
         membership__hear_witness(membership, from, sender.receiver_progress);
         if (!address || from->stored->learner)
             from->leads_to_original = !sender.is_copy;
+        else if (!sender.is_copy)
+            prefer_original(membership, from);
         /* Only a welcome shows that the member has checked a hello of this node. */
         if (!address)
             take_assessment(membership, from, assessment, NULL);

@@ -238,6 +238,26 @@ static void test_moves(void)
     site_close(site);
 }
 
+static void test_original_behind_copy(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    struct machine *copy = site_copy(m[3]);
+    machine_cut(m[3]);
+    copy->config.listen = "10.0.0.50:7101";
+    machine_start(copy);
+    machine_dial(copy, m[1]);
+    machine_ping(copy, m[1]);
+    machine_dial(m[1], copy);
+    tap_ok(strcmp(machine_stored(m[1], 3)->address, "10.0.0.50:7101") == 0,
+           "a copy is looked for at its own address while its original is away");
+    machine_dial(m[3], m[1]);
+    machine_ping(m[3], m[1]);
+    tap_ok(strcmp(machine_stored(m[1], 3)->address, "10.0.0.3:7101") == 0,
+           "an original that comes back is dialled in place of a copy that still waits");
+    site_close(site);
+}
+
 static void test_generation_of_stranger(void)
 {
     struct site *site = site_open(3, 0, 0);
@@ -274,6 +294,7 @@ int main(void)
     test_removal();
     test_writes_for_learner();
     test_moves();
+    test_original_behind_copy();
     test_generation_of_stranger();
     return tap_done();
 }
