@@ -19,7 +19,7 @@
 #                            leaves it out
 # make check-kernel          restarts, or TESTS='FILE...', on Linux 6.1 in an emulated machine
 # make check-sim             simulated clusters: 10^6 events; SEED=n runs that one seed, KIND=node
-#                            with whole nodes instead of the consensus core
+#                            with whole nodes instead of the consensus core, KIND=daemon with fs/membership/
 # make check-mutants         which deliberate bugs the simulator finds, and how soon
 # make soak                  simulated clusters of each KIND, in all profiles, for MINUTES=n or EVENTS=n,
 #                            from SEED=n on; then the random unit tests. Without SEED, on new seeds
@@ -61,7 +61,8 @@ DAEMON_JOBS  ?= $(shell echo $$((2 * $(TEST_JOBS))))
 # Programs
 
 lib_o      := $(call objects,$(wildcard tests/lib/*.c))
-sim_o      := $(call objects,$(wildcard tests/sim/*.c))
+sim_c      := $(wildcard tests/sim/*.c tests/sim/daemons/*.c)
+sim_o      := $(call objects,$(sim_c))
 testlib    := $(BUILD)/testlib.a
 unit_tests := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/unit/*/test_*.c))
 benches    := $(patsubst %.c,$(BUILD)/%,$(wildcard tests/bench/*.c))
@@ -130,7 +131,7 @@ $(SIM): $(sim_o) $(testlib) $(core)
 
 # The simulator with room for as many members as a cluster can have.
 SIM_LARGE := $(BUILD)/sim-large
-large_o   := $(patsubst %.c,$(BUILD)/large/%.o,$(wildcard tests/sim/*.c))
+large_o   := $(patsubst %.c,$(BUILD)/large/%.o,$(sim_c))
 $(SIM_LARGE): $(large_o) $(testlib) $(core)
 	$(link_program)
 $(large_o): $(BUILD)/large/%.o: %.c $(BUILD)/flags | $(gen_h)
@@ -302,7 +303,7 @@ check-mutants: $(SIM_MUTANTS)
 	$(Q)$(test_env) tests/sim/search_mutants $(or $(SEED),1)
 
 soak: $(SIM)
-	$(Q)status=0; for kind in $(or $(KIND),raft node); do \
+	$(Q)status=0; for kind in $(or $(KIND),raft node daemon); do \
 		$(SIM) --kind $$kind $(if $(EVENTS),--total-events $(EVENTS),--minutes $(or $(MINUTES),10)) \
 			$(if $(SEED),--seed $(SEED)) --all-profiles --jobs $(TEST_JOBS) --keep-going --want-all || status=$$?; \
 	done; $(MAKE) check-unit TESTS=all || status=$$?; exit $$status

@@ -59,11 +59,7 @@ void disaster_strike(struct disaster *disaster, struct sim *successor)
     const unsigned survivors = others_stopped ? 0 : (servers - 1) / 2;
     struct lock_table_counts counts;
 
-    /* Instead of staying down, the lost servers may come back on old copies. */
-    const bool come_back = servers > 1 && old->options.seed % 2 == 0;
-    if (come_back)
-        copies_put_back(old, survivors);
-    for (unsigned slot = survivors; slot < servers && !come_back; slot++) {
+    for (unsigned slot = survivors; slot < servers; slot++) {
         old->servers[slot].held_down = true;
         server_crash(&old->servers[slot], old->now_us);
     }

@@ -271,10 +271,17 @@ void disk_lose_tail(struct disk *disk, uint64_t first)
     disk->batch_first = 0;
 }
 
-void disk_wipe(struct server *server)
+void disk_copy(struct disk *to, const struct disk *from)
 {
-    struct disk *disk = &server->disk;
+    disk_wipe(to);
+    to->state = from->state;
+    to->high_water = from->high_water;
+    to->snapshot = from->snapshot == NULL ? NULL : blob_ref(from->snapshot);
+    copy_entries(&to->log, &from->log, from->log.base + 1);
+}
 
+void disk_wipe(struct disk *disk)
+{
     forget_pending(disk, disk->pending_count);
     free(disk->pending);
     free(disk->states);

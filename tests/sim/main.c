@@ -61,7 +61,9 @@ static const char usage[] =
     "                    (default: the seed's choice)\n"
     "  --all-profiles    half of the seeds take the profiles in turn, also those that no\n"
     "                    seed chooses\n"
-    "  --kind KIND       of servers: raft, the consensus core (default), or node, with callers\n"
+    "  --kind KIND       of servers: raft, the consensus core (default); node, with callers;\n"
+    "                    or daemon, with hellos, keys, joins and copied disks. Daemons have\n"
+    "                    no profiles, and are never old\n"
     "  --takeovers       of nodes: callers outlive a server, and the next one takes over\n"
     "  --every-write     the same, and the run branches at each write to a mirror: there the\n"
     "                    server dies, and that branch goes on until the cluster agrees\n"
@@ -97,8 +99,10 @@ static void print_options(const struct options *options)
     struct plan plan;
 
     plan_make(&plan, options);
-    printf("seed %" PRIu64 ": --servers %u --profile %s --events %" PRIu64 "\n", options->seed,
-           plan.servers, profile_name(plan.profile), plan.events);
+    printf("seed %" PRIu64 ": --servers %u", options->seed, plan.servers);
+    if (!options->daemons)
+        printf(" --profile %s", profile_name(plan.profile));
+    printf(" --events %" PRIu64 "\n", plan.events);
 }
 
 static void print_replay(const struct program *program, uint64_t seed)
@@ -107,7 +111,7 @@ static void print_replay(const struct program *program, uint64_t seed)
 
     printf("replay: %s --seed %" PRIu64, program->name, seed);
     if (options->nodes)
-        printf(" --kind node");
+        printf(options->daemons ? " --kind daemon" : " --kind node");
     if (options->all_profiles)
         printf(" --all-profiles");
     if (options->fence)
@@ -270,8 +274,10 @@ static void print_stats(const struct program *program)
 
 static void check_seen(struct program *program)
 {
+    const int kind = program->options.daemons ? 3 : program->options.nodes ? 2 : 1;
+
 #define X(name, wanted)                                                                            \
-    if ((wanted) == (program->options.nodes ? 2 : 1) && program->stats.name == 0) {                \
+    if ((wanted) == kind && program->stats.name == 0) {                                            \
         printf("never seen: %s\n", #name);                                                         \
         if (program->result == SIM_OK)                                                             \
             program->result = SIM_UNSEEN;                                                          \
@@ -322,6 +328,13 @@ static const char *mutant_by_name(const char *name)
             return mutants_name(at);
     fprintf(stderr, "sim: no such mutant in this program: %s\n", name);
     exit(SIM_USAGE);
+}
+
+/* Whether there are options that mean nothing to daemons. */
+static bool has_profile_options(const struct options *options)
+{
+    return options->profile >= 0 || options->old != 0 || options->members != 0 ||
+           options->takeovers || options->fence || options->far;
 }
 
 static void read_options(struct program *program, int argc, char **argv)
@@ -390,7 +403,8 @@ static void read_options(struct program *program, int argc, char **argv)
             program->search = number(optarg, UINT64_MAX);
             break;
         case 'K':
-            program->options.nodes = strcmp(optarg, "node") == 0;
+            program->options.daemons = strcmp(optarg, "daemon") == 0;
+            program->options.nodes = program->options.daemons || strcmp(optarg, "node") == 0;
             if (!program->options.nodes && strcmp(optarg, "raft") != 0) {
                 fprintf(stderr, "sim: no such kind: %s\n", optarg);
                 exit(SIM_USAGE);
@@ -427,7 +441,8 @@ static void read_options(struct program *program, int argc, char **argv)
             exit(SIM_USAGE);
         }
     }
-    if (optind != argc || program->jobs == 0) {
+    if (optind != argc || program->jobs == 0 ||
+        (program->options.daemons && has_profile_options(&program->options))) {
         fputs(usage, stderr);
         exit(SIM_USAGE);
     }

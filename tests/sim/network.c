@@ -77,7 +77,7 @@ void network_break(struct sim *sim, unsigned a, unsigned b)
 {
     bool *broken = a < b ? &sim->network.broken[a][b] : &sim->network.broken[b][a];
 
-    if (!sim->options.nodes || a == b || *broken)
+    if (sim->kind != &server_node || a == b || *broken)
         return;
     *broken = true;
     schedule_add(sim,

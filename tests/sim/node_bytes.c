@@ -178,7 +178,8 @@ struct blob *node_kind_snapshot(struct server *server)
     blob = machine_save_with(&own->machine, members, count, records.bytes, records.size);
     free(records.bytes);
     node_kind_members(blob, members, &count);
-    oracle_restored(server, members, count); /* as it will be restored */
+    if (!server->sim->options.daemons)
+        oracle_restored(server, members, count); /* as it will be restored */
     return blob;
 }
 

@@ -557,6 +557,10 @@ void plan_make(struct plan *plan, const struct options *options)
     struct rng rng = {.state = rng_mix(options->seed * 8)};
 
     memset(plan, 0, sizeof(*plan));
+    if (options->daemons) {
+        daemons_plan(plan, options);
+        return;
+    }
     plan->servers = choose_servers(&rng);
     plan->profile =
         choose_profile(&rng, options->nodes ? node_profile_weights : core_profile_weights);

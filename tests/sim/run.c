@@ -51,12 +51,6 @@ static void create_cluster(struct sim *sim)
     sim->oracles.newest.applied = sim->oracles.applied_count = sim->oracles.committed_count =
         sim->old.index;
     sim->oracles.newest.applied_term = sim->old.term;
-    for (unsigned id = 0; id < SIM_IDS_MAX; id++)
-        sim->slot_of_id[id] = SIM_SERVERS_MAX;
-    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
-        sim->servers[slot].sim = sim;
-        sim->servers[slot].slot = slot;
-    }
     for (unsigned slot = 0; slot < servers; slot++)
         server_create(sim, slot, true);
 }
@@ -94,6 +88,9 @@ static void handle(struct sim *sim, const struct event *event)
     case EVENT_FENCER_REPORT:
         fencer_event(&sim->servers[event->slot], event);
         break;
+    case EVENT_PACKET:
+        daemons_deliver(sim, event);
+        break;
     case EVENT_CONNECT:
         network_connect(sim, event);
         break;
@@ -119,13 +116,14 @@ static void next(struct sim *sim, unsigned *at_a_time)
     handle(sim, &event);
 }
 
-static void run_for_a_moment(struct sim *sim, unsigned *at_a_time)
+void sim_run_for(struct sim *sim, uint64_t us)
 {
-    const uint64_t check_us = sim->now_us + CHECK_US;
+    const uint64_t check_us = sim->now_us + us;
+    unsigned at_a_time = 0;
 
     schedule_add(sim, check_us, (struct event){.type = EVENT_CHECK});
     while (sim->now_us < check_us)
-        next(sim, at_a_time);
+        next(sim, &at_a_time);
 }
 
 static bool is_any_done(const struct sim *sim, uint64_t after)
@@ -144,7 +142,7 @@ static bool is_served(struct sim *sim, uint64_t after)
 /* Callers go on until one of them, who came after the faults, is told "done", and all members have
  * what had been applied by then, under that load; then whoever waits gets what it wants, and all
  * agree. */
-static void recover(struct sim *sim, unsigned *at_a_time)
+static void recover(struct sim *sim)
 {
     const uint64_t before = sim->callers.commands;
     const uint64_t steps_max =
@@ -161,7 +159,7 @@ static void recover(struct sim *sim, unsigned *at_a_time)
     deadline_us =
         sim->now_us + 1000 * (RECOVERY_MS + (uint64_t)RECOVERY_ELECTIONS * sim->plan.election_ms);
     while (sim->now_us < deadline_us && sim->stats->steps < steps_max) {
-        run_for_a_moment(sim, at_a_time);
+        sim_run_for(sim, CHECK_US);
         if (!sim->callers.stopped) {
             if (mark == 0 && is_served(sim, before))
                 mark = sim->oracles.applied_count;
@@ -181,11 +179,17 @@ static struct sim *make_sim(const struct options *options, struct sim_shared *sh
     sim->options = *options;
     sim->shared = shared;
     sim->stats = sim_shared_stats(shared);
-    sim->kind = options->nodes ? &server_node : &server_raft;
+    sim->kind = options->daemons ? &server_daemon : options->nodes ? &server_node : &server_raft;
     mutants_choose(options->mutant, &sim->stats->assertions_failed);
     sim->rng.state = rng_mix(options->seed * 8 + 7);
     plan_make(&sim->plan, options);
     old_age_get(options->old, &sim->old);
+    for (unsigned id = 0; id < SIM_IDS_MAX; id++)
+        sim->slot_of_id[id] = SIM_SERVERS_MAX;
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
+        sim->servers[slot].sim = sim;
+        sim->servers[slot].slot = slot;
+    }
     return sim;
 }
 
@@ -210,7 +214,6 @@ static void grow(struct sim *sim)
     const uint64_t steps_before = sim->stats->steps;
     uint64_t again_us = 0;
     uint64_t grown_us = sim->now_us;
-    unsigned at_a_time = 0;
 
     sim->is_growing = true;
     while (sim->oracles.newest.members_count < plan_members(&sim->plan)) {
@@ -218,7 +221,7 @@ static void grow(struct sim *sim)
         if (sim->now_us > grown_us + 1000 * (uint64_t)RECOVERY_ELECTIONS * sim->plan.election_ms)
             sim_fail(sim, SIM_LIVENESS, "the cluster does not grow beyond %u members", members);
         ask_to_join(sim, &again_us);
-        run_for_a_moment(sim, &at_a_time);
+        sim_run_for(sim, CHECK_US);
         if (sim->oracles.newest.members_count > members)
             grown_us = sim->now_us;
     }
@@ -280,12 +283,16 @@ void sim_run(const struct options *options, struct sim_shared *shared)
     struct sim *sim = make_sim(options, shared);
     unsigned at_a_time = 0;
 
-    begin(sim);
-    if (options->nodes && sim->plan.profile == PROFILE_RESTORE)
-        sim = run_until_restored(sim, &at_a_time);
-    while (sim->stats->steps < sim->plan.events)
-        next(sim, &at_a_time);
-    recover(sim, &at_a_time);
+    if (options->daemons) {
+        daemons_run(sim);
+    } else {
+        begin(sim);
+        if (options->nodes && sim->plan.profile == PROFILE_RESTORE)
+            sim = run_until_restored(sim, &at_a_time);
+        while (sim->stats->steps < sim->plan.events)
+            next(sim, &at_a_time);
+        recover(sim);
+    }
     sim->stats->virtual_ms = sim->now_us / 1000;
     destroy(sim);
 }

@@ -57,7 +57,8 @@ void schedule_destroy(struct sim *sim)
     while (schedule_next(sim, &event)) {
         if (event.type == EVENT_DELIVER)
             message_unref(event.message);
-        else if (event.type == EVENT_SNAPSHOT_STORED || event.type == EVENT_SNAPSHOT_RECEIVED)
+        else if (event.type == EVENT_SNAPSHOT_STORED || event.type == EVENT_SNAPSHOT_RECEIVED ||
+                 event.type == EVENT_PACKET)
             blob_unref(event.blob);
     }
     free(sim->schedule.heap);

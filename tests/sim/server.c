@@ -112,7 +112,7 @@ void server_destroy(struct server *server)
     item_release(&server->item);
     free(server->inbox.list);
     free(server->batch.list);
-    disk_wipe(server);
+    disk_wipe(&server->disk);
     sim->kind->destroy(server);
     sim->slot_of_id[server->id] = SIM_SERVERS_MAX;
     /* The place is as new, but for events of this one that are still to come. */

@@ -67,12 +67,12 @@ struct node_server {
     struct fencer fencer;
     size_t scripts[HOLDERS_SCRIPTS];
     uint8_t boot_id[BOOT_ID_BYTES];
-    bool has_booted;                  /* since it was last ready */
     uint64_t file_inode;              /* of the data directory's locked file */
     struct promised_handles promised; /* the file `promises` */
     struct node_removal removals[64]; /* the file `removals` */
     size_t removals_count;
     uint32_t format; /* the newest one that its daemon knows; 0: it announces none */
+    bool has_booted; /* since it was last ready */
 
     struct node_callers callers;
     struct takeover takeover;
@@ -119,11 +119,22 @@ void node_kind_save_log(struct server *server);
 void node_kind_replay(struct server *server);
 /* Hands the deferred writes to the disk. */
 void node_kind_flush(struct server *server);
+void node_kind_persist(struct server *server, struct disk_write write, bool urgent);
+/* Carries out a NODE_ACTION_SNAPSHOT_CHUNK with these bytes. */
+void node_kind_take_chunk(struct server *server, const struct node_action *action,
+                          const char *data);
+/* Drops the entries that the node needs no longer. */
+void node_kind_drop_log(struct server *server);
 bool node_kind_carry_out(struct server *server);
 
 /* server_node.c */
 extern const struct node_limits node_kind_limits;
 void node_kind_maybe_begin_snapshot(struct server *server);
+/* Fills in the event for an item that comes from the disk. */
+void node_kind_event_of_disk(struct server *server, const struct item *item,
+                             struct node_event *event);
+/* Forgets the node, and what was in memory of its log and snapshots. */
+void node_kind_forget(struct server *server);
 
 /* takeover.c */
 

@@ -183,7 +183,7 @@ void node_kind_flush(struct server *server)
     own->lazy_count = 0;
 }
 
-static void persist(struct server *server, struct disk_write write, bool urgent)
+void node_kind_persist(struct server *server, struct disk_write write, bool urgent)
 {
     struct node_server *own = node_kind_of(server);
 
@@ -200,13 +200,13 @@ static void persist_entry(struct server *server, const struct kept_action *kept)
 
     *list = kept->entry;
     oracle_logged(server, action->persist_entry.index, list, kept->prev_term);
-    persist(server,
-            (struct disk_write){.type = DISK_ENTRIES,
-                                .number = action->persist_entry.write,
-                                .index = action->persist_entry.index,
-                                .entries = list,
-                                .count = 1},
-            action->persist_entry.urgent);
+    node_kind_persist(server,
+                      (struct disk_write){.type = DISK_ENTRIES,
+                                          .number = action->persist_entry.write,
+                                          .index = action->persist_entry.index,
+                                          .entries = list,
+                                          .count = 1},
+                      action->persist_entry.urgent);
 }
 
 /* As it is restored by a thread of its own, records go between the steps of the node. */
@@ -223,10 +223,9 @@ static void begin_reading(struct server *server, struct blob *blob)
     node_begin_restore(node_kind_of(server)->node);
 }
 
-static void take_chunk(struct server *server, const struct kept_action *kept)
+void node_kind_take_chunk(struct server *server, const struct node_action *action, const char *data)
 {
     struct node_server *own = node_kind_of(server);
-    const struct node_action *action = &kept->action;
     const uint64_t offset = action->snapshot_chunk.offset;
     const size_t size = action->snapshot_chunk.data.len;
     struct blob *blob;
@@ -240,7 +239,7 @@ static void take_chunk(struct server *server, const struct kept_action *kept)
     own->received =
         sim_grow(own->received, &own->received_capacity, offset + size, sizeof(*own->received));
     if (size > 0)
-        memcpy(own->received + offset, kept->data, size);
+        memcpy(own->received + offset, data, size);
     own->received_bytes = offset + size;
     if (!action->snapshot_chunk.done)
         return;
@@ -313,12 +312,12 @@ static void carry(struct server *server, struct kept_action *kept)
         trace_say(sim, server, "  . write %llu: term %llu, vote %llu", action->persist_state.write,
                   action->persist_state.term, action->persist_state.vote);
         oracle_persist_state(server, action->persist_state.term, action->persist_state.vote);
-        persist(server,
-                (struct disk_write){.type = DISK_STATE,
-                                    .number = action->persist_state.write,
-                                    .term = action->persist_state.term,
-                                    .vote = action->persist_state.vote},
-                true);
+        node_kind_persist(server,
+                          (struct disk_write){.type = DISK_STATE,
+                                              .number = action->persist_state.write,
+                                              .term = action->persist_state.term,
+                                              .vote = action->persist_state.vote},
+                          true);
         break;
     case NODE_ACTION_PERSIST_ENTRY:
         trace_say(sim, server, "  . write %llu: entry %llu/%llu", action->persist_entry.write,
@@ -340,12 +339,12 @@ static void carry(struct server *server, struct kept_action *kept)
                   action->persist_reset.write, action->persist_reset.index,
                   action->persist_reset.term);
         sim->stats->log_resets++;
-        persist(server,
-                (struct disk_write){.type = DISK_RESET,
-                                    .number = action->persist_reset.write,
-                                    .index = action->persist_reset.index,
-                                    .term = action->persist_reset.term},
-                true);
+        node_kind_persist(server,
+                          (struct disk_write){.type = DISK_RESET,
+                                              .number = action->persist_reset.write,
+                                              .index = action->persist_reset.index,
+                                              .term = action->persist_reset.term},
+                          true);
         break;
     case NODE_ACTION_SEND:
         if (kept->message != NULL)
@@ -364,7 +363,7 @@ static void carry(struct server *server, struct kept_action *kept)
         node_kind_of(server)->removals_count = 0;
         break;
     case NODE_ACTION_SNAPSHOT_CHUNK:
-        take_chunk(server, kept);
+        node_kind_take_chunk(server, action, kept->data);
         break;
     case NODE_ACTION_REPLY:
         callers_reply(server, &action->reply);
@@ -419,7 +418,7 @@ void node_kind_save_log(struct server *server)
     disk_recover(server);
 }
 
-static void drop_log(struct server *server)
+void node_kind_drop_log(struct server *server)
 {
     struct node_server *own = node_kind_of(server);
     const uint64_t base = raft_get_log_base(node_inspect_raft(own->node));
@@ -482,7 +481,7 @@ bool node_kind_carry_out(struct server *server)
     }
     if (own->actions_count > 0) {
         own->actions_count = own->next = 0;
-        drop_log(server);
+        node_kind_drop_log(server);
         node_kind_maybe_begin_snapshot(server);
     }
     votes_end_stop(server);

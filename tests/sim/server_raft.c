@@ -558,6 +558,7 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     case ITEM_PROBE:
     case ITEM_QUESTION:
     case ITEM_FENCED:
+    case ITEM_PACKET:
         return;
     case ITEM_TURN_END:
         maybe_tell(server, now_ms);

@@ -20,13 +20,13 @@
  *     footprints.c   the keys that the commands of such servers change
  *     callers.c      clients that propose and read
  *     node_kind.h    a server that is the shipping node, and its callers and oracles
+ *     daemons/       a server that is the node with fs/membership/, and has faults of its own
  *     faults.c       random faults
  *     adversary.c    faults that aim at a rule of Raft
  *     adversary_loans.c faults that aim at loans of the leader's lease
  *     adversary_leases.c, adversary_expiry.c faults that aim at the lease of one node
  *     disaster.c     a new cluster from a backup, beside what is left of the old one
  *     damage.c       disks that lose the end of a log
- *     copies.c       servers that start on old copies of their data
  *     oracles.c      checks of every step, and of the answers to callers
  *     oracles_log.c  checks of entries and messages
  *     oracles_loans.c checks of reads without a round trip, and of the delay by loans
@@ -36,6 +36,7 @@
 #ifndef TESTS_SIM_SIM_H
 #define TESTS_SIM_SIM_H
 
+#include <stdalign.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -70,7 +71,7 @@ enum sim_exit {
 };
 
 /* The counters of a run. The second column is 1 if check-sim requires the counter to be above 0,
- * and 2 if it does so only for runs of nodes. */
+ * 2 if it does so only for runs of nodes, and 3 for those of daemons. */
 #define SIM_COUNTERS(X)                                                                            \
     X(elections, 1)                                                                                \
     X(entries_committed, 1)                                                                        \
@@ -253,6 +254,35 @@ enum sim_exit {
     X(refused_by_fcntl, 2)                                                                         \
     X(refused_as_full, 0)                                                                          \
     X(tables_compared, 2)                                                                          \
+    X(hellos_accepted, 3)                                                                          \
+    X(hellos_refused, 3)                                                                           \
+    X(handshakes_failed, 3)                                                                        \
+    X(machines_joined, 3)                                                                          \
+    X(machines_joined_anew, 3)                                                                     \
+    X(machines_removed, 3)                                                                         \
+    X(machines_moved, 3)                                                                           \
+    X(moves_by_hand, 3)                                                                            \
+    X(keys_changed, 3)                                                                             \
+    X(key_changes_failed, 3)                                                                       \
+    X(key_changes_overlapping, 3)                                                                  \
+    X(machines_locked_out, 3)                                                                      \
+    X(copies_started, 3)                                                                           \
+    X(copies_accepted, 3)                                                                          \
+    X(copies_refused, 3)                                                                           \
+    X(originals_refused, 3)                                                                        \
+    X(learners_reverted, 3)                                                                        \
+    X(learners_cloned, 3)                                                                          \
+    X(learners_started_over, 3)                                                                    \
+    X(voters_reverted, 3)                                                                          \
+    X(logs_lost, 3)                                                                                \
+    X(stores_failed, 3)                                                                            \
+    X(stores_lost, 3)                                                                              \
+    X(deaths_at_write, 3)                                                                          \
+    X(lies, 3)                                                                                     \
+    X(grants, 3)                                                                                   \
+    X(recoveries, 3)                                                                               \
+    X(reversions_unwitnessed, 0)                                                                   \
+    X(majorities_lost, 0)                                                                          \
     X(steps, 1)                                                                                    \
     X(virtual_ms, 1)
 
@@ -277,7 +307,7 @@ struct blob {
     uint64_t index;
     uint64_t term;
     uint32_t size;
-    uint8_t bytes[];
+    alignas(uint64_t) uint8_t bytes[];
 };
 
 /* A log entry. Its data is a number that identifies the command. */
@@ -359,6 +389,7 @@ struct item {
         ITEM_PROBE,
         ITEM_QUESTION,
         ITEM_FENCED,
+        ITEM_PACKET, /* daemons only */
     } type;
     struct message *message;
     struct call call;
@@ -462,7 +493,6 @@ struct server {
     uint64_t missed_ms;        /* time that the clock has missed, reported in the next step */
     uint64_t stall_us;         /* if not 0, the length of a pause in the middle of the next step */
     bool stops;                /* a write failed: it is about to exit */
-    bool is_old_copy;          /* see copies.c */
     bool held_down;            /* the scenario or the last phase keeps it from starting */
     bool is_killed;            /* only its process crashes, and the next one takes over */
     bool reboots;              /* nodes only: the whole machine is down */
@@ -505,6 +535,7 @@ struct server_kind {
 
 extern const struct server_kind server_raft;
 extern const struct server_kind server_node;
+extern const struct server_kind server_daemon;
 
 enum fault {
     FAULT_CRASH,
@@ -600,6 +631,7 @@ struct options {
     bool fence;         /* nodes have fencers */
     bool far;
     bool nodes;   /* servers are nodes */
+    bool daemons; /* and they have fs/membership/ */
     uint64_t old; /* the age of the cluster when it begins, as old_age_get() has it; or 0 */
 };
 
@@ -673,6 +705,7 @@ enum event_type {
     EVENT_DEPOSAL,
     EVENT_FENCER,
     EVENT_FENCER_REPORT,
+    EVENT_PACKET, /* between daemons */
 };
 
 enum strike {
@@ -908,6 +941,7 @@ struct sim {
     struct waits waits;
     struct oracles oracles;
     struct world *world;       /* nodes only */
+    struct site *site;         /* daemons only */
     struct attack *attack;     /* NULL before the first attack */
     uint32_t format;           /* the newest format; daemons are upgraded one after another */
     struct sim *predecessor;   /* the old cluster, of one that was restored; else NULL */
@@ -918,6 +952,8 @@ struct sim {
 
 /* run.c */
 void sim_run(const struct options *options, struct sim_shared *shared);
+/* Handles the events of the next `us` microseconds. */
+void sim_run_for(struct sim *sim, uint64_t us);
 /* Grows an array to at least `wanted` items. Both functions end the program if memory runs out. */
 void *sim_grow(void *list, size_t *capacity, size_t wanted, size_t item_size);
 void *sim_alloc(size_t size);
@@ -1005,7 +1041,9 @@ void disk_crash(struct server *server);
 void disk_recover(struct server *server);
 /* The log of a server that is down loses its entries from `first` on, and all pending writes. */
 void disk_lose_tail(struct disk *disk, uint64_t first);
-void disk_wipe(struct server *server);
+void disk_wipe(struct disk *disk);
+/* Makes `to` what would be left of `from` if none of its pending writes survived. */
+void disk_copy(struct disk *to, const struct disk *from);
 bool disk_voted(const struct disk *disk, uint64_t term, uint64_t vote);
 /* Whether the entry is durable, by itself or below a snapshot. */
 bool disk_has(const struct disk *disk, uint64_t index, uint64_t term);
@@ -1103,10 +1141,12 @@ void deposal_event(struct sim *sim);
 void deposal_sees(struct server *server, struct message *message);
 void deposal_end(struct sim *sim);
 
-/* copies.c */
-/* The first servers of the cluster from the slot `first` on restart on old copies. */
-void copies_put_back(struct sim *sim, unsigned first);
-void copies_check_grant(const struct server *server, uint64_t token);
+/* daemons/ */
+void daemons_plan(struct plan *plan, const struct options *options);
+/* Runs both phases. */
+void daemons_run(struct sim *sim);
+/* Handles EVENT_PACKET. */
+void daemons_deliver(struct sim *sim, const struct event *event);
 
 /* disaster.c */
 /* Makes a backup on some server. NULL if that one is down. */

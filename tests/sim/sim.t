@@ -21,7 +21,7 @@ def digest(output):
 
 def test_usage():
     for args in (["--servers", "8"], ["--profile", "none"], ["--seed", "x"], ["--mutant", "X"],
-                 ["--kind", "x"], ["--old", "1"], ["more"]):
+                 ["--kind", "x"], ["--old", "1"], ["--kind", "daemon", "--profile", "calm"], ["more"]):
         ok(run(SIM, *args).returncode == 2, "the simulator refuses the options: " + " ".join(args))
     result = run(SIM, "--help")
     ok(result.returncode == 0 and "--seed" in result.stdout, "the simulator's --help lists its options")

@@ -1,0 +1,34 @@
+#!/usr/bin/python3 -B
+"""Simulated daemons join, move, are removed, change their key and start on old disks without a violation.
+
+SEED=n is the first seed; without it, one from the clock."""
+
+import os
+import re
+import time
+
+from sim_test import done, ok, run, SIM
+
+COUNTERS = ("machines_joined", "machines_removed", "machines_moved", "keys_changed", "key_changes_overlapping",
+            "copies_accepted", "copies_refused", "learners_started_over", "stores_failed", "stores_lost", "lies",
+            "recoveries")
+
+
+def simulate(*options):
+    return run(SIM, "--kind", "daemon", *options)
+
+
+def digest(seed):
+    return re.search("^digest (.*)$", simulate("--seed", seed, "--events", "3000").stdout, re.M)[1]
+
+
+first = str(int(os.environ.get("SEED") or time.time() * 1000))
+result = simulate("--seed", first, "--total-events", "300000", "--jobs", "2")
+print("# seeds from " + first)
+ok(result.returncode == 0, "no violation among daemons", result.stdout)
+ok(digest(first) == digest(first), "the same seed gives the same digest for daemons")
+
+result = simulate("--seed", "101", "--runs", "12", "--jobs", "2")
+ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) for counter in COUNTERS),
+   "daemons meet copies, liars and overlapping changes of the key, and recover", result.stdout)
+done()

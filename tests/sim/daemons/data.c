@@ -1,0 +1,186 @@
+/*
+ * The data directory of a machine, as fs/store/ keeps it. Each write is atomic. It may fail, or the
+ * daemon may die just before it.
+ */
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+
+#include "daemons.h"
+#include "fs/wire/format.h"
+
+void data_create(struct host *host)
+{
+    host->data.marks = (struct membership_data){.identity = rng_next(&host->sim->rng) | 1};
+    host->data.lock_inode = rng_next(&host->sim->rng) | 1;
+}
+
+static int try_write(struct host *host)
+{
+    struct process_state *run = &host->run;
+
+    if (run->writes_to_live != 0 && --run->writes_to_live == 0)
+        run->is_dying = true;
+    if (!run->is_dying && host->sim->now_us >= host->full_until_us &&
+        !rng_chance(&host->sim->rng, host->sim->site->write_failures))
+        return 0;
+    trace_say(host->sim, host->server, "fails to write", 0, 0, 0);
+    host->sim->stats->stores_failed++;
+    run->a_write_has_failed = true;
+    return -ENOSPC;
+}
+
+struct membership_data data_get(void *context)
+{
+    return ((const struct host *)context)->run.marks;
+}
+
+static void change_marks(struct membership_data *marks, enum membership_change change)
+{
+    switch (change) {
+    case MEMBERSHIP_BEGIN_JOIN:
+    case MEMBERSHIP_MARK_INVITED:
+    case MEMBERSHIP_UNMARK_INVITED:
+        marks->is_invited = change != MEMBERSHIP_UNMARK_INVITED;
+        break;
+    case MEMBERSHIP_MARK_ROLLED_BACK:
+        marks->is_copy = marks->is_rolled_back = true;
+        break;
+    case MEMBERSHIP_DROP_LOG:
+        marks->has_log = false;
+        break;
+    case MEMBERSHIP_FINISH_JOIN:
+    case MEMBERSHIP_FINISH_JOIN_AND_DISCARD:
+        marks->has_log = false;
+        /* fall through */
+    case MEMBERSHIP_MARK_ORIGINAL:
+        marks->is_copy = marks->is_of_other_machine = marks->is_rolled_back = false;
+        break;
+    }
+}
+
+int data_change(void *context, enum membership_change change)
+{
+    struct host *host = context;
+    struct data *data = &host->data;
+    const bool finishes_join =
+        change == MEMBERSHIP_FINISH_JOIN || change == MEMBERSHIP_FINISH_JOIN_AND_DISCARD;
+    const int error = try_write(host);
+
+    oracle_data_change(host, change);
+    /* As with data_dir_mark_original(), only the next start notices this failure. */
+    if (!error || change == MEMBERSHIP_MARK_ORIGINAL)
+        change_marks(&host->run.marks, change);
+    if (error)
+        return change == MEMBERSHIP_MARK_ORIGINAL ? 0 : error;
+    trace_say(host->sim, host->server, "makes the change %llu to its data", change, 0, 0);
+    change_marks(&data->marks, change);
+    if (change == MEMBERSHIP_BEGIN_JOIN)
+        host->run.marks.identity = rng_next(&host->sim->rng) | 1;
+    if (finishes_join || change == MEMBERSHIP_DROP_LOG)
+        disk_wipe(&host->server->disk);
+    if (finishes_join) {
+        data->marks.identity = host->run.marks.identity;
+        data->has_file = data->was_restored = data->lacks_entries = false;
+    }
+    return 0;
+}
+
+int data_load(void *context, struct cluster *ret_cluster)
+{
+    const struct host *host = context;
+
+    if (!host->data.has_file)
+        return -ENOENT;
+    cluster_copy(ret_cluster, &host->data.file);
+    return 0;
+}
+
+/* The file keeps only what is encoded. */
+static int write_file(struct host *host, const struct cluster *cluster)
+{
+    static char bytes[CLUSTER_BYTES];
+    const struct start own = start_of(cluster_member(cluster, cluster->id));
+    const int error = try_write(host);
+
+    if (error)
+        return error;
+    trace_say(host->sim, host->server, "stores start %llu of generation %llu, and key %llu",
+              own.count, own.generation, cluster->keys.items[0].number);
+    oracle_stores(host, cluster);
+    faults_see_write(host, cluster);
+    host->data.has_file = cluster_decode(
+        (struct span){bytes, cluster_encode(cluster, bytes, sizeof(bytes))}, &host->data.file);
+    require(host, host->data.has_file && cluster->keys.count != 0,
+            "stores a file that it cannot load");
+    host->data.file.format = cluster->format != 0 ? cluster->format : format_oldest;
+    return 0;
+}
+
+int data_store(void *context, const struct cluster *cluster)
+{
+    struct host *host = context;
+    const int error = write_file(host, cluster);
+
+    host->run.writes++;
+    host->run.is_overtaken |= !error;
+    host->run.file_is_behind &= error != 0;
+    return error;
+}
+
+void data_begin_store(void *context, const struct cluster *cluster)
+{
+    struct host *host = context;
+    struct process_state *run = &host->run;
+    const bool is_slow = host->sim->now_us < host->slow_until_us;
+
+    require(host, run->storing == NULL, "begins two writes of its file at once");
+    run->writes++;
+    run->storing = cluster;
+    run->is_overtaken = false;
+    run->stored_ms = host_now_ms(host) + rng_between(&host->sim->rng, 1, is_slow ? 5000 : 30);
+}
+
+void data_finish_store(struct host *host)
+{
+    struct process_state *run = &host->run;
+    const int error = run->is_overtaken ? 0 : write_file(host, run->storing);
+
+    run->storing = NULL;
+    run->file_is_behind = error != 0;
+    membership_stored(run->membership, error);
+}
+
+static void copy_data(struct data *to, const struct data *from)
+{
+    assert(from->has_file);
+    to->marks = from->marks;
+    to->lock_inode = from->lock_inode;
+    to->has_file = to->was_restored = true;
+    to->lacks_entries = from->lacks_entries;
+    memcpy(to->session_boot, from->session_boot, BOOT_ID_BYTES);
+    cluster_copy(&to->file, &from->file);
+}
+
+void data_take_image(struct image *image, const struct host *host)
+{
+    trace_say(host->sim, host->server, "an image is taken of its disk", 0, 0, 0);
+    image->machine = host->server->id;
+    image->may_vote = !cluster_is_learner(&host->data.file);
+    disk_copy(&image->disk, &host->server->disk);
+    copy_data(&image->data, &host->data);
+}
+
+void data_restore(struct host *host, const struct image *image)
+{
+    struct known_member *member = &host->sim->site->members[image->data.file.id];
+
+    assert(host->server->state != SERVER_UP);
+    trace_say(host->sim, host->server,
+              "gets an image of member %llu from machine %llu, with entry %llu",
+              image->data.file.id, image->machine, image->disk.log.last);
+    disk_copy(&host->server->disk, &image->disk);
+    copy_data(&host->data, &image->data);
+    member->was_restored = true;
+    host->is_refused = host->server->held_down = false;
+}

@@ -1,0 +1,440 @@
+/*
+ * The phase without faults. Every machine that may serve must grant a lock, and see the members
+ * that it is to be connected to. Then the key is changed, a new machine joins, and the same must
+ * hold again. A removed machine that reaches a member must stop.
+ *
+ * The operator helps only with `lockfs member move`, where machines know no way to each other.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "daemons.h"
+
+enum {
+    CHECK_US = 250000,
+    PATIENCE_US = 90000000,
+    HOPELESS_US = 8000000, /* without a majority */
+};
+
+static uint64_t applied_by(const struct host *host)
+{
+    return host->base.machine.applied;
+}
+
+struct host *recovery_best_informed(struct sim *sim)
+{
+    struct host *best = NULL;
+
+    EACH_HOST (host, sim)
+        if (host->base.node != NULL && (best == NULL || applied_by(host) > applied_by(best)))
+            best = host;
+    return best;
+}
+
+static bool is_learner(const struct host *host)
+{
+    return cluster_is_learner(host_cluster(host));
+}
+
+static bool has_left(const struct host *best, uint64_t id)
+{
+    struct member_view record;
+
+    return node_member_has_left(best->base.node, id) ||
+           (lock_table_get_member(node_table(best->base.node), id, &record) && record.leaves);
+}
+
+static bool is_usable(const struct host *host)
+{
+    const struct cluster *cluster = host_cluster(host);
+
+    return cluster != NULL && !host->is_refused && !cluster->removed && !cluster->outdated;
+}
+
+/* Whether a voter or spare knows of a later start. A learner then starts over, and a copy stops. */
+static bool is_superseded(const struct host *host)
+{
+    const uint64_t id = host_id(host);
+    const struct start own = start_of(cluster_member(host_cluster(host), id));
+
+    EACH_HOST (other, host->sim)
+        if (is_usable(other) && !is_learner(other) && host_id(other) != id &&
+            start_is_older(own, start_of(cluster_member(host_cluster(other), id))))
+            return true;
+    return false;
+}
+
+static uint64_t latest_key(struct sim *sim, uint64_t slots)
+{
+    uint64_t key = 0;
+
+    EACH_HOST (host, sim)
+        if ((slots & bit(host->server->slot)) && !is_learner(host))
+            key = MAX(key, host_cluster(host)->keys.items[0].number);
+    return key;
+}
+
+struct census recovery_census(struct sim *sim)
+{
+    const struct host *best = recovery_best_informed(sim);
+    struct census census = {0, 0, 0};
+
+    EACH_HOST (host, sim)
+        if (best != NULL && is_usable(host) && !has_left(best, host_id(host)) && !host->lies &&
+            !sim->site->members[host_id(host)].has_lied &&
+            (is_learner(host) || !is_superseded(host)))
+            census.slots |= bit(host->server->slot);
+    const uint64_t key = latest_key(sim, census.slots);
+    EACH_HOST (host, sim) {
+        if (!(census.slots & bit(host->server->slot)))
+            continue;
+        if (peer_keys_find(&host_cluster(host)->keys, key) == NULL) {
+            census.slots &= ~bit(host->server->slot);
+            continue;
+        }
+        census.ids |= bit(host_id(host));
+        if (!host->data.marks.is_copy)
+            census.originals |= bit(host_id(host));
+    }
+    return census;
+}
+
+static bool is_majority_at(const struct host *host, uint64_t index, uint64_t ids)
+{
+    static struct raft_member members[RAFT_MEMBERS_MAX];
+    unsigned voters = 0;
+    unsigned present = 0;
+
+    for (size_t i = raft_get_members_at(node_inspect_raft(host->base.node), index, members);
+         i-- > 0;) {
+        voters += members[i].voter;
+        present += members[i].voter && (ids & bit(members[i].id));
+    }
+    return 2 * present > voters;
+}
+
+/* A voter or spare acts by the last configuration in its log, which may be older than the one that
+ * is committed, or newer. */
+bool recovery_is_majority(struct sim *sim, uint64_t ids)
+{
+    const struct host *best = recovery_best_informed(sim);
+
+    if (best == NULL || applied_by(best) == 0)
+        return false;
+    EACH_HOST (host, sim) {
+        if (host->base.node == NULL || host->base.failed)
+            continue;
+        const uint64_t last = raft_get_last_index(node_inspect_raft(host->base.node));
+        if (last + 1 >= sim->site->applied_count && !is_majority_at(host, last, ids))
+            return false;
+    }
+    return is_majority_at(best, applied_by(best), ids);
+}
+
+/* Addresses */
+
+/* Only a learner dials with a key that was merely offered. So a voter or spare that has missed the
+ * switch to a new key must be dialled. */
+static bool can_dial(const struct host *host, const struct host *other)
+{
+    const struct cluster_member *member = cluster_member(host_cluster(host), host_id(other));
+
+    return member != NULL && host_id(host) != host_id(other) && !is_learner(other) &&
+           host_parse_address(member->address) == other->address &&
+           (is_learner(host) || peer_keys_find(&host_cluster(other)->keys,
+                                               host_cluster(host)->keys.items[0].number) != NULL);
+}
+
+/* The machines among `slots` that find each other, beginning with the voter or spare that has the
+ * longest log. Nobody finds anybody through a learner or a copy. */
+static uint64_t find_connected(struct sim *sim, uint64_t slots)
+{
+    const struct host *first = NULL;
+
+    EACH_HOST (host, sim)
+        if ((slots & bit(host->server->slot)) && !is_learner(host) && !host->data.marks.is_copy &&
+            (first == NULL || host->server->disk.log.last > first->server->disk.log.last))
+            first = host;
+    uint64_t found = first == NULL ? 0 : bit(first->server->slot);
+    for (uint64_t before = 0; before != found;) {
+        before = found;
+        EACH_HOST (host, sim)
+            EACH_HOST (other, sim)
+                if ((found & bit(host->server->slot)) && (slots & bit(other->server->slot)) &&
+                    !is_learner(host) && !host->data.marks.is_copy &&
+                    (can_dial(host, other) || can_dial(other, host)))
+                    found |= bit(other->server->slot);
+    }
+    return found;
+}
+
+static void tell_address(struct host *host, const struct host *other)
+{
+    const uint64_t id = host_id(other);
+    const struct cluster_member *member = cluster_member(host_cluster(host), id);
+    char address[CLUSTER_ADDRESS_BYTES];
+
+    if (!host_serves(host) || member == NULL || id == host_id(host) || is_learner(other) ||
+        other->data.marks.is_copy || host_parse_address(member->address) == other->address)
+        return;
+    const char *name = lock_table_member_name(node_table(host->base.node), id);
+    host_format_address(other->address, address);
+    host->sim->stats->moves_by_hand +=
+        name != NULL ? callers_order(host, "move %s %s", name, address)
+                     : callers_order(host, "move %" PRIu64 " %s", id, address);
+}
+
+static void move_by_hand(struct host *lost, uint64_t connected)
+{
+    EACH_HOST (other, lost->sim) {
+        if (connected & bit(other->server->slot)) {
+            tell_address(lost, other);
+            tell_address(other, lost);
+        }
+    }
+}
+
+/* Leaves out the machines that cannot find the others yet. */
+static struct census take_census(struct sim *sim)
+{
+    const uint64_t slots = recovery_census(sim).slots;
+    struct census census = {.slots = find_connected(sim, slots)};
+
+    EACH_HOST (host, sim) {
+        if (census.slots & bit(host->server->slot)) {
+            census.ids |= bit(host_id(host));
+            census.originals |= host->data.marks.is_copy ? 0 : bit(host_id(host));
+        } else if (slots & bit(host->server->slot)) {
+            move_by_hand(host, census.slots);
+        }
+    }
+    return census;
+}
+
+/* What must come true. Each function returns NULL, or what is still wrong with the machine. */
+
+static const char *check_peers(const struct host *host, const struct host *best,
+                               const struct census *census)
+{
+    const struct cluster *cluster = host_cluster(host);
+    const uint64_t voters = best->run.observed.voters;
+    const bool learns = cluster_is_learner(cluster);
+    uint64_t known = 0;
+
+    for (size_t i = 0; i < cluster->members_count; i++) {
+        const struct cluster_member *member = &cluster->members[i];
+        const struct node_edge_peer *peer = &host->run.config.edge_peers[i];
+        const bool has_voter = voters & (bit(cluster->id) | bit(member->id));
+        known |= bit(member->id);
+        if (peer->id != member->id || peer->learner != member->learner)
+            return "tells its node of other members than it has";
+        if (node_member_has_left(best->base.node, member->id))
+            return "keeps a member that has left";
+        if (member->id == cluster->id || !(census->ids & bit(member->id)))
+            continue;
+        if (has_voter && !peer->up)
+            return "does not reach a member";
+        if (!has_voter && (learns || member->learner) && (peer->connected || peer->heard_ms != 0))
+            return "expects a connection between a learner and a spare";
+    }
+    return (census->ids & ~known & (learns ? voters : UINT64_MAX)) ? "does not know a member"
+                                                                   : NULL;
+}
+
+static const char *check_member(const struct host *host, const struct census *census,
+                                uint64_t since_us)
+{
+    const struct cluster *cluster = host_cluster(host);
+
+    if (!host_serves(host) || host->served_us < since_us)
+        return "grants no lock";
+    if (host->run.marks.is_copy)
+        return "is still a copy";
+    if (cluster->keys.items[0].number != latest_key(host->sim, census->slots))
+        return "uses an old key";
+    if (host->run.observed.offered_key != 0)
+        return "does not end its change of the key";
+    return check_peers(host, recovery_best_informed(host->sim), census);
+}
+
+static const char *check_outsider(const struct host *host, const struct census *census)
+{
+    struct sim *sim = host->sim;
+    const struct known_key *key = oracle_find_key(sim->site, latest_key(sim, census->slots));
+    const struct host *best = recovery_best_informed(sim);
+
+    if (!is_usable(host) || host->lies || sim->site->members[host_id(host)].has_lied || key == NULL)
+        return NULL;
+    if (peer_keys_find(&host_cluster(host)->keys, key->key.number) == NULL)
+        return (key->stored_by & bit(host_id(host))) &&
+                       !sim->site->members[host_id(host)].was_restored &&
+                       !has_left(best, host_id(host)) &&
+                       host_cluster(host)->keys.items[0].number < key->key.number
+                   ? "has lost a key that it had stored"
+                   : NULL;
+    EACH_HOST (other, sim)
+        if (node_member_has_left(best->base.node, host_id(host)) &&
+            (census->slots & bit(other->server->slot)) && can_dial(host, other) &&
+            host_cluster(host)->keys.items[0].number == key->key.number)
+            return "does not learn of its removal";
+    return NULL;
+}
+
+static const struct host *find_unsettled(struct sim *sim, const struct census *census,
+                                         uint64_t since_us, const char **ret_why)
+{
+    EACH_HOST (host, sim) {
+        *ret_why = census->slots & bit(host->server->slot) ? check_member(host, census, since_us)
+                                                           : check_outsider(host, census);
+        if (*ret_why != NULL)
+            return host;
+    }
+    return NULL;
+}
+
+static void trace_machines(struct sim *sim, const struct census *census)
+{
+    EACH_HOST (host, sim) {
+        const struct cluster *cluster = host_cluster(host);
+        if (cluster == NULL)
+            continue;
+        trace_say(sim, host->server,
+                  census->slots & bit(host->server->slot)
+                      ? "must serve as member %llu at address %llu; a copy: %llu"
+                      : "need not serve as member %llu at address %llu; a copy: %llu",
+                  cluster->id, host->address, host->data.marks.is_copy);
+        trace_say(sim, host->server, "  . uses key %llu, has key %llu, and knows the voters %llx",
+                  cluster->keys.items[0].number, peer_keys_newest(&cluster->keys),
+                  host->run.observed.voters);
+    }
+}
+
+/* Returns false if the faults have left no majority. */
+static bool settle(struct sim *sim)
+{
+    const uint64_t since_us = sim->now_us;
+    uint64_t hopeful_us = since_us;
+
+    for (;;) {
+        sim_run_for(sim, CHECK_US);
+        const struct census census = take_census(sim);
+        const char *why;
+        if (!recovery_is_majority(sim, census.originals)) {
+            if (sim->now_us > hopeful_us + HOPELESS_US)
+                return false;
+            continue;
+        }
+        hopeful_us = sim->now_us;
+        const struct host *host = find_unsettled(sim, &census, since_us, &why);
+        if (host == NULL)
+            return true;
+        if (sim->now_us <= since_us + PATIENCE_US)
+            continue;
+        trace_machines(sim, &census);
+        sim_fail(sim, SIM_LIVENESS, "machine %" PRIu64 ", member %" PRIu64 ", %s", host->server->id,
+                 host_id(host), why);
+    }
+}
+
+/* The operator's last orders */
+
+static struct host *choose_server(struct sim *sim, bool is_voter)
+{
+    const struct census census = take_census(sim);
+    struct host *chosen = NULL;
+    unsigned count = 0;
+
+    EACH_HOST (host, sim)
+        if ((census.slots & bit(host->server->slot)) && !is_learner(host) &&
+            is_voter == ((host->run.observed.voters & bit(host_id(host))) != 0) &&
+            rng_below(&sim->rng, ++count) == 0)
+            chosen = host;
+    return chosen;
+}
+
+static bool is_anybody_leaving(struct sim *sim)
+{
+    const struct host *best = recovery_best_informed(sim);
+    struct member_view record = {.id = 0};
+
+    while (best != NULL && lock_table_next_member(node_table(best->base.node), record.id, &record))
+        if (record.leaves && !record.learner)
+            return true;
+    return false;
+}
+
+/* A spare may refuse. Returns false if nothing was begun. */
+static bool change_key(struct sim *sim, bool at_voter)
+{
+    const struct census before = take_census(sim);
+    struct host *server = choose_server(sim, at_voter);
+    const uint64_t end_us = sim->now_us + 10000 * (uint64_t)LIMIT_SILENT_MS;
+
+    if (server == NULL || is_anybody_leaving(sim) || !callers_order(server, "rekey"))
+        return false;
+    sim->site->rekey = REKEY_UNANSWERED;
+    sim_run_for(sim, CHECK_US);
+    while (server->run.observed.offered_key != 0 && sim->now_us < end_us)
+        sim_run_for(sim, CHECK_US);
+    if (server->run.observed.offered_key != 0 || sim->site->rekey == REKEY_FAILED)
+        sim_fail(sim, SIM_LIVENESS, "machine %" PRIu64 " cannot change the key",
+                 server->server->id);
+    const struct known_key *key = &sim->site->keys[sim->site->keys_count - 1];
+    if (sim->site->rekey == REKEY_DONE && (before.ids & ~key->stored_by))
+        sim_fail(sim, SIM_LIVENESS, "the last change of the key has left out a member");
+    return sim->site->rekey == REKEY_DONE;
+}
+
+static void add_machine(struct sim *sim)
+{
+    struct host *spare = choose_server(sim, false);
+    struct host *server = spare != NULL ? spare : choose_server(sim, true);
+    const uint64_t end_us = sim->now_us + PATIENCE_US;
+
+    sim->site->invitation.number = 0;
+    if (server == NULL || !callers_order(server, rng_below(&sim->rng, 2) ? "add" : "add learner"))
+        return;
+    while (server->run.order[0])
+        sim_run_for(sim, CHECK_US);
+    const struct host *host = sim->site->invitation.number == 0 ? NULL : faults_add_machine(sim);
+    while (host != NULL && !host_serves(host)) {
+        if (sim->now_us > end_us || host->is_refused)
+            sim_fail(sim, SIM_LIVENESS, "machine %" PRIu64 " cannot join", host->server->id);
+        sim_run_for(sim, CHECK_US);
+    }
+}
+
+static void end_faults(struct sim *sim)
+{
+    trace_say(sim, NULL, "the faults end", 0, 0, 0);
+    sim->recovering = true;
+    sim->site->losses = sim->site->write_failures = 0;
+    network_heal(sim);
+    EACH_HOST (host, sim) {
+        host->full_until_us = host->slow_until_us = 0;
+        host->run.writes_to_live = 0;
+        server_resume(host->server);
+        server_restart(host->server);
+    }
+}
+
+void recovery_run(struct sim *sim)
+{
+    end_faults(sim);
+    if (sim->site->may_have_lost_entries)
+        return;
+    bool has_majority = settle(sim);
+    if (has_majority) {
+        if (!change_key(sim, false))
+            change_key(sim, true);
+        has_majority = settle(sim);
+    }
+    if (has_majority) {
+        add_machine(sim);
+        has_majority = settle(sim);
+    }
+    sim->stats->recoveries += has_majority;
+    sim->stats->majorities_lost += !has_majority;
+}
