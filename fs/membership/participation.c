@@ -1,3 +1,4 @@
+/* The steps by which a copy comes to take part, and by which an original is refused. */
 #include "participation.h"
 
 #include "fs/base/limits.h"

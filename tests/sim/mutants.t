@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The simulator finds each deliberate bug, of the core and of the node, in a run that passes without it.
+"""The simulator finds each deliberate bug, of the core, the node and the daemon, in a run that passes without it.
 
 The search begins at the seed in known_seeds. After a change of the node or the simulator a seed stands
 for another run, and the search then takes longer, until search_mutants --write has renewed that file."""
@@ -19,8 +19,8 @@ def known_seeds():
 
 
 def is_found(result, options):
-    """A bug of nodes may also show as a violation of liveness."""
-    return ((result.returncode == 4 or (result.returncode == 5 and "node" in options)) and
+    """A bug of nodes or daemons may also show as a violation of liveness."""
+    return ((result.returncode == 4 or (result.returncode == 5 and "--kind" in options)) and
             re.search("^(SAFETY|LIVENESS): ", result.stdout, re.M) is not None)
 
 
