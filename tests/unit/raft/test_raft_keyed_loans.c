@@ -574,8 +574,8 @@ int main(void)
     test_keyed_new_term();
     test_far_hung_disk(changes(KEY), "its key");
     test_far_hung_disk(unbounded, "anything");
+    test_keyed_reads();
     test_far_prices(false);
     test_far_prices(true);
-    test_keyed_reads();
     return tap_done();
 }

@@ -356,6 +356,9 @@ int main(void)
     test_removal();
     test_only_voter(true);
     test_only_voter(false);
+    test_count();
+    test_index();
+    test_void();
     test_price();
     test_repeated_stalls(LOAN_MS / 2);
     test_repeated_stalls(LOAN_MS + 100);
@@ -365,8 +368,5 @@ int main(void)
     test_untrusted(STALLS_BRIEFLY, 1, 14, "stalls briefly");
     test_untrusted(TAKES_BACK, 1, 3, "takes acknowledgements back");
     test_untrusted(IS_COPIED, 1, 3, "claims to be a copy");
-    test_count();
-    test_index();
-    test_void();
     return tap_done();
 }

@@ -797,6 +797,25 @@ static void test_zones(void)
            "a learner may change the zone of its own job");
 }
 
+/* Each restart on another machine leaves a session behind, which still has its claim. */
+static uint32_t count_restarts(uint64_t node)
+{
+    uint32_t count = 0;
+    begin("");
+    const int64_t lock = must(root_mkdir("lock"));
+    be(node);
+    while (share(lock, "x") > 0 && !table_fixture_start(root.fixture, node, (uint8_t)(10 + count)))
+        count++;
+    return count;
+}
+
+static void test_sessions(void)
+{
+    const uint32_t half = table_fixture_limits.sessions / 2;
+    tap_ok(count_restarts(LEARNER) < half, "a learner's old sessions take less than half the room");
+    tap_ok(count_restarts(VOTER) > half, "a voter's old sessions may take more");
+}
+
 static void test_after_leaving(void)
 {
     begin("");
@@ -838,6 +857,7 @@ int main(void)
     test_filling_in_format_13();
     test_owners();
     test_zones();
+    test_sessions();
     test_after_leaving();
     test_too_many_claims();
     root_end();
