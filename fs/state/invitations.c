@@ -1,0 +1,145 @@
+/* The terms and remaining uses of invitations, and whether one admits a machine (rule C15). */
+#include <errno.h>
+#include <string.h>
+
+#include "fs/base/text.h"
+#include "lock_table_internal.h"
+
+/* Returns invitations_count if there is no such invitation. */
+static uint32_t find_invitation(const struct lock_table *table, uint64_t number)
+{
+    uint32_t at = 0;
+    while (at < table->invitations_count && table->invitations[at].number != number)
+        at++;
+    return at;
+}
+
+static void drop_invitation(struct lock_table *table, uint32_t at)
+{
+    struct invitation_terms *all = table->invitations;
+    table->invitations_count--;
+    memmove(&all[at], &all[at + 1], (table->invitations_count - at) * sizeof *all);
+}
+
+static int revoke_invitation(struct lock_table *table, uint64_t number)
+{
+    const uint32_t at = find_invitation(table, number);
+    if (at == table->invitations_count)
+        return -ENOENT;
+    drop_invitation(table, at);
+    return 0;
+}
+
+/* Invitations that are used up or expired stay until their room is needed, so that a joining node
+ * gets the exact reason for its refusal. */
+static bool make_room_for_invitation(struct lock_table *table, uint64_t wall_ms)
+{
+    struct invitation_terms *all = table->invitations;
+    for (uint32_t i = 0; i < LIMIT_INVITATIONS && table->invitations_count == LIMIT_INVITATIONS;
+         i++)
+        if (!all[i].uses || wall_ms >= all[i].expires_ms)
+            drop_invitation(table, i);
+    return table->invitations_count < LIMIT_INVITATIONS;
+}
+
+int lock_table__invite(struct lock_table *table, const struct command *command)
+{
+    const struct member_view *replaced = lock_table__member(table, command->invite.replaces);
+    if (!command->invite.number) {
+        table->invitations_count = 0;
+        return 0;
+    }
+    if (!command->invite.uses)
+        return revoke_invitation(table, command->invite.number);
+    if (command->invite.replaces && !replaced)
+        return -ENOENT;
+    if (find_invitation(table, command->invite.number) < table->invitations_count)
+        return -EEXIST;
+    if (!make_room_for_invitation(table, (uint64_t)command->stamp_ms))
+        return -ENOSPC;
+    const bool ephemeral = replaced ? replaced->ephemeral : command->invite.ephemeral;
+    const bool learner = replaced ? replaced->learner : command->invite.learner;
+    struct invitation_terms *terms = &table->invitations[table->invitations_count++];
+    *terms = (struct invitation_terms){
+        .number = command->invite.number,
+        .expires_ms =
+            command->invite.valid_ms +
+            (command->invite.valid_ms == INVITATION_FOR_EVER ? 0 : (uint64_t)command->stamp_ms),
+        .replaces = command->invite.replaces,
+        .uses = command->invite.uses,
+        .learner = learner || ephemeral,
+        .ephemeral = ephemeral};
+    if (replaced)
+        memcpy(terms->only, replaced->only, sizeof terms->only);
+    else if (command->invite.only.len)
+        memcpy(terms->only, command->invite.only.data, command->invite.only.len);
+    return 0;
+}
+
+const struct invitation_terms *lock_table_invitation(const struct lock_table *table, uint32_t place)
+{
+    return place < table->invitations_count ? &table->invitations[place] : NULL;
+}
+
+int lock_table_check_join(const struct lock_table *table, uint64_t invitation, uint64_t identity,
+                          int64_t wall_ms)
+{
+    const uint32_t at = find_invitation(table, invitation);
+    struct member_view member;
+    const bool is_member = lock_table_find_member(table, identity, &member);
+    if (is_member && member.invitation == invitation)
+        return -EALREADY;
+    if (at == table->invitations_count)
+        return -ENOKEY;
+    if (!table->invitations[at].uses)
+        return -EKEYREVOKED;
+    if ((uint64_t)wall_ms >= table->invitations[at].expires_ms)
+        return -EKEYEXPIRED;
+    /* Identities are in the log, so a learner could ask for the place of a member with more rights.
+     */
+    if (is_member && table->invitations[at].learner &&
+        (!member.learner || !text_equals((struct span){member.only, strlen(member.only)},
+                                         table->invitations[at].only)))
+        return -EEXIST;
+    /* The first node has an id that only it knows yet. */
+    if (!table->members_count)
+        return -EBUSY;
+    return !is_member && table->members_count == LIMIT_MEMBERS ? -ENOSPC : 0;
+}
+
+bool lock_table_joins_as_learner(const struct lock_table *table, uint64_t invitation,
+                                 uint64_t identity)
+{
+    const uint32_t at = find_invitation(table, invitation);
+    struct member_view member;
+    if (lock_table_find_member(table, identity, &member))
+        return member.learner;
+    return at < table->invitations_count && table->invitations[at].learner;
+}
+
+int lock_table__join(struct lock_table *table, const struct command *command)
+{
+    struct member_view known;
+    int error = lock_table_check_join(table, command->member.invitation, command->member.identity,
+                                      command->stamp_ms);
+    if (error)
+        return error;
+    const bool is_new = !lock_table_find_member(table, command->member.identity, &known);
+    const uint64_t last = table->last_member;
+    const uint64_t id = is_new ? last + 1 : known.id;
+    error = lock_table__set_member(table, id, command);
+    if (error)
+        return error;
+    struct invitation_terms *terms =
+        &table->invitations[find_invitation(table, command->member.invitation)];
+    struct member_view *member = lock_table__member(table, id);
+    terms->uses -= terms->uses != INVITATION_ANY_USES;
+    member->invitation = terms->number;
+    if (is_new) {
+        member->learner = terms->learner;
+        member->ephemeral = terms->ephemeral;
+        member->replaces = terms->replaces;
+        memcpy(member->only, terms->only, sizeof member->only);
+    }
+    return 0;
+}
