@@ -43,6 +43,20 @@ static void warn_of_dates(struct membership *membership, uint64_t now_ms)
     }
 }
 
+/* A member reports whether it votes only when it is dialled. So a copy that waits for consent asks
+ * again now and then, or it would never count a member that has got its vote since. */
+static void ask_for_consent_again(struct membership *membership, uint64_t now_ms)
+{
+    const enum participation_state state = membership->participation.state;
+    if ((state != PARTICIPATION_COPY_ASKS && state != PARTICIPATION_COPY_ANNOUNCES) ||
+        now_ms < membership->consent_due_ms)
+        return;
+    if (membership->consent_due_ms)
+        membership->edge->reconnect(membership->peers);
+    membership->consent_due_ms = now_ms + 2 * (uint64_t)LIMIT_SILENT_MS +
+                                 6 * (uint64_t)membership->cluster.settings.election_ms;
+}
+
 bool membership_timer(struct membership *membership)
 {
     if (is_stopping(membership))
@@ -53,6 +67,7 @@ bool membership_timer(struct membership *membership)
         membership->pings_due_ms = now_ms + LIMIT_PING_MS;
         membership__follow_all(membership);
         membership__search_leader(membership);
+        ask_for_consent_again(membership, now_ms);
         membership__watch_majority(membership);
         membership__advance_rekey(membership);
         membership__store_progress(membership, now_ms, false);

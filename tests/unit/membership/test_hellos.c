@@ -277,6 +277,18 @@ static void test_generation_of_stranger(void)
     site_close(site);
 }
 
+static void test_copy_asks_again(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine *copy = site->machines[3];
+    copy->data.is_copy = true;
+    machine_start(copy);
+    site_run(site, 4 * LIMIT_SILENT_MS);
+    tap_ok(copy->run.peers.reconnects == 1 && site->machines[1]->run.peers.reconnects == 0,
+           "a copy that waits for consent connects anew, to learn who votes now");
+    site_close(site);
+}
+
 int main(void)
 {
     test_count_of_starts();
@@ -296,5 +308,6 @@ int main(void)
     test_moves();
     test_original_behind_copy();
     test_generation_of_stranger();
+    test_copy_asks_again();
     return tap_done();
 }
