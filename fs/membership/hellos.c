@@ -192,12 +192,19 @@ static void take_description(struct membership *membership, struct member *membe
 }
 
 /* A copy that waits for consent answers nothing. While this node dials it in place of the original
- * that has come back, the original gets no vote and no entry from here. */
+ * that has come back, the original gets no vote and no entry from here. The copy may also have
+ * become the original at the same address. A new connection then shows that, so that further copies
+ * are refused. */
 static void prefer_original(struct membership *membership, const struct member *member)
 {
-    if (is_connected(membership, member->id) && !member->leads_to_original &&
-        member->announced_address[0])
+    struct peer_endpoint endpoint;
+    if (!is_connected(membership, member->id) || member->leads_to_original ||
+        !member->announced_address[0])
+        return;
+    if (strcmp(member->stored->address, member->announced_address) != 0)
         membership__move_member(membership, member, member->announced_address);
+    else if (membership__endpoint_of(member->stored, &endpoint, NULL, 0) == 0)
+        membership->edge->move(membership->peers, &endpoint);
 }
 
 /* Two nodes each believe that they are the only voter. One of them was reverted to a time when it
