@@ -277,7 +277,7 @@ struct site {
     uint64_t change_index; /* the last entry that has changed the configuration */
     bool has_reverted_voter;
     bool may_have_split; /* into two clusters, whose tokens only differ */
-    bool is_over;        /* lost entries have given an id twice, which the oracles cannot follow */
+    bool is_over; /* lost entries let an id be given twice, which the oracles cannot follow */
     bool may_have_lost_entries; /* then only the promise for tokens is left */
     enum { REKEY_UNANSWERED, REKEY_FAILED, REKEY_DONE } rekey; /* the last change of the key */
 };
@@ -437,7 +437,7 @@ void oracle_votes(struct host *host);
 
 /* oracles_lives.c */
 
-/* Ends the run unless `holds`, or the daemon is dying. */
+/* Ends the run unless `holds`, the daemon is dying, or site->is_over. */
 __attribute__((format(printf, 3, 4))) void require(const struct host *host, bool holds,
                                                    const char *format, ...);
 void oracle_start_result(struct host *host, int error);

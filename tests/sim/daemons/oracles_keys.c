@@ -78,7 +78,7 @@ void oracle_keys_stored(struct host *host, const struct cluster *cluster)
 
     for (size_t i = 0; i < cluster->keys.count; i++) {
         const struct peer_key *key = &cluster->keys.items[i];
-        if (find(site, key->number) == NULL && !cluster_is_learner(cluster))
+        if (find(site, key->number) == NULL && (!cluster_is_learner(cluster) || site->is_over))
             take_drawn_key(host, key);
         check_key_for(host, key, cluster->id);
         find(site, key->number)->stored_by |= bit(cluster->id);
@@ -125,7 +125,7 @@ void oracle_key_in_use(struct host *host)
     struct observations *observed = &host->run.observed;
     const uint64_t number = host_cluster(host)->keys.items[0].number;
 
-    if (number == observed->key || host->run.is_dying)
+    if (number == observed->key || host->run.is_dying || host->sim->site->is_over)
         return;
     struct known_key *key = find(host->sim->site, number);
     require(host, key != NULL && number > observed->key, "uses an earlier or unknown key");

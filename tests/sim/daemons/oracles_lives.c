@@ -16,7 +16,7 @@ void require(const struct host *host, bool holds, const char *format, ...)
     char text[SIM_MESSAGE_CHARS];
     va_list arguments;
 
-    if (holds || host->run.is_dying)
+    if (holds || host->run.is_dying || host->sim->site->is_over)
         return;
     va_start(arguments, format);
     vsnprintf(text, sizeof(text), format, arguments);
@@ -55,6 +55,9 @@ void oracle_proposes_join(struct host *host, const struct command *command)
 
     for (size_t i = 0; i < IDS_MAX; i++)
         was_probed = was_probed || host->sim->site->probed[i] == identity;
+    host->sim->site->is_over |=
+        host->sim->site->may_have_lost_entries &&
+        lock_table_last_member(node_table(host->base.node)) < host->sim->site->last_id;
     require(host, was_probed, "admits a voter whose port nobody has reached");
 }
 

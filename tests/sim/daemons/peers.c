@@ -464,6 +464,12 @@ static void send_raft(void *context, const struct raft_message *raft)
     oracle_sends(host, raft->to, raft);
     if (peers_connection(host, raft->to) == NULL || host->run.is_dying)
         return;
+    /* This one may have been held back while its snapshot was replaced. */
+    if (raft->type == RAFT_MESSAGE_SNAPSHOT && raft->snapshot.bytes == 0) {
+        char head[CODEC_PEER_HEADER_BYTES];
+        enqueue(host, raft->to, (struct span){head, codec_encode_message(raft, head)});
+        return;
+    }
     struct message *message = node_kind_message(host->server, raft);
     if (message == NULL)
         return;

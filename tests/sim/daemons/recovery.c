@@ -66,6 +66,22 @@ static bool is_superseded(const struct host *host)
     return false;
 }
 
+/* A learner that has met a later start of a member, such as a copy that then failed, is refused by
+ * the original from then on. */
+static bool contradicts_member(const struct host *learner)
+{
+    EACH_HOST (other, learner->sim) {
+        if (!is_usable(other) || is_learner(other) || other->data.marks.is_copy ||
+            is_superseded(other))
+            continue;
+        const uint64_t id = host_id(other);
+        if (start_is_older(start_of(cluster_member(host_cluster(other), id)),
+                           start_of(cluster_member(host_cluster(learner), id))))
+            return true;
+    }
+    return false;
+}
+
 static uint64_t latest_key(struct sim *sim, uint64_t slots)
 {
     uint64_t key = 0;
@@ -84,7 +100,7 @@ struct census recovery_census(struct sim *sim)
     EACH_HOST (host, sim)
         if (best != NULL && is_usable(host) && !has_left(best, host_id(host)) && !host->lies &&
             !sim->site->members[host_id(host)].has_lied &&
-            (is_learner(host) || !is_superseded(host)))
+            !(is_learner(host) ? contradicts_member(host) : is_superseded(host)))
             census.slots |= bit(host->server->slot);
     const uint64_t key = latest_key(sim, census.slots);
     EACH_HOST (host, sim) {
