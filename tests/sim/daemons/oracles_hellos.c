@@ -94,7 +94,9 @@ void oracle_described(struct host *host, struct span carried, uint64_t to)
         known |= bit(cluster->members[i].id);
     require(host, is_same_start(said.sender, stored_start(host, cluster->id)),
             "describes a start that is not on its disk");
-    require(host, said.is_copy == host->run.marks.is_copy, "is wrong about being a copy");
+    /* A learner that stops may have just marked its data as rolled back. */
+    require(host, said.is_copy == host->run.marks.is_copy || host->run.stops,
+            "is wrong about being a copy");
     require(host, said.view.term == node_term(host->base.node), "is wrong about its term");
     require(host,
             !(voters & bit(cluster->id))
@@ -186,7 +188,8 @@ static void take_acceptance(struct host *host, const struct arrival *arrival)
     host->sim->stats->hellos_accepted++;
     require(host, !start_is_older(said->sender, observed->known[from]),
             "accepts an earlier start of %" PRIu64, from);
-    require(host, !(said->is_copy && host->run.marks.is_copy), "is a copy, and accepts one");
+    require(host, !(said->is_copy && host->run.marks.is_copy) || host->run.stops,
+            "is a copy, and accepts one");
     require(host, !(said->is_copy && arrival->reaches_original),
             "accepts a copy of %" PRIu64 " while it reaches the original", from);
     require(host, said->sender.generation == stored_start(host, from).generation,

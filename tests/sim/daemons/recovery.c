@@ -221,7 +221,9 @@ static struct census take_census(struct sim *sim)
     EACH_HOST (host, sim) {
         if (census.slots & bit(host->server->slot)) {
             census.ids |= bit(host_id(host));
-            census.originals |= host->data.marks.is_copy ? 0 : bit(host_id(host));
+            /* The vote of one that lacks entries counts only if all voters agree. */
+            if (!host->data.marks.is_copy && !host->data.lacks_entries)
+                census.originals |= bit(host_id(host));
         } else if (slots & bit(host->server->slot)) {
             move_by_hand(host, census.slots);
         }
