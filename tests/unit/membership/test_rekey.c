@@ -33,6 +33,23 @@ static void offer(struct machine *machine, uint64_t from, uint64_t number)
     membership_ping(machine->run.membership, from, &ping);
 }
 
+/* A new key must be newer than all that members have, but a learner must not use the numbers up. */
+static void test_numbers(void)
+{
+    const uint64_t far = UINT64_MAX / 2;
+    const struct peer_ping ping = {.key = SITE_FIRST_KEY, .newest_key = far};
+    for (uint64_t from = 3; from <= 4; from++) {
+        struct site *site = site_open_running(3, 0, 1);
+        membership_ping(site->machines[2]->run.membership, from, &ping);
+        const uint64_t key = rekey(site->machines[2]);
+        if (from == 3)
+            tap_ok(key > far, "a new key's number is above that of any voter's key");
+        else
+            tap_ok(key > SITE_FIRST_KEY && key < far, "a learner's absurd number is ignored");
+        site_close(site);
+    }
+}
+
 static void test_change(void)
 {
     struct site *site = site_open_running(3, 0, 1);
@@ -210,6 +227,7 @@ static void test_spare(uint32_t learners)
 int main(void)
 {
     test_change();
+    test_numbers();
     test_member_that_cannot_store();
     test_silent_members();
     test_pause();

@@ -1,0 +1,153 @@
+/* Each condition under which a member refuses a stranger, a hello or a repeated join, by itself. */
+#include <string.h>
+
+#include "tests/lib/membership_fixture.h"
+#include "tests/lib/tap.h"
+
+enum { INVITATION = 5, IDENTITY = 999, STRANGER = 9 };
+
+static struct cluster speaker;
+static struct cluster scratch;
+static char carried[LIMIT_PEER_CARRIED_BYTES];
+
+static void invite(struct site *site, uint64_t number)
+{
+    const struct command command = {
+        .type = COMMAND_INVITE,
+        .invite = {.number = number, .uses = 1, .valid_ms = INVITATION_FOR_EVER}};
+    nodes_event(
+        site->nodes, 1,
+        &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &command});
+    site_run(site, 100);
+}
+
+static struct site *open_site(void)
+{
+    struct site *site = site_open_running(1, 0, 0);
+    nodes_at(site->nodes, 1)->peers[0] =
+        (struct node_edge_peer){.id = 1, .up = true, .identity = 101, .address = "10.0.0.1:7101"};
+    site_run(site, LIMIT_PING_MS);
+    invite(site, INVITATION);
+    invite(site, INVITATION + 1);
+    return site;
+}
+
+static enum peer_refusal hear(struct site *site, struct peer_hello hello)
+{
+    struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
+    membership_stranger(site->machines[1]->run.membership, "10.0.0.8", &hello, &answer);
+    site_run(site, 100);
+    return answer.refusal;
+}
+
+static enum peer_refusal join(struct site *site, uint64_t invitation, uint64_t identity,
+                              const char *address)
+{
+    return hear(site, (struct peer_hello){.from = PEER_JOINING,
+                                          .to = PEER_JOINING,
+                                          .credential = invitation,
+                                          .identity = identity,
+                                          .was_reached = true,
+                                          .carried = {address, strlen(address)}});
+}
+
+static void test_joins(void)
+{
+    const char *const address = "10.0.0.8:7101";
+    struct site *site = open_site();
+    tap_equal(join(site, INVITATION, 0, address), PEER_REFUSED_INVITATION,
+              "a node without an identity does not join");
+    tap_equal(join(site, INVITATION, IDENTITY, "[:"), PEER_REFUSED_INVITATION,
+              "a node without a valid address does not join");
+    join(site, INVITATION, IDENTITY, address);
+    tap_equal(join(site, INVITATION, IDENTITY, address), PEER_WELCOME,
+              "a node that has never run is welcomed when it asks again");
+    tap_equal(join(site, INVITATION + 1, IDENTITY, address), PEER_REFUSED_INVITATION,
+              "a member's identity gets no keys by another invitation");
+    site_close(site);
+}
+
+/* A node of the cluster that node 1 does not know describes itself. */
+static bool becomes_known(uint64_t from, uint64_t number, size_t missing_bytes)
+{
+    struct site *site = open_site();
+    const struct cluster *cluster = machine_cluster(site->machines[1]);
+    speaker = *cluster;
+    speaker.id = STRANGER;
+    speaker.number = number;
+    speaker.members[speaker.members_count++] =
+        (struct cluster_member){.id = STRANGER, .identity = IDENTITY};
+    const size_t len =
+        cluster_encode_hello(&scratch, &speaker, (struct cluster_view){0}, 1, carried);
+    hear(site,
+         (struct peer_hello){.from = from, .to = 1, .carried = {carried, len - missing_bytes}});
+    const bool is_known = cluster_member(cluster, STRANGER) != NULL;
+    site_close(site);
+    return is_known;
+}
+
+static void test_strangers(void)
+{
+    tap_ok(becomes_known(STRANGER, SITE_CLUSTER, 0), "a later member of the cluster gets a record");
+    tap_ok(!becomes_known(STRANGER, SITE_CLUSTER + 1, 0), "a node of another cluster gets none");
+    tap_ok(!becomes_known(STRANGER + 1, SITE_CLUSTER, 0), "no node gets a record for another id");
+    tap_ok(!becomes_known(STRANGER, SITE_CLUSTER, 1), "a broken description gets no record");
+}
+
+static void test_hellos(void)
+{
+    char message[256];
+    struct cluster_sender sender;
+    struct site *site = site_open_running(3, 0, 0);
+    const struct cluster *own = machine_cluster(site->machines[1]);
+    const size_t len = cluster_encode_hello(&scratch, machine_cluster(site->machines[2]),
+                                            (struct cluster_view){0}, 1, carried);
+    tap_equal(cluster_check_hello(&scratch, own, 2, false, (struct span){carried, len}, &sender,
+                                  message, sizeof message),
+              CLUSTER_FINE, "a member's description of itself is accepted");
+    tap_equal(cluster_check_hello(&scratch, own, 3, false, (struct span){carried, len}, &sender,
+                                  message, sizeof message),
+              CLUSTER_REFUSED, "no member may describe itself as another");
+    tap_equal(cluster_check_hello(&scratch, own, 2, false, (struct span){carried, len - 1}, &sender,
+                                  message, sizeof message),
+              CLUSTER_REFUSED, "a broken description is refused");
+    site_close(site);
+}
+
+static bool is_decoded(void)
+{
+    const size_t len = cluster_encode(&speaker, carried, sizeof carried);
+    return cluster_decode((struct span){carried, len}, &scratch);
+}
+
+#define REFUSES(change, what)                                                                      \
+    tap_ok((speaker = *valid, change, !is_decoded()), "a description is refused with " what)
+
+static void test_descriptions(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    const struct cluster *valid = machine_cluster(site->machines[2]);
+    speaker = *valid;
+    tap_ok(is_decoded(), "a member's own description is valid");
+    REFUSES(speaker.members[0].id = 0, "a member 0");
+    REFUSES(speaker.members[0].id = 2, "one member twice");
+    REFUSES(speaker.members[0].identity = 0, "a member without an identity");
+    REFUSES(speaker.id = STRANGER, "no record of its sender");
+    REFUSES(speaker.number = 0, "no number of the cluster");
+    REFUSES(speaker.settings.ttl_ms = 0, "no TTL");
+    REFUSES(speaker.settings.ttl_ms = LIMIT_TTL_MS + 1, "too long a TTL");
+    REFUSES(speaker.settings.election_ms = LIMIT_TTL_MS + 1, "too long an election timeout");
+    REFUSES(speaker.settings.heartbeat_ms = 0, "no heartbeat");
+    REFUSES(speaker.settings.heartbeat_ms = speaker.settings.election_ms, "too slow a heartbeat");
+    REFUSES(speaker.settings.max_drift_permille = 1001, "too large a drift");
+    site_close(site);
+}
+
+int main(void)
+{
+    test_descriptions();
+    test_joins();
+    test_strangers();
+    test_hellos();
+    return tap_done();
+}
