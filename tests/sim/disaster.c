@@ -17,6 +17,7 @@ struct disaster {
     struct sim *old;
     struct node *node; /* it is never started, and holds the first state of the new cluster */
     struct backup_restoring restoring;
+    uint64_t backup_token;
 };
 
 static void back_up(struct disaster *disaster, const struct server *server)
@@ -65,6 +66,8 @@ void disaster_strike(struct disaster *disaster, struct sim *successor)
     }
     if (old->servers[0].state == SERVER_UP && rng_below(&old->rng, 2) == 0)
         back_up(disaster, &old->servers[0]); /* a recovery */
+    lock_table_get_counts(node_table(disaster->node), &counts);
+    disaster->backup_token = counts.token;
     /* The longest TTL of this run stands for the hour that a real claim may have. Simulated
      * time begins at 0, too early for tokens to begin at the clock. */
     backup_begin_cluster(node_first_table(disaster->node), &disaster->restoring,
@@ -104,7 +107,10 @@ void disaster_check_grant(const struct sim *sim, uint64_t token)
 {
     struct sim *old = sim->disaster->old;
 
-    if (token <= world_of(old)->token)
+    /* Only a right clock covers a leap of the old tokens after the backup, and this one is ignored.
+     */
+    if (token <= world_of(old)->token &&
+        world_of(old)->token <= sim->disaster->backup_token + LIMIT_TOKEN_GAP)
         sim_fail(old, SIM_SAFETY,
                  "the new cluster grants token %" PRIu64 ", and the old one has granted %" PRIu64,
                  token, world_of(old)->token);
