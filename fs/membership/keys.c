@@ -78,13 +78,35 @@ bool membership__take_offer(struct membership *membership, const struct peer_key
     return !error;
 }
 
+static void use_new_key(const struct membership *membership)
+{
+    membership__report(membership, MEMBERSHIP_INFO, "the cluster has a new key");
+    if (membership->peers)
+        membership->edge->key_changed(membership->peers);
+}
+
+bool membership__switch_key(struct membership *membership, uint64_t number)
+{
+    struct peer_keys *keys = &membership->cluster.keys;
+    const struct peer_keys before = *keys;
+    /* Another voter's later key may have replaced this one. */
+    if (!peer_keys_adopt(keys, number))
+        return true;
+    if (membership__store(membership) != 0) {
+        *keys = before;
+        /* A write that has failed may have changed the file all the same. */
+        membership__store_later(membership);
+        return false;
+    }
+    use_new_key(membership);
+    return true;
+}
+
 void membership__adopt_key(struct membership *membership, uint64_t number)
 {
     if (!peer_keys_adopt(&membership->cluster.keys, number))
         return;
-    membership__report(membership, MEMBERSHIP_INFO, "the cluster has a new key");
     if (membership__store(membership) != 0)
         membership__store_later(membership);
-    if (membership->peers)
-        membership->edge->key_changed(membership->peers);
+    use_new_key(membership);
 }

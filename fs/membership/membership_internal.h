@@ -313,6 +313,9 @@ struct peer_key membership__offer_for(const struct membership *membership, const
 bool membership__has_room_for_key(const struct membership *membership);
 /* Stores a key as a possible next one. Returns false if it is not new, or cannot be stored. */
 bool membership__take_offer(struct membership *membership, const struct peer_key *key);
+/* Makes this node the first to use the key that it has offered. Returns false, and keeps the old
+ * key, if that cannot be stored. */
+bool membership__switch_key(struct membership *membership, uint64_t number);
 /* Uses the key with this number from now on, if it was offered. */
 void membership__adopt_key(struct membership *membership, uint64_t number);
 

@@ -4,9 +4,9 @@
  *
  * A voter offers the key in its pings. Each member stores it beside the one in use, accepts both,
  * and confirms that in its own pings. The voter switches to the new key when every member has
- * either confirmed it or fallen silent, and a majority of the voters has confirmed. Another member
- * switches, and forgets the old key, when it accepts a connection with the new key, or a ping says
- * that this key is in use.
+ * either confirmed it or fallen silent, and a majority of the voters has confirmed. It stores the
+ * switch first, or a restart would undo it. Another member switches, and forgets the old key, when
+ * it accepts a connection with the new key, or a ping says that this key is in use.
  *
  * Several voters may make a change at once. A member keeps each key that it has confirmed until it
  * uses a later one, or knows that the change was given up. If it has no room, it confirms no more.
@@ -152,9 +152,11 @@ static void finish(struct membership *membership, bool failed)
     }
     buffer[answer.len] = '\0';
     membership->rekey = (struct rekey){.handle = 0};
-    if (!failed)
-        membership__adopt_key(membership, rekey.key.number);
-    answer_task(membership, rekey.handle, failed, buffer);
+    if (failed || membership__switch_key(membership, rekey.key.number))
+        answer_task(membership, rekey.handle, failed, buffer);
+    else
+        answer_task(membership, rekey.handle, true,
+                    "the key stays as it is, because the data directory cannot be written");
 }
 
 void membership__advance_rekey(struct membership *membership)

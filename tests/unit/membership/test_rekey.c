@@ -97,6 +97,22 @@ static void test_member_that_cannot_store(void)
     site_close(site);
 }
 
+/* After a restart the voter would use the old key again, although it has said that this is void. */
+static void test_switch_that_cannot_be_stored(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    rekey(m[1]);
+    m[1]->store_error = -ENOSPC;
+    site_run(site, 2 * LIMIT_PING_MS);
+    tap_ok(m[1]->run.task == TASK_FAILED && strstr(m[1]->run.answer, "cannot be written"),
+           "a change fails if its voter cannot store the switch to the new key");
+    tap_ok(machine_cluster(m[1])->keys.items[0].number == SITE_FIRST_KEY &&
+               key_of(m[2]) == SITE_FIRST_KEY,
+           "nobody uses the key of that change");
+    site_close(site);
+}
+
 static void test_silent_members(void)
 {
     struct site *site = site_open_running(3, 0, 0);
@@ -229,6 +245,7 @@ int main(void)
     test_change();
     test_numbers();
     test_member_that_cannot_store();
+    test_switch_that_cannot_be_stored();
     test_silent_members();
     test_pause();
     test_lying_learner();
