@@ -15,6 +15,8 @@ static bool seeks_member(const struct membership *membership)
          member++) {
         if (member->stored->learner)
             continue;
+        if (member->peer->up && member->leads_to_stray_copy)
+            return true;
         if (member->peer->up
                 ? member->leader && !cluster_member(&membership->cluster, member->leader)
                 : member->peer->heard_ms != 0)

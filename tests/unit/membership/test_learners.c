@@ -88,6 +88,37 @@ static void test_refused_key(void)
     site_close(site);
 }
 
+/* The learner is connected to node 3, which has missed the switch to a new key. Node 1 reaches node
+ * 3 at another address. */
+static void test_member_with_old_key(bool is_copy)
+{
+    enum { NEW_KEY = SITE_FIRST_KEY + 1 };
+    struct site *site = site_open_running(3, 0, 1);
+    struct machine *learner = site->machines[4];
+    struct membership *membership = learner->run.membership;
+    site->machines[3]->data.is_copy = is_copy;
+    machine_start(site->machines[3]);
+    machine_dial(learner, site->machines[3]);
+    membership_ping(membership, 1,
+                    &(struct peer_ping){.key = SITE_FIRST_KEY, .offer.number = NEW_KEY});
+    membership_ping(membership, 1, &(struct peer_ping){.key = NEW_KEY});
+    membership_ping(membership, 3, &(struct peer_ping){.key = SITE_FIRST_KEY});
+    learner->run.peers.is_connected[1] = true;
+    membership_connected(membership, 1);
+    const bool seeks = learner->run.peers.pings[1].seeks;
+    membership_ping(membership, 1,
+                    &(struct peer_ping){.key = NEW_KEY,
+                                        .contacts = {{3, 103, "10.0.0.9:7101"}},
+                                        .contacts_count = 1});
+    const bool has_moved =
+        strcmp(cluster_member(machine_cluster(learner), 3)->address, "10.0.0.9:7101") == 0;
+    if (is_copy)
+        tap_ok(seeks && has_moved, "a learner leaves a copy that has missed a new key");
+    else
+        tap_ok(!seeks && !has_moved, "a learner stays with an original that has an old key");
+    site_close(site);
+}
+
 static void test_rollback(void)
 {
     struct site *site = site_open(3, 0, 1);
@@ -128,6 +159,8 @@ int main(void)
     test_connections();
     test_search();
     test_refused_key();
+    test_member_with_old_key(true);
+    test_member_with_old_key(false);
     test_rollback();
     return tap_done();
 }
