@@ -107,6 +107,9 @@ static int write_file(struct host *host, const struct cluster *cluster)
         return error;
     trace_say(host->sim, host->server, "stores start %llu of generation %llu, and key %llu",
               own.count, own.generation, cluster->keys.items[0].number);
+    if (cluster->keys.count > 1)
+        trace_say(host->sim, host->server, "  . and %llu offers, up to key %llu",
+                  cluster->keys.count - 1, peer_keys_newest(&cluster->keys), 0);
     oracle_stores(host, cluster);
     faults_see_write(host, cluster);
     host->data.has_file = cluster_decode(

@@ -383,10 +383,36 @@ static bool is_anybody_leaving(struct sim *sim)
     return false;
 }
 
-/* A spare may refuse. Returns false if nothing was begun. */
-static bool change_key(struct sim *sim, bool at_voter)
+/* A voter or spare keeps the offers from before its start until it has heard all others, since one
+ * of those may use such a key. If these offers fill its room, it confirms no new key. */
+static bool must_keep_all_offers(const struct host *host)
 {
-    const struct census before = take_census(sim);
+    const struct cluster *cluster = host_cluster(host);
+
+    if (!host_serves(host) || is_learner(host) || cluster->keys.count < PEER_KEYS_MAX ||
+        peer_keys_newest(&cluster->keys) ==
+            host->sim->site->keys[host->sim->site->keys_count - 1].key.number)
+        return false;
+    for (const struct cluster_member *member = cluster->members;
+         member < cluster->members + cluster->members_count; member++)
+        if (!member->learner && member->id != cluster->id &&
+            host->run.observed.heard_ms[member->id] == 0)
+            return true;
+    return false;
+}
+
+static bool may_change_of_key_fail(struct sim *sim)
+{
+    EACH_HOST (host, sim)
+        if (must_keep_all_offers(host))
+            return true;
+    return false;
+}
+
+/* The members in `settled` must get the key. A spare may refuse. Returns whether the key has
+ * changed. */
+static bool change_key(struct sim *sim, bool at_voter, uint64_t settled)
+{
     struct host *server = choose_server(sim, at_voter);
     const uint64_t end_us = sim->now_us + 10000 * (uint64_t)LIMIT_SILENT_MS;
 
@@ -396,11 +422,12 @@ static bool change_key(struct sim *sim, bool at_voter)
     sim_run_for(sim, CHECK_US);
     while (server->run.observed.offered_key != 0 && sim->now_us < end_us)
         sim_run_for(sim, CHECK_US);
-    if (server->run.observed.offered_key != 0 || sim->site->rekey == REKEY_FAILED)
+    if (server->run.observed.offered_key != 0 ||
+        (sim->site->rekey == REKEY_FAILED && !may_change_of_key_fail(sim)))
         sim_fail(sim, SIM_LIVENESS, "machine %" PRIu64 " cannot change the key",
                  server->server->id);
     const struct known_key *key = &sim->site->keys[sim->site->keys_count - 1];
-    if (sim->site->rekey == REKEY_DONE && (before.ids & ~key->stored_by))
+    if (sim->site->rekey == REKEY_DONE && (settled & ~key->stored_by))
         sim_fail(sim, SIM_LIVENESS, "the last change of the key has left out a member");
     return sim->site->rekey == REKEY_DONE;
 }
@@ -445,8 +472,10 @@ void recovery_run(struct sim *sim)
         return;
     bool has_majority = settle(sim);
     if (has_majority) {
-        if (!change_key(sim, false))
-            change_key(sim, true);
+        /* A machine that gets an address by hand after this moment may connect too late. */
+        const uint64_t settled = take_census(sim).ids;
+        if (!change_key(sim, false, settled))
+            change_key(sim, true, settled);
         has_majority = settle(sim);
     }
     if (has_majority) {
