@@ -7,6 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/node_internal.h"
+#include "fs/state/lock_table_internal.h"
+
 enum { TURN_MS = 100 };
 
 static const struct cluster_settings settings = {
@@ -366,7 +369,7 @@ int machine_begin(struct machine *machine, enum membership_purpose purpose)
     free(machine->run.membership);
     memset(&machine->run, 0, sizeof machine->run);
     machine->config.invitation = &machine->invitation;
-    machine->run.membership = membership_init(memory, &machine->config, &edge, machine);
+    machine->run.membership = membership_init(memory, &machine->config, &machine->edge, machine);
     return membership_start(machine->run.membership, purpose);
 }
 
@@ -411,6 +414,14 @@ const struct cluster *machine_cluster(const struct machine *machine)
 struct cluster_member *machine_stored(struct machine *machine, uint64_t id)
 {
     return &machine->file.members[cluster_index(&machine->file, id)];
+}
+
+struct member_view *machine_record(const struct machine *machine, uint64_t id)
+{
+    struct lock_table *table = server_of(machine)->node->table;
+    if (!lock_table__member(table, id))
+        lock_table__set_member(table, id, &(struct command){.member.identity = 100 + id});
+    return lock_table__member(table, id);
 }
 
 bool machine_said(const struct machine *machine, const char *words)
@@ -552,6 +563,7 @@ struct machine *site_add(struct site *site)
     site->machines[at] = machine;
     machine->site = site;
     machine->id = 1;
+    machine->edge = edge;
     machine->config =
         (struct membership_config){.data = "DATA", .join_file = "", .listen = "", .address = ""};
     machine->data.identity = 999;

@@ -47,6 +47,7 @@ struct machine {
     struct site *site;
     uint64_t id; /* of its node, and in its address 10.0.0.ID:7101 */
     struct membership_config config;
+    struct membership_edge edge; /* a test may replace functions, such as by one that fails */
     struct invitation invitation;
     bool is_mute; /* site_run() does not deliver its pings */
     bool was_probed;
@@ -90,6 +91,9 @@ void machine_invite(struct machine *machine, const char *const *hosts);
 const struct cluster *machine_cluster(const struct machine *machine);
 /* The record of a member in its file `cluster`. */
 struct cluster_member *machine_stored(struct machine *machine, uint64_t id);
+/* The record of a member in the lock table of its node, which is made if there is none. No command
+ * explains what the test changes there, so the nodes must not run afterwards. */
+struct member_view *machine_record(const struct machine *machine, uint64_t id);
 bool machine_said(const struct machine *machine, const char *words);
 bool machine_stepped(const struct machine *machine, enum node_event_type type);
 /* Completes a write in the background, and ends the turn. */

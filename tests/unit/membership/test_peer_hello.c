@@ -119,6 +119,50 @@ static void test_no_hello(void)
            "a hello without a version counts as another format");
 }
 
+static bool carries_secret(uint64_t from)
+{
+    const struct peer_hello hello = {.from = from, .to = PEER_JOINING, .secret = "secret"};
+    const size_t len = peer_encode_hello(&hello, bytes);
+    struct peer_hello back;
+    uint32_t version;
+    return peer_decode_hello((struct span){bytes, len}, FORMAT, &carried, &back, &version) ==
+               PEER_DECODED &&
+           memcmp(back.secret, hello.secret, PEER_KEY_BYTES) == 0;
+}
+
+static void test_secret(void)
+{
+    tap_ok(carries_secret(PEER_JOINING), "the hello of a node that joins carries its secret");
+    tap_ok(!carries_secret(1), "the hello of a member carries no secret");
+}
+
+static bool is_answer(const char *text, size_t len)
+{
+    struct peer_answer answer;
+    return peer_decode_answer((struct span){text, len}, &carried, &answer);
+}
+
+/* The first fields of each message are valid. */
+static void test_broken_ends(void)
+{
+    struct peer_hello hello = make_hello((struct span){NULL, 0});
+    uint32_t version;
+    const size_t len = peer_encode_hello(&hello, bytes);
+    /* A secret of 64 bytes, in field 85. */
+    static const char long_secret[3 + 64] = {'\xaa', 0x05, 64};
+    memcpy(bytes + len, long_secret, sizeof long_secret);
+    tap_ok(decode(len + sizeof long_secret, &version) == PEER_NO_HELLO,
+           "a hello with too long a field is refused");
+    const lockfs_PeerHello later = {.magic = UINT32_C(0x506b636c), .version = FORMAT + 1, .to = 2};
+    tap_ok(decode(encode_raw(&later) - 1, &version) == PEER_NO_HELLO,
+           "a hello that is cut short does not count as one of another format");
+
+    tap_ok(is_answer("\x12\x02\x08\x05", 4), "a welcome needs only its sender");
+    tap_ok(!is_answer("\x12\x02\x08\x05\xff", 5), "a welcome with a broken end is no answer");
+    tap_ok(!is_answer("\x12\x00", 2), "a welcome without a sender is no answer");
+    tap_ok(!is_answer("\x0a\x00", 2), "a refusal without a code is no welcome");
+}
+
 /* Whatever comes: under a sanitizer, nothing breaks. */
 static void test_garbage(void)
 {
@@ -144,6 +188,8 @@ int main(void)
     test_hello();
     test_answers();
     test_no_hello();
+    test_secret();
+    test_broken_ends();
     test_garbage();
     return tap_done();
 }

@@ -1,0 +1,335 @@
+/* A table of the decisions of a start: what it finds, what it returns and says, and all that it
+ * does to the data directory. See fs/membership/start.c. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/wire/format.h"
+#include "tests/lib/membership_fixture.h"
+#include "tests/lib/tap.h"
+
+/* What a start finds. */
+enum {
+    /* The data directory is empty, or is one of these. */
+    ALONE = 1 << 0,
+    VOTER = 1 << 1,
+    LEARNER = 1 << 2,
+    ONLY_LOG = 1 << 3,
+    /* Its state. */
+    NO_LOG = 1 << 4,
+    NEW = 1 << 5,
+    REMOVED = 1 << 6,
+    OUTDATED = 1 << 7,
+    ROLLED_BACK = 1 << 8,
+    MARKED = 1 << 9, /* as invited */
+    /* The options. */
+    JOINS = 1 << 10,
+    INVITATION = 1 << 11, /* of the cluster of these data */
+    FOREIGN_INVITATION = 1 << 12,
+    TORN_INVITATION = 1 << 13, /* it names the cluster of these data, and has no number */
+    OTHER_PORT = 1 << 14,
+    TAKES_OVER = 1 << 15,
+    /* Faults. */
+    BAD_OPTIONS = 1 << 16,
+    UNREADABLE = 1 << 17,
+    NO_SPACE = 1 << 18,
+    MARKS_FAIL = 1 << 19,
+    NO_RANDOM = 1 << 20,
+    KEY_REFUSED = 1 << 21, /* by all members; otherwise they accept a key, but no invitation */
+};
+
+/* What it does. */
+enum {
+    NOTHING = 0,
+    STORES = 1 << 0,
+    MARKS = 1 << 1,
+    UNMARKS = 1 << 2,
+    DROPS_LOG = 1 << 3,
+    TRIES_KEY = 1 << 4,
+    ASKS_TO_JOIN = 1 << 5,
+};
+
+struct decision {
+    const char *label;
+    unsigned finds;
+    int result;
+    unsigned does;
+    const char *says; /* NULL: nothing at all */
+};
+
+static const struct decision to_serve[] = {
+    {"an empty directory begins a cluster", 0, 0, NOTHING, "begins a cluster of its own"},
+    {"a first start that was cut short is continued", ONLY_LOG, 0, NOTHING, NULL},
+    {"a log without a cluster is not replaced by a join", ONLY_LOG | JOINS | INVITATION, -EINVAL,
+     NOTHING, "there is a log here"},
+    {"wrong options begin no cluster", BAD_OPTIONS, -EINVAL, NOTHING, "wrong options"},
+    {"no cluster begins without a random key", NO_RANDOM, -ENOSYS, NOTHING, "not implemented"},
+    {"a file that cannot be read begins no cluster", VOTER | UNREADABLE, -EIO, NOTHING,
+     "Input/output error"},
+    {"an ordinary start changes no mark", ALONE | MARKS_FAIL, 0, NOTHING, NULL},
+    {"options that contradict the cluster are refused", VOTER | BAD_OPTIONS, -EINVAL, NOTHING,
+     "wrong options"},
+    {"a new port is stored", VOTER | OTHER_PORT, 0, STORES, NULL},
+    {"a start fails if a new port cannot be stored", VOTER | OTHER_PORT | NO_SPACE, -ENOSPC, STORES,
+     "No space left"},
+    {"a voter that has just joined needs no log", VOTER | NO_LOG | NEW, 0, NOTHING, NULL},
+    {"a voter without its log is refused", VOTER | NO_LOG, -EBADMSG, NOTHING, "not vote again"},
+    {"the only node without its log is refused", ALONE | NO_LOG, -EBADMSG, NOTHING, "last token"},
+    {"an outdated voter is refused", VOTER | OUTDATED, -EBADMSG, NOTHING, "not vote again"},
+    {"a refused clone of a learner stays refused", LEARNER | OUTDATED, -EBADMSG, NOTHING,
+     "a learner that was still running"},
+    {"a learner that has lost its log is rolled back", LEARNER | NO_LOG, 0, STORES, NULL},
+    {"a learner that has just joined is not rolled back", LEARNER | NO_LOG | NEW, 0, NOTHING, NULL},
+    {"a learner that is rolled back drops its log", LEARNER | ROLLED_BACK, 0, STORES | DROPS_LOG,
+     NULL},
+    {"a takeover keeps the log that is in use", LEARNER | ROLLED_BACK | TAKES_OVER, 0, NOTHING,
+     NULL},
+    {"a learner stores the addresses of a new invitation", LEARNER | JOINS | INVITATION, 0, STORES,
+     NULL},
+    {"a learner keeps its addresses if it has no invitation", LEARNER | JOINS, 0, NOTHING, NULL},
+    {"a learner that is not to join ignores an invitation", LEARNER | INVITATION, 0, NOTHING, NULL},
+    {"a voter ignores an invitation", VOTER | JOINS | INVITATION, 0, NOTHING, NULL},
+    {"a join that was stored is finished", VOTER | MARKED, 0, UNMARKS, NULL},
+    {"no node runs while it is marked as invited", VOTER | MARKED | MARKS_FAIL, -EROFS, NOTHING,
+     "Read-only"},
+    {"a removed node without an invitation stays away", VOTER | REMOVED, -EIDRM, NOTHING,
+     "was removed"},
+    {"a removed node whose invitation has an old key stays away",
+     VOTER | REMOVED | JOINS | INVITATION | KEY_REFUSED, -EIDRM, MARKS | ASKS_TO_JOIN,
+     "was removed"},
+    {"a removed node that cannot be marked does not ask",
+     VOTER | REMOVED | JOINS | INVITATION | MARKS_FAIL, -EROFS, NOTHING, "Read-only"},
+    {"a node that is alone and marked asks to join", ALONE | MARKED | JOINS | FOREIGN_INVITATION,
+     -EKEYREJECTED, ASKS_TO_JOIN, "refuses this node"},
+    {"a node without an invitation asks nobody", JOINS, -EIO, MARKS, "no invitation, or"},
+    {"a node that cannot be marked does not ask", JOINS | INVITATION | MARKS_FAIL, -EIO, NOTHING,
+     NULL},
+    {"a learner without the key and without an invitation keeps its data",
+     LEARNER | MARKED | KEY_REFUSED, -ENOKEY, TRIES_KEY, "lacks the key"},
+};
+
+static const struct decision to_begin[] = {
+    {"init stores a cluster, and ends an unfinished join", MARKED, 0, STORES | UNMARKS, NULL},
+    {"init with wrong options stores nothing", MARKED | BAD_OPTIONS, -EINVAL, NOTHING,
+     "wrong options"},
+    {"init on a full disk fails", MARKED | NO_SPACE, -ENOSPC, STORES, "No space left"},
+    {"init does not replace a file that cannot be read", ALONE | NO_LOG | UNREADABLE, -EIO, NOTHING,
+     "Input/output error"},
+    {"init gives no new cluster to an old log", ONLY_LOG, -EBADMSG, NOTHING, "there is a log"},
+    {"init does not revive a removed node", VOTER | REMOVED | MARKED, -EPERM, NOTHING,
+     "was removed"},
+    {"a second init is refused", ALONE, -EEXIST, NOTHING, "has a cluster already"},
+    {"init is refused after a join that was stored", VOTER | MARKED, -EEXIST, NOTHING,
+     "has a cluster already"},
+};
+
+static const struct decision to_leave[] = {
+    {"an empty directory has no cluster to leave", INVITATION, -ENOENT, NOTHING, NULL},
+    {"a file that cannot be read is not given up", ALONE | FOREIGN_INVITATION | UNREADABLE, -EIO,
+     NOTHING, "Input/output error"},
+    {"a voter does not leave for another cluster", VOTER | FOREIGN_INVITATION, -EEXIST, NOTHING,
+     "a member of a cluster already"},
+    {"a learner does not leave for another cluster", LEARNER | FOREIGN_INVITATION | KEY_REFUSED,
+     -EEXIST, NOTHING, "a member of a cluster already"},
+    {"a removed voter may leave", VOTER | REMOVED | INVITATION, 0, MARKS, NULL},
+    {"a removed learner may leave without trying its key", LEARNER | REMOVED | INVITATION, 0, MARKS,
+     NULL},
+    {"a cluster is not given up without an invitation", ALONE, -EINVAL, NOTHING, "not a whole"},
+    {"a cluster is not given up for its own invitation", ALONE | INVITATION, -EEXIST, NOTHING,
+     "has made the invitation"},
+    {"a learner with a good key stays", LEARNER | INVITATION, -EEXIST, TRIES_KEY,
+     "a member of a cluster already"},
+    {"a learner without the key may leave", LEARNER | INVITATION | KEY_REFUSED, 0,
+     TRIES_KEY | MARKS, NULL},
+    {"a learner does not leave for a torn invitation", LEARNER | TORN_INVITATION | KEY_REFUSED,
+     -EEXIST, NOTHING, "a member of a cluster already"},
+    {"a learner that has only just joined stays", LEARNER | NEW | INVITATION | KEY_REFUSED, -EEXIST,
+     NOTHING, "a member of a cluster already"},
+};
+
+static const struct decision to_check_key[] = {
+    {"a good key passes the check", LEARNER | INVITATION, 0, TRIES_KEY, NULL},
+    {"a learner that has begun to join anew lacks the key", LEARNER | MARKED | INVITATION, -ENOKEY,
+     NOTHING, NULL},
+    {"the key in a file that cannot be read is not tried", LEARNER | INVITATION | UNREADABLE, 0,
+     NOTHING, NULL},
+};
+
+static const struct decision to_join[] = {
+    {"a step by hand does not announce a new cluster", ALONE | NO_LOG | NEW, 0, NOTHING, NULL},
+};
+
+static const struct {
+    const char *label;
+    unsigned finds;
+    bool has_joined;
+} joined[] = {
+    {"a learner of the invitation's cluster has joined", LEARNER | INVITATION, true},
+    {"a voter that is still marked has joined", VOTER | MARKED | INVITATION, true},
+    {"a learner that is to join anew has not joined", LEARNER | MARKED | INVITATION, false},
+    {"a member of another cluster has not joined", VOTER | FOREIGN_INVITATION, false},
+    {"a removed member has not joined", VOTER | REMOVED | INVITATION, false},
+    {"a file that cannot be read proves no join", VOTER | INVITATION | UNREADABLE, false},
+};
+
+static const char *refuse_options(void *context, struct cluster *cluster)
+{
+    (void)context;
+    (void)cluster;
+    return "wrong options";
+}
+
+static int refuse_change(void *context, enum membership_change change)
+{
+    (void)context;
+    (void)change;
+    return -EROFS;
+}
+
+static int refuse_random(void *context, void *ret_bytes, size_t len)
+{
+    (void)context;
+    memset(ret_bytes, 0, len);
+    return -ENOSYS;
+}
+
+static void set_data(struct machine *machine, unsigned finds)
+{
+    struct cluster *file = &machine->file;
+    if (finds & ALONE)
+        file->members_count = 1;
+    if (finds & LEARNER)
+        strcpy(file->invited_at[file->invited_at_count++], "10.1.0.9:7101");
+    file->is_new = finds & NEW;
+    file->removed = finds & REMOVED;
+    file->outdated = finds & OUTDATED;
+    machine->data.has_log = (file->id || finds & ONLY_LOG) && !(finds & NO_LOG);
+    machine->data.is_copy = machine->data.is_rolled_back = finds & ROLLED_BACK;
+    machine->data.is_invited = finds & MARKED;
+}
+
+static void set_options(struct machine *machine, unsigned finds)
+{
+    static const char *const hosts[] = {"10.1.0.1", NULL};
+    if (finds & (INVITATION | FOREIGN_INVITATION | TORN_INVITATION))
+        machine_invite(machine, hosts);
+    if (finds & FOREIGN_INVITATION)
+        machine->invitation.cluster++;
+    if (finds & TORN_INVITATION)
+        machine->invitation.number = 0;
+    if (finds & OTHER_PORT)
+        machine->config.listen = "10.0.0.2:7102";
+    machine->config.joins = finds & JOINS;
+    machine->config.takes_over = finds & TAKES_OVER;
+}
+
+static void set_faults(struct machine *machine, unsigned finds)
+{
+    machine->load_error = finds & UNREADABLE ? -EIO : 0;
+    machine->store_error = finds & NO_SPACE ? -ENOSPC : 0;
+    if (finds & BAD_OPTIONS)
+        machine->edge.get_options = machine->edge.merge_options = refuse_options;
+    if (finds & MARKS_FAIL)
+        machine->edge.change_data = refuse_change;
+    if (finds & NO_RANDOM)
+        machine->edge.random = refuse_random;
+}
+
+/* Each machine has a site of its own. */
+static struct machine *machine_with(unsigned finds)
+{
+    struct site *site = site_open(1, 1, 1);
+    const size_t id = finds & ALONE ? 1 : finds & VOTER ? 2 : finds & LEARNER ? 3 : 0;
+    struct machine *machine = id ? site->machines[id] : site_add(site);
+    set_data(machine, finds);
+    set_options(machine, finds);
+    set_faults(machine, finds);
+    return machine;
+}
+
+static void check(enum membership_purpose purpose, const struct decision *decision)
+{
+    struct machine *machine = machine_with(decision->finds);
+    const struct membership_data before = machine->data;
+    unsigned does = NOTHING;
+    int result = machine_begin(machine, purpose);
+    for (; result == MEMBERSHIP_ASKS; result = membership_continue(machine->run.membership)) {
+        does |= machine->run.peers.options.id == PEER_JOINING ? ASKS_TO_JOIN : TRIES_KEY;
+        membership_refused(
+            machine->run.membership, machine->run.peers.first.id,
+            decision->finds & KEY_REFUSED ? PEER_REFUSED_KEY : PEER_REFUSED_INVITATION, "no");
+    }
+    if (machine->stores)
+        does |= STORES;
+    if (machine->data.is_invited != before.is_invited)
+        does |= before.is_invited ? UNMARKS : MARKS;
+    if (machine->data.has_log != before.has_log)
+        does |= DROPS_LOG;
+    if (!tap_ok(result == decision->result && does == decision->does &&
+                    (decision->says ? machine_said(machine, decision->says) : !machine->run.log[0]),
+                "%s", decision->label))
+        printf("# returns %d, does %#x, says: %s\n", result, does, machine->run.log);
+    site_close(machine->site);
+}
+
+#define CHECK_ALL(purpose, decisions)                                                              \
+    for (size_t i = 0; i < sizeof(decisions) / sizeof *(decisions); i++)                           \
+    check(purpose, &(decisions)[i])
+
+static void test_joined(void)
+{
+    for (size_t i = 0; i < sizeof joined / sizeof *joined; i++) {
+        struct machine *machine = machine_with(joined[i].finds);
+        machine_begin(machine, MEMBERSHIP_CHECK_KEY);
+        tap_equal(membership_check_joined(machine->run.membership), joined[i].has_joined, "%s",
+                  joined[i].label);
+        site_close(machine->site);
+    }
+}
+
+static void test_formats(void)
+{
+    struct machine *machine = machine_with(VOTER);
+    machine->load_error = -EPROTO;
+    machine->file.format = format_latest + 1;
+    tap_ok(machine_start(machine) == -EPROTO && machine_said(machine, "no format above") &&
+               machine_said(machine, "install a newer"),
+           "data of a later format ask for a newer version");
+    machine->file.format = format_oldest - 1;
+    tap_ok(machine_start(machine) == -EPROTO && machine_said(machine, "no format below") &&
+               machine_said(machine, "install an older"),
+           "data of an earlier format ask for an older version");
+    site_close(machine->site);
+}
+
+/* A start is counted for the sake of other members, and the first node has none yet. */
+static void test_first_starts(void)
+{
+    struct machine *machine = machine_with(VOTER | NEW | NO_LOG);
+    tap_ok(machine_start(machine) == 0 && !machine->file.is_new &&
+               machine_stored(machine, 2)->starts == 2,
+           "a node that has joined counts its first start");
+    site_close(machine->site);
+    machine = machine_with(LEARNER | ROLLED_BACK);
+    tap_ok(machine_start(machine) == 0 && !machine_said(machine, "is a copy"),
+           "a learner that is rolled back is not reported as a copy");
+    site_close(machine->site);
+    struct site *site = site_open(1, 0, 0);
+    machine = site_add(site);
+    tap_ok(machine_start(machine) == 0 && !machine_stored(machine, 1)->starts,
+           "the first node does not count its first start");
+    site_close(site);
+}
+
+int main(void)
+{
+    CHECK_ALL(MEMBERSHIP_SERVE, to_serve);
+    CHECK_ALL(MEMBERSHIP_BEGIN, to_begin);
+    CHECK_ALL(MEMBERSHIP_LEAVE, to_leave);
+    CHECK_ALL(MEMBERSHIP_CHECK_KEY, to_check_key);
+    CHECK_ALL(MEMBERSHIP_JOIN, to_join);
+    test_joined();
+    test_formats();
+    test_first_starts();
+    return tap_done();
+}
