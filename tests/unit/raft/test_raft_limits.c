@@ -345,10 +345,11 @@ static void test_follower_runs_full(void)
               "the follower without room becomes a pre-candidate");
     lone_persisted(lone);
     for (uint64_t from = 2; from <= 3; from++)
-        lone_message(lone,
-                     (struct raft_message){.type = RAFT_MESSAGE_PRE_VOTE_REPLY,
-                                           .from = from,
-                                           .vote_reply = {raft_get_term(lone->raft) + 1, true, 0}});
+        lone_message(lone, (struct raft_message){
+                               .type = RAFT_MESSAGE_PRE_VOTE_REPLY,
+                               .from = from,
+                               .vote_reply = {.campaign_term = raft_get_term(lone->raft) + 1,
+                                              .granted = true}});
     tap_equal(raft_get_role(lone->raft), RAFT_FOLLOWER,
               "the follower begins no term that it has no room for");
     no_violations("a follower's terms full");
