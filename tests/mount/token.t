@@ -261,7 +261,9 @@ def columns(node):
     named.close(fn)
     named.kill()
     with open(t.LOCKFSD, "rb") as file:
-        t.same(file.read().count(b"cmdline"), 0, "a command line is never read: it might be mapped "
+        # clang links its sanitizers into the program, and they have these two texts.
+        program = file.read().replace(b"/proc/self/cmdline", b"").replace(b"print_cmdline", b"")
+        t.same(program.count(b"cmdline"), 0, "a command line is never read: it might be mapped "
                "from a file of this very mount")
     a.close(fd)
     b.finish()
