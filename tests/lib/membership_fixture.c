@@ -49,7 +49,7 @@ static int draw(void *context, void *ret_bytes, size_t len)
 {
     const struct machine *machine = context;
     memset(ret_bytes, (int)(machine->site->random++ % 255 + 1), len);
-    return 0;
+    return machine->random_error;
 }
 
 static void set_timer(void *context, uint64_t pause_ms)
@@ -111,6 +111,8 @@ static int change_data(void *context, enum membership_change change)
 {
     struct machine *machine = context;
     struct membership_data *data = &machine->data;
+    if (machine->change_error)
+        return machine->change_error;
     switch (change) {
     case MEMBERSHIP_MARK_INVITED:
     case MEMBERSHIP_UNMARK_INVITED:
@@ -193,8 +195,11 @@ static bool write_invitation(void *context, struct invitation *invitation,
 static int open_peers(void *context, const struct peers_options *options, char *message,
                       size_t size, struct peers **ret_peers)
 {
+    const struct machine *machine = context;
     struct daemon_run *run = run_of(context);
     memset(message, 0, size);
+    if (machine->open_error)
+        return machine->open_error;
     run->peers.options = *options;
     if (options->peers_count)
         run->peers.first = options->peers[0];
@@ -228,8 +233,8 @@ static bool is_connected(struct peers *peers, uint64_t id)
 
 static int add_peer(struct peers *peers, const struct peer_endpoint *endpoint)
 {
-    peers->is_wanted[endpoint->id] = true;
-    return 0;
+    peers->is_wanted[endpoint->id] = !peers->connect_error;
+    return peers->connect_error;
 }
 
 static void disconnect(struct peers *peers, uint64_t id)
@@ -240,6 +245,7 @@ static void disconnect(struct peers *peers, uint64_t id)
 static void move(struct peers *peers, const struct peer_endpoint *endpoint)
 {
     assert(peers && endpoint->address.host[0]);
+    peers->moves++;
 }
 
 static void set_name(struct peers *peers, uint64_t id, const char *name)
@@ -375,7 +381,6 @@ int machine_begin(struct machine *machine, enum membership_purpose purpose)
 
 int machine_start(struct machine *machine)
 {
-    struct node_config config = {.id = 0};
     char message[256];
     machine_cut(machine);
     int error = machine_begin(machine, MEMBERSHIP_SERVE);
@@ -383,7 +388,7 @@ int machine_start(struct machine *machine)
     assert(error <= 0);
     if (error)
         return error;
-    membership_configure_node(membership, &config);
+    membership_configure_node(membership, &machine->run.node_config);
     membership_attach(membership, server_of(machine)->node);
     machine->data.has_log = true;
     error = membership_check_log(membership);
@@ -422,6 +427,11 @@ struct member_view *machine_record(const struct machine *machine, uint64_t id)
     if (!lock_table__member(table, id))
         lock_table__set_member(table, id, &(struct command){.member.identity = 100 + id});
     return lock_table__member(table, id);
+}
+
+const struct node_edge_peer *machine_peer(const struct machine *machine, uint64_t id)
+{
+    return &machine->run.node_config.edge_peers[cluster_index(machine_cluster(machine), id)];
 }
 
 bool machine_said(const struct machine *machine, const char *words)

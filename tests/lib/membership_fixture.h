@@ -24,12 +24,15 @@ struct peers {
     unsigned raft_messages;
     unsigned session_messages;
     unsigned reconnects;
+    unsigned moves;
+    int connect_error;
     char asked[512]; /* the hosts of a learner's search, each with a blank after it */
 };
 
 struct daemon_run {
     struct membership *membership;
     struct peers peers;
+    struct node_config node_config; /* set by machine_start() */
     const struct cluster *storing;
     uint64_t timer_ms;
     char log[8192];
@@ -51,11 +54,14 @@ struct machine {
     struct invitation invitation;
     bool is_mute; /* site_run() does not deliver its pings */
     bool was_probed;
+    int open_error;
+    int random_error;
     struct daemon_run run; /* cleared by each start */
     /* The data directory. */
     struct membership_data data;
     int load_error;
     int store_error;
+    int change_error;
     unsigned stores;
     struct cluster file;
 };
@@ -94,6 +100,8 @@ struct cluster_member *machine_stored(struct machine *machine, uint64_t id);
 /* The record of a member in the lock table of its node, which is made if there is none. No command
  * explains what the test changes there, so the nodes must not run afterwards. */
 struct member_view *machine_record(const struct machine *machine, uint64_t id);
+/* What its node is told of a member. */
+const struct node_edge_peer *machine_peer(const struct machine *machine, uint64_t id);
 bool machine_said(const struct machine *machine, const char *words);
 bool machine_stepped(const struct machine *machine, enum node_event_type type);
 /* Completes a write in the background, and ends the turn. */

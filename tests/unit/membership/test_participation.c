@@ -109,6 +109,34 @@ static void test_refusals(void)
               "a voter's refusal does not count once it is old");
 }
 
+static void test_mixed_assessments(void)
+{
+    const struct assessment mixed[5] = {[1] = {ASSESSMENT_KNOWS, {8, 5}, 1},
+                                        [2] = {ASSESSMENT_KNOWS, {7, 5}, 1},
+                                        [3] = {ASSESSMENT_KNOWS, {7, 5}, 1},
+                                        [4] = {ASSESSMENT_ACCEPTS, {9, 5}, 1}};
+    struct participation participation = {.state = PARTICIPATION_COPY_ANNOUNCES};
+    participation_update(&participation, mixed, 5);
+    tap_equal(participation.term_min, 8, "a copy keeps to the highest term of those that know it");
+    tap_ok(!participation_may_send(&participation,
+                                   &(struct raft_message){.type = RAFT_MESSAGE_VOTE, .term = 9}, 0),
+           "a copy asks for no votes");
+    tap_equal(after(PARTICIPATION_COPY_ASKS, 3, 6, ASSESSMENT_ACCEPTS).state,
+              PARTICIPATION_COPY_ACCEPTED, "voters can accept a copy without its generation");
+
+    const struct assessment apart[3] = {[1] = {ASSESSMENT_OUTDATED, {0, 0}, 1 + LIMIT_ABSTAIN_MS},
+                                        [2] = {ASSESSMENT_OUTDATED, {0, 0}, 1}};
+    participation = (struct participation){.state = PARTICIPATION_ORIGINAL};
+    participation_update(&participation, apart, 3);
+    tap_equal(participation.state, PARTICIPATION_ORIGINAL,
+              "an old refusal does not count, whichever voter has made it");
+    participation_update(&participation, apart, 1);
+    tap_ok(participation_may_send(&participation, &vote, 0), "an original without accusers votes");
+    participation = (struct participation){.state = PARTICIPATION_COPY_ASKS};
+    participation_update(&participation, apart, 0);
+    tap_equal(participation.state, PARTICIPATION_COPY_ASKS, "a copy that knows no voter waits");
+}
+
 static void test_only_voter(void)
 {
     for (unsigned i = 0; i < 4; i++) {
@@ -148,5 +176,6 @@ int main(void)
     test_who_counts();
     test_what_a_copy_sends();
     test_refusals();
+    test_mixed_assessments();
     return tap_done();
 }
