@@ -10,6 +10,7 @@ enum { INVITATION = 5, STRANGER = 9 };
 
 static struct cluster given;
 static struct cluster scratch;
+static bool has_reason; /* the last answer */
 
 /* The node with the identity of the member `id` asks to join. A welcome is decoded into `given`. */
 static enum peer_refusal knock(const struct machine *member, uint64_t id, const char *address,
@@ -23,6 +24,7 @@ static enum peer_refusal knock(const struct machine *member, uint64_t id, const 
                                      .carried = {address, strlen(address)}};
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
     membership_stranger(member->run.membership, "10.0.0.8", &hello, &answer);
+    has_reason = answer.reason[0] != '\0';
     if (answer.refusal == PEER_WELCOME && !cluster_decode(answer.welcome.carried, &given))
         return PEER_REFUSED_CLUSTER;
     return answer.refusal;
@@ -97,6 +99,7 @@ static void test_unfit_member(void)
     admitted(member, STRANGER);
     membership_note_stop(member->run.membership);
     tap_equal(join(member, STRANGER), PEER_REFUSED_YET, "a member that stops admits nobody");
+    tap_ok(has_reason, "a member that cannot admit says why, so that the node asks another");
     site_close(site);
 
     site = site_open_running(1, 0, 0);

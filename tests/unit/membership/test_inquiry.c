@@ -146,6 +146,9 @@ static void test_questions(void)
 static void test_patience(void)
 {
     struct machine *machine = invited(0, numeric);
+    nodes_at(machine->site->nodes, 1)->now_ms = 1;
+    tap_equal(silent_round(machine, machine_begin(machine, MEMBERSHIP_TRY_JOIN)), -EHOSTUNREACH,
+              "a single attempt that nobody answers ends at once, also just after a boot");
     machine_begin(machine, MEMBERSHIP_TRY_JOIN);
     refuse(machine, PEER_REFUSED_YET, "It is busy.");
     tap_ok(go_on(machine) == MEMBERSHIP_PAUSES && machine_said(machine, "says: It is busy."),

@@ -111,6 +111,7 @@ static void test_waits(void)
     }
 
     struct machine *machine = join_last(site_open(1, 1, 0), NODES_ELECTION_MS);
+    machine_record(machine, 1);
     tap_ok(wait_for_role(machine) == CATCH_UP_WAIT_MS && machine_said(machine, "still catching up"),
            "a start waits a minute for a leader that brings it up to date");
     machine->run.log[0] = '\0';
