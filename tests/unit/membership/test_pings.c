@@ -1,5 +1,5 @@
 /* What pings carry, what a member takes from them, and which messages wait for a new hello: see
- * fs/membership/pings.c and send.c. */
+ * fs/membership/pings.c and fs/membership/send.c. */
 #include <errno.h>
 #include <string.h>
 
