@@ -200,7 +200,9 @@ void oracle_rekey_answered(struct host *host, bool failed, const char *text)
               observed->offered_key, failed, 0);
     require(host, failed ? !key->is_adopted : observed->key >= observed->offered_key,
             "gives a wrong answer about its new key");
-    for (size_t i = 0; i < cluster->members_count; i++) {
+    /* If the voter's own disk has ended the change, the members are not the reason. */
+    const bool blames_disk = failed && strstr(text, "cannot be written") != NULL;
+    for (size_t i = 0; i < cluster->members_count && !blames_disk; i++) {
         const uint64_t id = cluster->members[i].id;
         require(host,
                 (key->stored_by & bit(id)) || site->members[id].has_lied || names(host, text, id),
