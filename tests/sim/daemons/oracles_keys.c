@@ -72,6 +72,15 @@ static void take_drawn_key(struct host *host, const struct peer_key *key)
     observed->rekey_handle = host->run.order_handle;
 }
 
+/* The only machine that has switched to a key may have been scrapped since. */
+static bool is_in_use(struct sim *sim, uint64_t number)
+{
+    EACH_HOST (host, sim)
+        if (host->data.has_file && host->data.file.keys.items[0].number == number)
+            return true;
+    return false;
+}
+
 void oracle_keys_stored(struct host *host, const struct cluster *cluster)
 {
     struct site *site = host->sim->site;
@@ -92,7 +101,7 @@ void oracle_keys_stored(struct host *host, const struct cluster *cluster)
         require(host,
                 before->items[i].number < cluster->keys.items[0].number ||
                     peer_keys_find(&cluster->keys, before->items[i].number) != NULL ||
-                    !find(site, before->items[i].number)->is_adopted,
+                    !is_in_use(host->sim, before->items[i].number),
                 "drops key %" PRIu64 ", which is in use elsewhere", before->items[i].number);
 }
 
