@@ -11,11 +11,6 @@ static bool is_witnessed(const struct membership *membership, const struct membe
     return !member->stored->learner && !cluster_is_learner(&membership->cluster);
 }
 
-static bool is_later(struct log_position a, struct log_position b)
-{
-    return a.term != b.term ? a.term > b.term : a.index > b.index;
-}
-
 struct log_position membership__progress_for(const struct membership *membership,
                                              const struct member *to)
 {
@@ -27,7 +22,8 @@ struct log_position membership__progress_for(const struct membership *membership
 void membership__witness(const struct membership *membership, struct member *member,
                          struct log_position progress)
 {
-    if (!is_witnessed(membership, member) || !is_later(progress, member->stored->progress))
+    if (!is_witnessed(membership, member) ||
+        !log_position_is_later(progress, member->stored->progress))
         return;
     member->stored->progress = progress;
     member->progress_is_unstored = true;

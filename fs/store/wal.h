@@ -39,6 +39,7 @@
 #include <uv.h>
 
 #include "fs/base/histogram.h"
+#include "fs/wire/command.h"
 
 struct wal;
 struct disk; /* disk.h: the calls that reach the disk, replaced by tests */
@@ -79,14 +80,9 @@ int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
              const struct wal_options *options, const struct wal_handler *handler, void *context,
              char *message, size_t message_size, struct wal **ret_wal);
 
-struct wal_position {
-    uint64_t index;
-    uint64_t term;
-};
-
 /* The latest term that any entry or reset has had, and the highest index that was written since
  * that term first appeared. Zeros if the log was always empty. */
-struct wal_position wal_high_water(const struct wal *wal);
+struct log_position wal_high_water(const struct wal *wal);
 
 /* Receives one entry. Returns false to stop. */
 typedef bool wal_visitor(void *context, uint64_t index, uint64_t term, uint32_t type,

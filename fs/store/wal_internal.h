@@ -82,7 +82,7 @@ struct wal__segment {
 struct wal__summary {
     uint64_t term; /* 0: no term and vote yet */
     uint64_t vote;
-    struct wal_position high_water;
+    struct log_position high_water;
 };
 
 /* Record `number` replaced the entries from `index` on; 0: it is a reset, which replaced all. */

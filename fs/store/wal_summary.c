@@ -22,23 +22,23 @@ static void note_state(struct wal__summary *summary, uint64_t term, uint64_t vot
 /* An entry of an older term also raises the index, because it may be acknowledged to a leader. */
 void wal__summarize(struct wal__summary *summary, const struct wal__record *record)
 {
-    struct wal_position *high_water = &summary->high_water;
+    struct log_position *high_water = &summary->high_water;
 
     if (record->kind == WAL__STATE)
         note_state(summary, record->term, record->vote);
     else if (record->term > high_water->term)
-        *high_water = (struct wal_position){record->index, record->term};
+        *high_water = (struct log_position){record->index, record->term};
     else if (record->index > high_water->index)
         high_water->index = record->index;
 }
 
 void wal__merge_summary(struct wal__summary *summary, const struct wal__summary *other)
 {
-    const struct wal_position own = summary->high_water;
-    const struct wal_position its = other->high_water;
+    const struct log_position own = summary->high_water;
+    const struct log_position its = other->high_water;
 
     note_state(summary, other->term, other->vote);
-    if (its.term != own.term ? its.term > own.term : its.index > own.index)
+    if (log_position_is_later(its, own))
         summary->high_water = its;
 }
 
@@ -74,7 +74,7 @@ bool wal__read_summary(char *header_block, uint64_t mark, struct wal__summary *s
     return is_readable;
 }
 
-struct wal_position wal_high_water(const struct wal *wal)
+struct log_position wal_high_water(const struct wal *wal)
 {
     return wal->summary.high_water;
 }

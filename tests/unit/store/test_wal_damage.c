@@ -241,7 +241,7 @@ static bool knows_what_was_written(struct rig *rig)
 {
     if (rig_open(rig) != 0)
         return false;
-    const struct wal_position high_water = wal_high_water(rig->wal);
+    const struct log_position high_water = wal_high_water(rig->wal);
     return high_water.index == 9 && high_water.term == 7 && rig->state_term == 7 &&
            rig->state_vote == 2;
 }
