@@ -65,6 +65,12 @@ def rest_of(agent, fd):
     return b"".join(iter(lambda: agent.read(fd, 65536), b""))
 
 
+def frozen_copies(node):
+    """The server's children, except the announcer, which a late FORGET of the kernel can start (rule C32)."""
+    children = node.eye().cat("/proc/{0}/task/{0}/children".format(node.state()["pid"])).split()
+    return [pid for pid in children if t.outcome(node.eye().cat, "/proc/%s/comm" % pid) != "lockfs-announce\n"]
+
+
 def test_one_moment(cluster):
     node, other = cluster.followers()
     reader, path = node.agent(), node.path(".lockfs", "backup")
@@ -87,10 +93,9 @@ def test_one_moment(cluster):
         reader.read(fd, 10)
     t.fails("ESTALE", "the oldest of too many backups", reader.read, stalled[0], 10)
     t.ok(all(b"\nend " in rest_of(reader, fd) for fd in stalled[1:]), "the other backups are complete")
-    pid = node.state()["pid"]
-    children = "/proc/%s/task/%s/children" % (pid, pid)
+    t.ok(frozen_copies(node), "backups that are being read have processes")
     reader.kill()
-    t.ok(t.comes_true(lambda: not node.eye().cat(children)), "no process is left when the readers have ended")
+    t.ok(t.comes_true(lambda: not frozen_copies(node)), "no process is left when the readers have ended")
 
 
 def test_up_to_date(directory):
