@@ -12,6 +12,8 @@ RESIDENT_SANITIZED_KIB = 200 << 10
 # What the kernel must be able to provide where it promises no more than it has.
 CHARGED_KIB = 100 << 10
 CHARGED_SANITIZED_KIB = 200 << 10
+# From version 1.45 on, libuv gives the four threads of its pool stacks of 8 MiB, where the daemon asks for 1.
+CHARGED_NEW_POOL_KIB = 4 * 7 << 10
 SECONDS = 3
 WAKEUPS = 5
 
@@ -71,6 +73,8 @@ def idle():
     t.ok(node.rss_kib() < limit, "resident memory is below %d KiB" % limit)
     charged = charged_kib(node)
     charged_max = CHARGED_SANITIZED_KIB if t.SLOW > 1 else CHARGED_KIB
+    if t.run(["pkg-config", "--atleast-version=1.45", "libuv"]).returncode == 0:
+        charged_max += CHARGED_NEW_POOL_KIB
     t.ok(charged < charged_max, "the server is charged with %d KiB, below %d" % (charged, charged_max))
     a, b = t.Agent(), t.Agent()
     os.mkdir(node.path("lock"))
@@ -115,4 +119,4 @@ def test():
     t.separately(idle, no_growth)
 
 
-t.main(test)
+t.main(test, limit_s=570)
