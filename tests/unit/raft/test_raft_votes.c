@@ -158,6 +158,55 @@ static void test_former_voter(enum raft_change_type type, bool has_lost_tail, co
     lone_free(lone);
 }
 
+/* Server 1 has four entries of term 2, of which the second demotes a voter, and the fourth may be
+ * another change. A candidate asks it with a log that is behind. */
+static void test_consent_of_former_voter(void)
+{
+    static const struct {
+        uint64_t demoted;
+        struct raft_change later;
+        uint64_t commit, last_index, last_term;
+        bool consents;
+        const char *what;
+    } cases[] = {
+        {1, {0}, 2, 2, 2, true, "a former voter whose demotion is committed"},
+        {1,
+         {RAFT_CHANGE_REMOVE, 4},
+         0,
+         2,
+         2,
+         true,
+         "a former voter with a later change of learners"},
+        {3, {0}, 2, 2, 2, false, "a voter"},
+        {1, {0}, 1, 2, 2, false, "a former voter whose demotion may be undone"},
+        {1, {0}, 3, 2, 2, false, "a former voter that has committed more"},
+        {1, {RAFT_CHANGE_REMOVE, 4}, 0, 1, 2, false, "a former voter that still votes there"},
+        {1, {RAFT_CHANGE_PROMOTE, 1}, 2, 2, 2, false, "a former voter that was promoted again"},
+        {1, {RAFT_CHANGE_PROMOTE, 4}, 2, 2, 2, false, "a former voter that knows of a new voter"},
+        {1, {0}, 2, 3, 1, false, "a former voter with other entries"},
+        {1, {0}, 2, 5, 0, false, "a former voter that is told no term"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const struct raft_entry command = {.term = 2, .type = RAFT_ENTRY_COMMAND};
+        const struct raft_entry later = {2, RAFT_ENTRY_CHANGE, 0, cases[i].later};
+        const struct raft_entry demotion = {
+            2, RAFT_ENTRY_CHANGE, 0, {RAFT_CHANGE_DEMOTE, cases[i].demoted}};
+        struct lone *lone = lone_new_of(3, 4);
+        lone_start(lone);
+        extend_log(lone, 2, &command, cases[i].commit);
+        extend_log(lone, 2, &demotion, cases[i].commit);
+        extend_log(lone, 2, &command, cases[i].commit);
+        extend_log(lone, 2, later.change.id ? &later : &command, cases[i].commit);
+        lone_persisted(lone);
+        lone->now_ms += LONE_ELECTION_MS + 1;
+        DELIVER(lone, PRE_VOTE, 2, .vote = {3, cases[i].last_index, cases[i].last_term, false});
+        tap_ok(sent(lone, RAFT_MESSAGE_PRE_VOTE_REPLY, 2).vote_reply.granted == cases[i].consents,
+               "%s %s a log that is behind", cases[i].what,
+               cases[i].consents ? "consents to" : "refuses");
+        lone_free(lone);
+    }
+}
+
 static void test_conditional_votes(void)
 {
     struct lone *lone = new_follower_with(2, 0);
@@ -256,6 +305,7 @@ int main(void)
     test_former_voter(RAFT_CHANGE_REMOVE, false, "removed, and the other's tail is lost");
     test_former_voter(RAFT_CHANGE_DEMOTE, false, "demoted, and the other's tail is lost");
     test_former_voter(RAFT_CHANGE_REMOVE, true, "removed, and the candidate's tail is lost");
+    test_consent_of_former_voter();
     test_conditional_votes();
     test_leap();
     test_last_term();
