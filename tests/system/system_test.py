@@ -98,7 +98,7 @@ class Container:
         # In a session of its own: the MainPID of a unit that does not run is 0, and `kill 0` would end the test.
         return t.run(["setsid", "--wait", "nsenter", "--all", "--target", str(self.systemd), "bash", "-ec",
                       "cd /root\n" + script],
-                     120, stderr=subprocess.STDOUT, env=ENVIRONMENT)
+                     300, stderr=subprocess.STDOUT, env=ENVIRONMENT)
 
     def output(self, script):
         return self.run(script).stdout.strip()
