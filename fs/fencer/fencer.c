@@ -51,7 +51,8 @@ struct fencer {
     uint32_t lines;
     struct report_limit limit;
     bool has_job[FENCE_TABLE_ROWS];
-    struct fence_open_file files[FENCE_TABLE_ROWS];
+    /* One for each row. As a static array, it would be charged to every process of the daemon. */
+    struct fence_open_file *files;
 };
 
 /* Reports */
@@ -361,7 +362,8 @@ enum exit_code fencer_run(const char *variable)
     process_correct_start_times();
     self.table = fence_table_map(STDIN_FILENO);
     self.finder = finder_new();
-    if (!self.table || !self.finder) {
+    self.files = calloc(FENCE_TABLE_ROWS, sizeof *self.files);
+    if (!self.table || !self.finder || !self.files) {
         report_error("programs may run on without their locks: the fencer has no memory");
         poll(NULL, 0, LIMIT_FENCER_SILENCE_MS / 2); /* the next one starts when this one exits */
         return EXIT_UNAVAILABLE;
