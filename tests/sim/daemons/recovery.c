@@ -329,6 +329,16 @@ static void trace_machines(struct sim *sim, const struct census *census)
     }
 }
 
+/* If only machines that are far behind are left, they may have applied a configuration that their
+ * own logs have replaced. */
+static bool may_recover(struct sim *sim, uint64_t ids)
+{
+    const struct host *best = recovery_best_informed(sim);
+
+    return recovery_is_majority(sim, ids) &&
+           is_majority_at(best, raft_get_last_index(node_inspect_raft(best->base.node)), ids);
+}
+
 /* Returns false if the faults have left no majority. */
 static bool settle(struct sim *sim)
 {
@@ -339,7 +349,7 @@ static bool settle(struct sim *sim)
         sim_run_for(sim, CHECK_US);
         const struct census census = take_census(sim);
         const char *why;
-        if (!recovery_is_majority(sim, census.originals)) {
+        if (!may_recover(sim, census.originals)) {
             if (sim->now_us > hopeful_us + HOPELESS_US)
                 return false;
             continue;
