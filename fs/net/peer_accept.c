@@ -203,7 +203,7 @@ static void set_timer(struct peers *peers)
         return;
     }
     const uint64_t age = uv_now(peers->loop) - peers->strangers->accepted_ms;
-    const uint64_t timeout_ms = peer__timeout_ms(peers);
+    const uint64_t timeout_ms = peer__greeting_limit_ms(peers);
     uv_timer_start(&peers->strangers_timer, on_strangers_timer,
                    age < timeout_ms ? timeout_ms - age : 0, 0);
 }
@@ -212,7 +212,8 @@ static void on_strangers_timer(uv_timer_t *timer)
 {
     struct peers *peers = timer->data;
     const uint64_t now = uv_now(peers->loop);
-    while (peers->strangers && now - peers->strangers->accepted_ms >= peer__timeout_ms(peers)) {
+    while (peers->strangers &&
+           now - peers->strangers->accepted_ms >= peer__greeting_limit_ms(peers)) {
         peers->counts.silent++;
         peer__report_stranger(peers->strangers, "is refused: it has not said in time who it is");
         peer__connection_close(peers->strangers);
@@ -233,15 +234,17 @@ static void stranger_add(struct peer__connection *connection)
         set_timer(peers);
 }
 
-/* Closes one stranger if there are too many: the oldest from the same address as `newest`, if there
- * is one. So an address that floods this node displaces its own connections first. */
+/* Closes one stranger if there are too many. That is the oldest, if it has had the usual timeout.
+ * Otherwise it is the oldest from the same address as `newest`, if there is one. So an address that
+ * floods this node displaces its own connections first. */
 static void limit_strangers(const struct peer__connection *newest)
 {
     struct peers *peers = newest->peers;
     struct peer__connection *oldest = peers->strangers;
     if (peers->strangers_count <= LIMIT_PEER_STRANGERS)
         return;
-    while (strcmp(oldest->address, newest->address) != 0)
+    const bool is_slow = newest->accepted_ms - oldest->accepted_ms >= peer__timeout_ms(peers);
+    while (!is_slow && strcmp(oldest->address, newest->address) != 0)
         oldest = oldest->next;
     peers->counts.crowded++;
     if (oldest == newest)

@@ -9,6 +9,7 @@
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 
 #include "fs/base/memory.h"
@@ -184,6 +185,22 @@ void peer__redial_for_hello(struct peer *peer)
         peer__redial(peer);
 }
 
+static bool is_established(const struct peer__connection *connection)
+{
+    struct sockaddr_storage address;
+    int size = sizeof address;
+    return uv_tcp_getpeername(&connection->tcp, (struct sockaddr *)&address, &size) == 0;
+}
+
+/* A handshake takes several turns of both loops. With a fixed timeout an overloaded node would
+ * begin one handshake after another, and never complete one. */
+static void double_answer_timeout(struct peer *peer)
+{
+    const uint32_t first_ms = peer__timeout_ms(peer->peers);
+    const uint32_t doubled_ms = 2 * (first_ms + peer->extra_wait_ms);
+    peer->extra_wait_ms = MIN(doubled_ms, peer__greeting_limit_ms(peer->peers)) - first_ms;
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct peer *peer = timer->data;
@@ -193,6 +210,12 @@ static void on_timer(uv_timer_t *timer)
         return;
     }
     assert(peer->state == PEER__CONNECTING || peer->state == PEER__GREETING);
+    /* After a long turn libuv runs the timers first, and calls on_connected() only then. */
+    if (peer->state == PEER__CONNECTING && is_established(peer->out))
+        return;
+    /* The next question to anyone goes to another address, whose speed is not known. */
+    if (peer->state == PEER__GREETING && peer->id != PEER_ANYONE)
+        double_answer_timeout(peer);
     snprintf(why, sizeof why, "no answer within %" PRIu64 " ms%s",
              uv_now(peer->peers->loop) - peer->dialled_ms,
              peer->id == PEER_JOINING ? "" : ", a limit that follows from --election-ms");
@@ -348,7 +371,7 @@ static void send_hello(struct peer *peer)
         return;
     hello.from = peers->id;
     hello.to = peer->id;
-    uv_timer_start(&peer->timer, on_timer, peer__timeout_ms(peers), 0);
+    uv_timer_start(&peer->timer, on_timer, peer__timeout_ms(peers) + peer->extra_wait_ms, 0);
     const size_t len = peer_encode_hello(&hello, buffer);
     if (!peer__put_frame(connection, (struct span){buffer, len}))
         peer__lost(connection, uv_strerror(UV_ENOMEM));
@@ -403,6 +426,7 @@ static void on_answer(struct peer__connection *connection, struct span payload)
     struct peer_carried carried;
     struct peer_answer answer;
 
+    peer->extra_wait_ms = 0;
     if (peer->state != PEER__GREETING) {
         peer__fault(connection, "it answers what was not asked");
     } else if (!peer_decode_answer(payload, &carried, &answer)) {

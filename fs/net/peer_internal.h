@@ -104,8 +104,9 @@ struct peer {
     struct peer__connection *in;
     uint64_t refunds_since_ms; /* see refund_connection() */
     uint32_t refunds;
-    uint32_t failures;     /* consecutive failures to connect */
-    uint32_t keys_refused; /* consecutive keys that the peer has refused */
+    uint32_t failures;      /* consecutive failures to connect */
+    uint32_t keys_refused;  /* consecutive keys that the peer has refused */
+    uint32_t extra_wait_ms; /* added to the timeout of a hello, since earlier ones got no answer */
     uint64_t dialled_ms;
     uint64_t connected_ms;
     bool was_hung_up; /* the last attempt ended before its hello was answered */
@@ -178,8 +179,10 @@ size_t peer__lower_bound(const struct peers *peers, uint64_t id);
 /* Asserts that the transition is allowed. */
 void peer__set_state(struct peer *peer, enum peer__state state);
 struct peer *peer__find(struct peers *peers, uint64_t id);
-/* How long to wait for a hello, its answer, and an acknowledgement. */
+/* How long to wait for an acknowledgement, and at first for the answer to a hello. */
 uint32_t peer__timeout_ms(const struct peers *peers);
+/* How long a handshake with its hello may take at most. */
+uint32_t peer__greeting_limit_ms(const struct peers *peers);
 /* Calls the owner's turn_end(), if a connection or a message was reported since the last one. */
 void peer__end_turn(struct peers *peers);
 

@@ -4,6 +4,7 @@
  */
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "peer_internal.h"
 
@@ -57,6 +58,11 @@ uint32_t peer__timeout_ms(const struct peers *peers)
     const uint32_t twice =
         2 * (peers->id == PEER_JOINING ? LIMIT_PEER_JOIN_MS : peers->election_ms);
     return twice > LIMIT_PEER_TIMEOUT_MS ? twice : LIMIT_PEER_TIMEOUT_MS;
+}
+
+uint32_t peer__greeting_limit_ms(const struct peers *peers)
+{
+    return MAX(peer__timeout_ms(peers), (uint32_t)LIMIT_PEER_GREETING_MS);
 }
 
 void peer__end_turn(struct peers *peers)

@@ -358,8 +358,8 @@ static void set(struct peer_address *address, const char *host, uint16_t port)
     address->port = port;
 }
 
-/* Node 1, which listens at `listens`, is dialled as `dialled`. */
-static bool reaches(const char *listens, const char *dialled)
+/* Opens node 1, which listens at `listens`, and node 2, which dials it as `dialled`. */
+static bool open_pair(const char *listens, const char *dialled)
 {
     struct peer_endpoint peer = {.id = 2};
     struct peers_options options = {.id = 1,
@@ -383,7 +383,12 @@ static bool reaches(const char *listens, const char *dialled)
     set(&peer.address, dialled, peers_port(nodes[1].peers));
     if (rig_open_with(&nodes[2], &options, message, sizeof message))
         abort();
-    return rig_until(all_connected());
+    return true;
+}
+
+static bool reaches(const char *listens, const char *dialled)
+{
+    return open_pair(listens, dialled) && rig_until(all_connected());
 }
 
 static void test_addresses(void)
@@ -402,6 +407,21 @@ static void test_addresses(void)
     } else {
         tap_note("no IPv6 here");
     }
+}
+
+static bool is_connected_after_slow_turn(void)
+{
+    usleep(LIMIT_PEER_TIMEOUT_MS * 1000 * 2 / 5);
+    return all_connected();
+}
+
+/* On an overloaded machine one turn of the loop outlasts the election timeout, and the turns of one
+ * handshake outlast the time for its answer. */
+static void test_overloaded(void)
+{
+    tap_ok(open_pair("127.0.0.1", "localhost") && rig_until(is_connected_after_slow_turn()),
+           "nodes connect although their loops turn slowly");
+    end("overloaded");
 }
 
 static void test_cannot_open(void)
@@ -478,6 +498,7 @@ int main(void)
     test_close_anywhere();
     test_two_of_a_name();
     test_addresses();
+    test_overloaded();
     test_cannot_open();
     test_unknown_name();
     return tap_done();

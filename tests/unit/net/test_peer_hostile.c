@@ -252,8 +252,8 @@ static void test_silent(void)
     int half = connect_anew();
     rig_write(half, frame, rig_frame_hello(frame, 2, 1) - 1);
     tap_ok(rig_until(rig_counts(&node).silent == 2), "a connection without a hello is closed");
-    tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_TIMEOUT_MS - 50 &&
-               rig_now_ms() - start_ms < 5 * LIMIT_PEER_TIMEOUT_MS,
+    tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_GREETING_MS - 50 &&
+               rig_now_ms() - start_ms < 2 * LIMIT_PEER_GREETING_MS,
            "a silent connection is closed after its timeout: %u ms",
            (unsigned)(rig_now_ms() - start_ms));
     close(half);
@@ -276,6 +276,31 @@ static void test_silent(void)
         close(files[i]);
     close(welcome);
     end("silent");
+}
+
+/* Learners behind one NAT begin their handshakes while another address has filled the table. */
+static void test_full_of_old_strangers(void)
+{
+    static int files[LIMIT_PEER_STRANGERS];
+    begin();
+    for (size_t i = 0; i < LIMIT_PEER_STRANGERS; i++) {
+        files[i] = rig_connect(ports[0]);
+        rig_turn();
+    }
+    const uint64_t old_ms = rig_now_ms() + LIMIT_PEER_TIMEOUT_MS;
+    rig_until(rig_now_ms() > old_ms);
+    const uint32_t nat = rig_other_host();
+    const int first = rig_connect_from(nat, ports[0]);
+    const int second = rig_connect_from(nat, ports[0]);
+    size_t len = 0;
+    tap_ok(rig_until(rig_counts(&node).accepted == LIMIT_PEER_STRANGERS + 2) &&
+               !rig_read(first, heard.bytes, 1, &len),
+           "old strangers are displaced before a new one of the same address");
+    for (size_t i = 0; i < LIMIT_PEER_STRANGERS; i++)
+        close(files[i]);
+    close(first);
+    close(second);
+    end("old strangers");
 }
 
 /* While libuv accepted one connection after another, the node would do nothing else. */
@@ -455,6 +480,17 @@ static size_t frame_welcome(uint64_t from)
     return rig_frame_answer(frame, &answer);
 }
 
+static void expect_given_up(uint32_t timeout_ms, const char *what)
+{
+    struct peer_hello hello;
+    const int file = accept_hello(&hello);
+    const uint64_t start_ms = rig_now_ms();
+    expect_end(file, "no answer");
+    const uint64_t took_ms = rig_now_ms() - start_ms;
+    tap_ok(took_ms > timeout_ms * 3 / 4 && took_ms < timeout_ms * 7 / 2,
+           "%s is given up after %u ms", what, (unsigned)took_ms);
+}
+
 static void test_bad_answers(void)
 {
     struct peer_hello hello;
@@ -479,13 +515,8 @@ static void test_bad_answers(void)
     close(file);
     tap_ok(node.connects == 0 && node.messages == 0, "no bad answer makes a connection");
 
-    file = accept_hello(&hello);
-    const uint64_t start_ms = rig_now_ms();
-    expect_end(file, "no answer");
-    tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_TIMEOUT_MS - 50 &&
-               rig_now_ms() - start_ms < 5 * LIMIT_PEER_TIMEOUT_MS,
-           "a hello without an answer is given up after %u ms",
-           (unsigned)(rig_now_ms() - start_ms));
+    expect_given_up(LIMIT_PEER_TIMEOUT_MS, "a hello without an answer");
+    expect_given_up(2 * LIMIT_PEER_TIMEOUT_MS, "a second hello without an answer");
 
     struct peer_answer refusal = {.refusal = PEER_REFUSED_VERSION, .reason = "too \033[1mold"};
     file = accept_hello(&hello);
@@ -494,6 +525,7 @@ static void test_bad_answers(void)
                strcmp(node.reason, refusal.reason) == 0,
            "a refusal by a node of another version is understood");
     close(file);
+    expect_given_up(LIMIT_PEER_TIMEOUT_MS, "the first hello after an answer");
 
     file = accept_hello(&hello);
     rig_write(file, frame, frame_welcome(2));
@@ -634,6 +666,7 @@ int main(void)
     test_refused();
     test_told();
     test_silent();
+    test_full_of_old_strangers();
     test_many_at_once();
     test_bad_frames();
     test_pieces();

@@ -587,10 +587,10 @@ static void test_dribble(void)
     const uint64_t start_ms = rig_now_ms();
     for (size_t at = 0; at < hello.len && !is_closed(file); at++) {
         rig_write(file, hello.data + at, 1);
-        for (const uint64_t next_ms = rig_now_ms() + 20; rig_now_ms() < next_ms;)
+        for (const uint64_t next_ms = rig_now_ms() + 100; rig_now_ms() < next_ms;)
             rig_turn();
     }
-    tap_ok(rig_now_ms() - start_ms < 3 * LIMIT_PEER_TIMEOUT_MS && rig_counts(&node).silent == 1,
+    tap_ok(rig_now_ms() - start_ms < 2 * LIMIT_PEER_GREETING_MS && rig_counts(&node).silent == 1,
            "a connection that sends single bytes is closed after %u ms",
            (unsigned)(rig_now_ms() - start_ms));
     free(hello.data);
