@@ -35,7 +35,7 @@ struct member {
     uint64_t named_until_ms;   /* see membership__dial_voter() */
     bool progress_is_unstored; /* see witness.c */
     bool leads_to_original;    /* the member was no copy at its last hello */
-    bool leads_to_stray_copy;  /* see note_stray_copy() in pings.c */
+    bool leads_to_stray;       /* see note_stray() in pings.c */
     bool is_new_copy;          /* it has a new generation; cleared by its next message */
     /* Limits how often the hellos of a learner make this node write the file `cluster`. */
     struct report_limit writes;

@@ -111,18 +111,30 @@ void membership_note_round_trip(struct membership *membership, uint64_t peer, ui
 
 /* Received pings */
 
-/* A copy that has missed the switch to a new key reaches no voter, so it never learns that it must
- * stop. It still accepts learners, which must look for the original by themselves. */
-static void note_stray_copy(const struct membership *membership, struct member *member,
-                            const struct peer_ping *ping)
+static bool hears_of_leader(const struct membership *membership)
 {
-    member->leads_to_stray_copy = cluster_is_learner(&membership->cluster) &&
-                                  !member->leads_to_original &&
-                                  ping->key < membership->cluster.keys.items[0].number;
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (member->peer->up && member->leader)
+            return true;
+    return false;
+}
+
+/* A stray is a machine that reaches no voter, so it never learns that it must stop: a copy that has
+ * missed the switch to a new key, or a replaced original whose voters have all moved. It still
+ * accepts learners, which must look for the present member by themselves. */
+static void note_stray(const struct membership *membership, struct member *member,
+                       const struct peer_ping *ping)
+{
+    const bool is_copy_with_old_key =
+        !member->leads_to_original && ping->key < membership->cluster.keys.items[0].number;
+    member->leads_to_stray =
+        cluster_is_learner(&membership->cluster) &&
+        (is_copy_with_old_key || (!ping->leader && hears_of_leader(membership)));
 }
 
 /* Takes in a voter that another member has named. Its address is used only if that voter is neither
- * connected nor has sent anything lately, or if a stray copy answers in its place. */
+ * connected nor has sent anything lately, or if a stray answers in its place. */
 static void take_contact(struct membership *membership, const struct peer_contact *contact)
 {
     if (cluster_is_learner(&membership->cluster) && contact->id && contact->identity &&
@@ -135,7 +147,7 @@ static void take_contact(struct membership *membership, const struct peer_contac
     const struct member *member = membership__find(membership, contact->id);
     if (!member || member->id == membership->cluster.id)
         return;
-    if (member->leads_to_stray_copy ||
+    if (member->leads_to_stray ||
         (!member->peer->connected && !is_alive(member, read_clock_ms(membership))))
         membership__move_member(membership, member, contact->address);
     membership__dial_voter(membership, member->id);
@@ -192,7 +204,7 @@ void membership_ping(struct membership *membership, uint64_t from, const struct 
     member->offered_key = ping->offer.number;
     member->seeks = ping->seeks;
     member->leader = cluster_is_learner(&membership->cluster) ? ping->leader : 0;
-    note_stray_copy(membership, member, ping);
+    note_stray(membership, member, ping);
     /* While the member answers at its old address, the new one is that of a copy. */
     if (member->announced_address[0] && !is_connected(membership, from)) {
         membership__move_member(membership, member, member->announced_address);

@@ -15,7 +15,7 @@ static bool seeks_member(const struct membership *membership)
          member++) {
         if (member->stored->learner)
             continue;
-        if (member->peer->up && member->leads_to_stray_copy)
+        if (member->peer->up && member->leads_to_stray)
             return true;
         if (member->peer->up
                 ? member->leader && !cluster_member(&membership->cluster, member->leader)

@@ -101,13 +101,14 @@ static void test_member_with_old_key(bool is_copy)
     machine_dial(learner, site->machines[3]);
     membership_ping(membership, 1,
                     &(struct peer_ping){.key = SITE_FIRST_KEY, .offer.number = NEW_KEY});
-    membership_ping(membership, 1, &(struct peer_ping){.key = NEW_KEY});
-    membership_ping(membership, 3, &(struct peer_ping){.key = SITE_FIRST_KEY});
+    membership_ping(membership, 1, &(struct peer_ping){.key = NEW_KEY, .leader = 1});
+    membership_ping(membership, 3, &(struct peer_ping){.key = SITE_FIRST_KEY, .leader = 1});
     learner->run.peers.is_connected[1] = true;
     membership_connected(membership, 1);
     const bool seeks = learner->run.peers.pings[1].seeks;
     membership_ping(membership, 1,
                     &(struct peer_ping){.key = NEW_KEY,
+                                        .leader = 1,
                                         .contacts = {{3, 103, "10.0.0.9:7101"}},
                                         .contacts_count = 1});
     const bool has_moved =
@@ -117,6 +118,32 @@ static void test_member_with_old_key(bool is_copy)
     else
         tap_ok(!seeks && !has_moved, "a learner stays with an original that has an old key");
     site_close(site);
+}
+
+/* The pings of node 3 and of the other voters name these leaders. Node 1 reaches node 3 at another
+ * address than the learner. */
+static bool leaves_member(uint64_t leader_of_others, uint64_t leader_of_3)
+{
+    struct site *site = site_open_running(3, 0, 1);
+    struct machine *learner = site->machines[4];
+    struct peer_ping ping = {.key = SITE_FIRST_KEY, .leader = leader_of_others};
+    membership_ping(learner->run.membership, 1, &ping);
+    membership_ping(learner->run.membership, 2, &ping);
+    membership_ping(learner->run.membership, 3,
+                    &(struct peer_ping){.key = SITE_FIRST_KEY, .leader = leader_of_3});
+    ping.contacts[ping.contacts_count++] = (struct peer_contact){3, 103, "10.0.0.9:7101"};
+    membership_ping(learner->run.membership, 1, &ping);
+    const bool has_moved =
+        strcmp(cluster_member(machine_cluster(learner), 3)->address, "10.0.0.9:7101") == 0;
+    site_close(site);
+    return has_moved;
+}
+
+static void test_member_without_leader(void)
+{
+    tap_ok(leaves_member(2, 0), "a learner leaves a machine that alone knows of no leader");
+    tap_ok(!leaves_member(2, 2), "a learner stays with a machine that knows of the leader");
+    tap_ok(!leaves_member(0, 0), "a learner stays with a machine during an election");
 }
 
 static void test_rollback(void)
@@ -161,6 +188,7 @@ int main(void)
     test_refused_key();
     test_member_with_old_key(true);
     test_member_with_old_key(false);
+    test_member_without_leader();
     test_rollback();
     return tap_done();
 }
