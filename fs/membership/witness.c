@@ -11,11 +11,14 @@ static bool is_witnessed(const struct membership *membership, const struct membe
     return !member->stored->learner && !cluster_is_learner(&membership->cluster);
 }
 
+/* A copy takes entries before it is accepted. If it never is, its original must not be thought to
+ * have lost them. */
 struct log_position membership__progress_for(const struct membership *membership,
                                              const struct member *to)
 {
-    return is_witnessed(membership, to) ? node_get_progress(membership->node)
-                                        : (struct log_position){0, 0};
+    return is_witnessed(membership, to) && !membership->cluster.is_copy
+               ? node_get_progress(membership->node)
+               : (struct log_position){0, 0};
 }
 
 /* A node that has just started knows of fewer commits than before, so the maximum counts. */

@@ -27,7 +27,8 @@ static bool are_witnesses(const struct host *host, uint64_t other)
 
 void oracle_progress_sent(struct host *host, uint64_t to, struct log_position progress)
 {
-    const struct log_position due = node_get_progress(host->base.node);
+    const struct log_position due =
+        host->run.marks.is_copy ? (struct log_position){0, 0} : node_get_progress(host->base.node);
 
     require(host,
             !are_witnesses(host, to) || (!is_before(progress, due) && !is_before(due, progress)),

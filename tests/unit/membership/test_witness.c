@@ -49,6 +49,21 @@ static void test_pings(void)
     site_close(site);
 }
 
+static void test_copy(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine *copy = site->machines[VOTER];
+    machine_cut(copy);
+    copy->data.is_copy = true;
+    machine_start(copy);
+    const bool is_welcome = machine_dial(copy, site->machines[1]) == PEER_WELCOME;
+    site_run(site, 2 * LIMIT_PING_MS);
+    tap_ok(is_welcome && copy->run.peers.pings[1].applied &&
+               !copy->run.peers.pings[1].progress.index,
+           "a copy reports no progress, which its original would be thought to have lost");
+    site_close(site);
+}
+
 static bool is_believed(uint64_t witness)
 {
     struct site *site = site_open_running(3, 0, 1);
@@ -70,6 +85,7 @@ static void test_hellos(void)
 int main(void)
 {
     test_pings();
+    test_copy();
     test_hellos();
     return tap_done();
 }
