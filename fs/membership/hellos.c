@@ -191,20 +191,35 @@ static void take_description(struct membership *membership, struct member *membe
         member->announced_address[0] = '\0';
 }
 
+static void redial(struct membership *membership, const struct member *member)
+{
+    struct peer_endpoint endpoint;
+    if (membership__endpoint_of(member->stored, &endpoint, NULL, 0) == 0)
+        membership->edge->move(membership->peers, &endpoint);
+}
+
 /* A copy that waits for consent answers nothing. While this node dials it in place of the original
  * that has come back, the original gets no vote and no entry from here. The copy may also have
  * become the original at the same address. A new connection then shows that, so that further copies
  * are refused. */
 static void prefer_original(struct membership *membership, const struct member *member)
 {
-    struct peer_endpoint endpoint;
     if (!is_connected(membership, member->id) || member->leads_to_original ||
         !member->announced_address[0])
         return;
     if (strcmp(member->stored->address, member->announced_address) != 0)
         membership__move_member(membership, member, member->announced_address);
-    else if (membership__endpoint_of(member->stored, &endpoint, NULL, 0) == 0)
-        membership->edge->move(membership->peers, &endpoint);
+    else
+        redial(membership, member);
+}
+
+/* A copy with a new generation has announced another address than the one that this node dials. If
+ * an earlier generation answers there, a new connection to it is refused, and the member moves. */
+static void leave_earlier_generation(struct membership *membership, const struct member *member)
+{
+    if (is_connected(membership, member->id) && member->announced_address[0] &&
+        strcmp(member->stored->address, member->announced_address) != 0)
+        redial(membership, member);
 }
 
 /* Two nodes each believe that they are the only voter. One of them was reverted to a time when it
@@ -232,6 +247,7 @@ static enum peer_refusal check_hello(struct membership *membership, struct membe
     const bool original_runs = address && from->leads_to_original &&
                                is_connected(membership, from->id) &&
                                is_alive(from, read_clock_ms(membership));
+    const uint64_t known_generation = from->stored->generation;
     struct cluster_sender sender;
     const enum cluster_verdict verdict =
         cluster_check_hello(&membership->scratch, &membership->cluster, from->id, original_runs,
@@ -250,6 +266,8 @@ static enum peer_refusal check_hello(struct membership *membership, struct membe
             from->leads_to_original = !sender.is_copy;
         else if (!sender.is_copy)
             prefer_original(membership, from);
+        else if (sender.member.generation != known_generation)
+            leave_earlier_generation(membership, from);
         /* Only a welcome shows that the member has checked a hello of this node. */
         if (!address)
             take_assessment(membership, from, assessment, NULL);

@@ -77,6 +77,22 @@ static void test_redial(void)
     site_close(site);
 }
 
+/* Two copies of node 3 were accepted at the same time, and node 1 has dialled the one that loses.
+ */
+static void test_later_copy(void)
+{
+    struct site *site = site_open(3, 0, 0);
+    struct machine **m = site->machines;
+    machine_start(m[1]);
+    m[3]->file.is_copy = true;
+    machine_hear_welcome(m[1], &m[3]->file, of_three);
+    strcpy(m[3]->file.address, "10.0.0.50:1");
+    tap_ok(!redials(m[1], m[3]), "a second copy does not end the connection to the first");
+    machine_stored(m[3], 3)->generation++;
+    tap_ok(redials(m[1], m[3]), "a later generation ends the connection to an earlier one");
+    site_close(site);
+}
+
 static void test_open(void)
 {
     struct site *site = site_open(3, 0, 0);
@@ -108,6 +124,7 @@ int main(void)
 {
     test_hellos();
     test_redial();
+    test_later_copy();
     test_open();
     return tap_done();
 }
