@@ -137,8 +137,7 @@ static void note_stray(const struct membership *membership, struct member *membe
  * connected nor has sent anything lately, or if a stray answers in its place. */
 static void take_contact(struct membership *membership, const struct peer_contact *contact)
 {
-    if (cluster_is_learner(&membership->cluster) && contact->id && contact->identity &&
-        !membership__find(membership, contact->id) &&
+    if (contact->id && contact->identity && !membership__find(membership, contact->id) &&
         !node_member_has_left(membership->node, contact->id)) {
         struct cluster_member stored = {.id = contact->id, .identity = contact->identity};
         strcpy(stored.address, contact->address);

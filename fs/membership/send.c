@@ -9,8 +9,11 @@ static_assert((int)PEER_PING_BYTES <= (int)LIMIT_PEER_CARRIED_BYTES, "a ping fit
 
 /* Pings */
 
+/* A voter or spare without a leader may have moved, and missed the join of the one that leads. */
 static bool seeks_member(const struct membership *membership)
 {
+    if (!cluster_is_learner(&membership->cluster) && !node_leader(membership->node))
+        return true;
     for (const struct member *member = membership->members; member < members_end(membership);
          member++) {
         if (member->stored->learner)

@@ -94,13 +94,29 @@ static void test_contacts_sent(void)
     site_close(site);
 }
 
+static void test_seeks_leader(void)
+{
+    struct site *site = site_open_running(3, 1, 0);
+    struct machine *spare = site->machines[4];
+    nodes_crash(site->nodes, 4, false);
+    nodes_start(site->nodes, 4);
+    machine_start(spare);
+    for (size_t id = 1; id <= 3; id++)
+        machine_dial(spare, site->machines[id]);
+    tap_ok(spare->run.peers.pings[3].seeks,
+           "a spare without a leader seeks, although it reaches all members that it knows");
+    site_close(site);
+}
+
 static void test_contacts_taken(void)
 {
     const struct peer_contact moved = {3, 103, "10.0.0.50:7101"};
     struct site *site = site_open_running(3, 0, 1);
     struct machine **m = site->machines;
     name(m[2], (struct peer_contact){9, 109, "10.0.0.9:7101"});
-    tap_equal(m[2]->file.members_count, 4, "a voter takes no new member from a ping");
+    tap_equal(m[2]->file.members_count, 5, "a voter takes a voter whose join it has missed");
+    hear(m[3], 4, (struct peer_ping){.contacts = {{9, 109, "10.0.0.9:7101"}}, .contacts_count = 1});
+    tap_equal(m[3]->file.members_count, 4, "a voter takes no new member from a learner");
     name(m[4], (struct peer_contact){0, 109, "10.0.0.9:7101"});
     name(m[4], (struct peer_contact){9, 0, "10.0.0.9:7101"});
     name(m[4], (struct peer_contact){9, 109, "[:"});
@@ -290,6 +306,7 @@ int main(void)
 {
     test_dates();
     test_contacts_sent();
+    test_seeks_leader();
     test_contacts_taken();
     test_search();
     test_held_back();
