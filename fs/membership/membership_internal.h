@@ -28,7 +28,9 @@ struct member {
     uint64_t newest_key;                           /* from its last ping; 0: there was none */
     uint64_t offered_key;                          /* from its last ping */
     bool seeks;                                    /* from its last ping */
-    uint64_t leader;          /* from its last ping, if this node is a learner */
+    uint64_t applied;                              /* from its last ping */
+    uint64_t stray_from_ms; /* while it misses the leader: when it counts as a stray; otherwise 0 */
+    uint64_t leader;        /* from its last ping, if this node is a learner */
     uint64_t date_warning_ms; /* a wrong date is not reported before */
     uint64_t ping_due_ms;
     uint64_t piggybacked_ms;   /* when a ping last went with a message of a session */

@@ -111,11 +111,12 @@ void membership_note_round_trip(struct membership *membership, uint64_t peer, ui
 
 /* Received pings */
 
-static bool hears_of_leader(const struct membership *membership)
+/* Whether another member has applied more than this one, and names another leader. */
+static bool misses_leader(const struct membership *membership, const struct member *member)
 {
-    for (const struct member *member = membership->members; member < members_end(membership);
-         member++)
-        if (member->peer->up && member->leader)
+    for (const struct member *other = membership->members; other < members_end(membership); other++)
+        if (other->peer->up && other->leader && other->leader != member->leader &&
+            other->applied > member->applied)
             return true;
     return false;
 }
@@ -126,16 +127,24 @@ static bool hears_of_leader(const struct membership *membership)
 static void note_stray(const struct membership *membership, struct member *member,
                        const struct peer_ping *ping)
 {
-    const bool is_copy_with_old_key =
-        !member->leads_to_original && ping->key < membership->cluster.keys.items[0].number;
+    /* Pings disagree for a moment in every election, which must not cost a working address. */
+    const uint64_t patience_ms = 3 * (uint64_t)LIMIT_SILENT_MS;
+    const uint64_t now_ms = read_clock_ms(membership);
+    if (!cluster_is_learner(&membership->cluster))
+        return;
+    if (!misses_leader(membership, member))
+        member->stray_from_ms = 0;
+    else if (!member->stray_from_ms)
+        member->stray_from_ms = now_ms + patience_ms;
     member->leads_to_stray =
-        cluster_is_learner(&membership->cluster) &&
-        (is_copy_with_old_key || (!ping->leader && hears_of_leader(membership)));
+        (member->stray_from_ms && now_ms >= member->stray_from_ms) ||
+        (!member->leads_to_original && ping->key < membership->cluster.keys.items[0].number);
 }
 
 /* Takes in a voter that another member has named. Its address is used only if that voter is neither
  * connected nor has sent anything lately, or if a stray answers in its place. */
-static void take_contact(struct membership *membership, const struct peer_contact *contact)
+static void take_contact(struct membership *membership, const struct peer_contact *contact,
+                         bool may_replace_stray)
 {
     if (contact->id && contact->identity && !membership__find(membership, contact->id) &&
         !node_member_has_left(membership->node, contact->id)) {
@@ -146,7 +155,7 @@ static void take_contact(struct membership *membership, const struct peer_contac
     const struct member *member = membership__find(membership, contact->id);
     if (!member || member->id == membership->cluster.id)
         return;
-    if (member->leads_to_stray ||
+    if ((member->leads_to_stray && may_replace_stray) ||
         (!member->peer->connected && !is_alive(member, read_clock_ms(membership))))
         membership__move_member(membership, member, contact->address);
     membership__dial_voter(membership, member->id);
@@ -158,7 +167,7 @@ void membership__take_voters(struct membership *membership, struct span said)
     if (is_stopping(membership) || !peer_decode_ping(said, &ping) || !ping.contacts_count)
         return;
     for (size_t i = 0; i < ping.contacts_count; i++)
-        take_contact(membership, &ping.contacts[i]);
+        take_contact(membership, &ping.contacts[i], true);
     membership->search.due_ms = read_clock_ms(membership) + LIMIT_SILENT_MS;
     membership->search.was_answered = true;
 }
@@ -166,8 +175,10 @@ void membership__take_voters(struct membership *membership, struct span said)
 /* Takes in the keys and voters that a ping names. Pings of learners are not trusted with these. */
 static void take_advice(struct membership *membership, uint64_t from, const struct peer_ping *ping)
 {
+    /* A voter that is cut off from the leader names itself, which is no reason to leave it. */
+    const bool is_informed = !membership__find(membership, from)->stray_from_ms;
     for (size_t i = 0; i < ping->contacts_count; i++)
-        take_contact(membership, &ping->contacts[i]);
+        take_contact(membership, &ping->contacts[i], is_informed);
     membership__dial_voter(membership, ping->leader);
     if (ping->leader == from)
         membership__postpone_search(membership);
@@ -202,6 +213,7 @@ void membership_ping(struct membership *membership, uint64_t from, const struct 
     member->newest_key = ping->newest_key;
     member->offered_key = ping->offer.number;
     member->seeks = ping->seeks;
+    member->applied = ping->applied;
     member->leader = cluster_is_learner(&membership->cluster) ? ping->leader : 0;
     note_stray(membership, member, ping);
     /* While the member answers at its old address, the new one is that of a copy. */

@@ -101,14 +101,14 @@ static void test_member_with_old_key(bool is_copy)
     machine_dial(learner, site->machines[3]);
     membership_ping(membership, 1,
                     &(struct peer_ping){.key = SITE_FIRST_KEY, .offer.number = NEW_KEY});
-    membership_ping(membership, 1, &(struct peer_ping){.key = NEW_KEY, .leader = 1});
-    membership_ping(membership, 3, &(struct peer_ping){.key = SITE_FIRST_KEY, .leader = 1});
+    membership_ping(membership, 1, &(struct peer_ping){.key = NEW_KEY, .applied = 100});
+    membership_ping(membership, 3, &(struct peer_ping){.key = SITE_FIRST_KEY});
     learner->run.peers.is_connected[1] = true;
     membership_connected(membership, 1);
     const bool seeks = learner->run.peers.pings[1].seeks;
     membership_ping(membership, 1,
                     &(struct peer_ping){.key = NEW_KEY,
-                                        .leader = 1,
+                                        .applied = 100,
                                         .contacts = {{3, 103, "10.0.0.9:7101"}},
                                         .contacts_count = 1});
     const bool has_moved =
@@ -120,19 +120,24 @@ static void test_member_with_old_key(bool is_copy)
     site_close(site);
 }
 
-/* The pings of node 3 and of the other voters name these leaders. Node 1 reaches node 3 at another
- * address than the learner. */
-static bool leaves_member(uint64_t leader_of_others, uint64_t leader_of_3)
+/* For `ms`, node 3 sends this ping, and the other voters name the leader 2 and have applied 100
+ * entries. Then `informer` names another address of node 3 than the learner has. */
+static bool leaves_member(struct peer_ping of_3, uint64_t ms, uint64_t informer)
 {
     struct site *site = site_open_running(3, 0, 1);
     struct machine *learner = site->machines[4];
-    struct peer_ping ping = {.key = SITE_FIRST_KEY, .leader = leader_of_others};
-    membership_ping(learner->run.membership, 1, &ping);
-    membership_ping(learner->run.membership, 2, &ping);
-    membership_ping(learner->run.membership, 3,
-                    &(struct peer_ping){.key = SITE_FIRST_KEY, .leader = leader_of_3});
-    ping.contacts[ping.contacts_count++] = (struct peer_contact){3, 103, "10.0.0.9:7101"};
-    membership_ping(learner->run.membership, 1, &ping);
+    struct peer_ping of_others = {.key = SITE_FIRST_KEY, .applied = 100, .leader = 2};
+    of_3.key = SITE_FIRST_KEY;
+    for (size_t id = 1; id <= 3; id++)
+        site->machines[id]->is_mute = true;
+    for (uint64_t passed_ms = 0; passed_ms <= ms; passed_ms += LIMIT_PING_MS) {
+        site_run(site, LIMIT_PING_MS);
+        for (uint64_t id = 1; id <= 3; id++)
+            membership_ping(learner->run.membership, id, id == 3 ? &of_3 : &of_others);
+    }
+    struct peer_ping *ping = informer == 3 ? &of_3 : &of_others;
+    ping->contacts[ping->contacts_count++] = (struct peer_contact){3, 103, "10.0.0.9:7101"};
+    membership_ping(learner->run.membership, informer, ping);
     const bool has_moved =
         strcmp(cluster_member(machine_cluster(learner), 3)->address, "10.0.0.9:7101") == 0;
     site_close(site);
@@ -141,9 +146,19 @@ static bool leaves_member(uint64_t leader_of_others, uint64_t leader_of_3)
 
 static void test_member_without_leader(void)
 {
-    tap_ok(leaves_member(2, 0), "a learner leaves a machine that alone knows of no leader");
-    tap_ok(!leaves_member(2, 2), "a learner stays with a machine that knows of the leader");
-    tap_ok(!leaves_member(0, 0), "a learner stays with a machine during an election");
+    enum { LONG_MS = 4 * LIMIT_SILENT_MS };
+    tap_ok(leaves_member((struct peer_ping){.leader = 0}, LONG_MS, 1),
+           "a learner leaves a machine that alone knows of no leader");
+    tap_ok(leaves_member((struct peer_ping){.leader = 1}, LONG_MS, 1),
+           "a learner leaves a machine that names a former leader");
+    tap_ok(!leaves_member((struct peer_ping){.leader = 2}, LONG_MS, 1),
+           "a learner stays with a machine that is behind, and knows of the leader");
+    tap_ok(!leaves_member((struct peer_ping){.leader = 1, .applied = 101}, LONG_MS, 1),
+           "a learner stays with a machine that is ahead of those that contradict it");
+    tap_ok(!leaves_member((struct peer_ping){.leader = 0}, LIMIT_SILENT_MS, 1),
+           "a learner stays with a machine during an election");
+    tap_ok(!leaves_member((struct peer_ping){.leader = 0}, LONG_MS, 3),
+           "a learner stays with a voter that is cut off, and names only itself");
 }
 
 static void test_rollback(void)
