@@ -155,6 +155,7 @@ struct observations {
     uint64_t offered_key;       /* of the change that it has begun; 0: none */
     uint64_t offered_ms;
     uint64_t rekey_handle;
+    enum { REKEY_UNANSWERED, REKEY_FAILED, REKEY_DONE } rekey; /* its last change of the key */
     uint64_t voters;              /* by its log, at the end of the last turn */
     unsigned stores_for[IDS_MAX]; /* that the hellos of a learner have caused */
     uint64_t began_ms;
@@ -279,7 +280,6 @@ struct site {
     bool may_have_split; /* into two clusters, whose tokens only differ */
     bool is_over; /* lost entries let an id be given twice, which the oracles cannot follow */
     bool may_have_lost_entries; /* then only the promise for tokens is left */
-    enum { REKEY_UNANSWERED, REKEY_FAILED, REKEY_DONE } rekey; /* the last change of the key */
 };
 
 static inline struct host *host_of(const struct server *server)

@@ -218,7 +218,7 @@ void oracle_rekey_answered(struct host *host, bool failed, const char *text)
                 "does not say that %" PRIu64 " lacks the new key", id);
     }
     host->sim->stats->key_changes_failed += failed;
-    site->rekey = failed ? REKEY_FAILED : REKEY_DONE;
+    observed->rekey = failed ? REKEY_FAILED : REKEY_DONE;
     observed->offered_key = observed->rekey_handle = 0;
 }
 

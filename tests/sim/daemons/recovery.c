@@ -428,18 +428,18 @@ static bool change_key(struct sim *sim, bool at_voter, uint64_t settled)
 
     if (server == NULL || is_anybody_leaving(sim) || !callers_order(server, "rekey"))
         return false;
-    sim->site->rekey = REKEY_UNANSWERED;
+    server->run.observed.rekey = REKEY_UNANSWERED;
     sim_run_for(sim, CHECK_US);
     while (server->run.observed.offered_key != 0 && sim->now_us < end_us)
         sim_run_for(sim, CHECK_US);
     if (server->run.observed.offered_key != 0 ||
-        (sim->site->rekey == REKEY_FAILED && !may_change_of_key_fail(sim)))
+        (server->run.observed.rekey == REKEY_FAILED && !may_change_of_key_fail(sim)))
         sim_fail(sim, SIM_LIVENESS, "machine %" PRIu64 " cannot change the key",
                  server->server->id);
     const struct known_key *key = &sim->site->keys[sim->site->keys_count - 1];
-    if (sim->site->rekey == REKEY_DONE && (settled & ~key->stored_by))
+    if (server->run.observed.rekey == REKEY_DONE && (settled & ~key->stored_by))
         sim_fail(sim, SIM_LIVENESS, "the last change of the key has left out a member");
-    return sim->site->rekey == REKEY_DONE;
+    return server->run.observed.rekey == REKEY_DONE;
 }
 
 static void add_machine(struct sim *sim)
