@@ -4,6 +4,9 @@ The last release is built from the history, and three voters and a learner of it
 after another, while locks of every kind are held and waited for. No lock is lost, and no program is stopped.
 The mirror, the messages, the data directory and the backups of a release must stay readable.
 
+If this tree refuses the format of the release, the test shows that the refusals do no harm and that the release's
+backup restores. The upgrades then run from this tree to itself.
+
 REV=commit upgrades from that commit instead.
 """
 
@@ -12,7 +15,6 @@ import os
 import re
 import signal
 import struct
-from unittest import mock
 
 import cluster_test as c
 import fenced_test as f
@@ -119,26 +121,10 @@ def upgrade(cluster, programs, old_tool):
                ["EEXIST"] * 4, after + "the lock that is held there excludes callers on all nodes")
         tokens = [int(tool(each, program, "run", each.path("turns"), "-c", "echo $LOCKFS_TOKEN"))
                   for each in cluster for program in (old_tool, NEW_TOOL)]
-        slot = tool(node, NEW_TOOL, "run", "--slots", "2", node.path("pool"), "-c", "echo ${LOCKFS_SLOT-none}").strip()
-        t.ok(slot == "none" or (slot, node.state()["format"]) == ("1", "14"), after + "--slots gives no number too early")
         t.same(tokens, sorted(set(tokens)), after + "both tools get growing tokens on all nodes")
     latest = re.search(r"FORMAT = (\d+)", t.cat(revisions.REPOSITORY + "/fs/wire/format.h"))[1]
     t.ok(t.comes_true(lambda: all(node.state()["format"] == latest for node in cluster)),
          "the cluster changes to the format of this tree without a restart")
-    return tokens[-1]
-
-
-def fence_settings(node):
-    """The release has made an ordinary file `files/.fence`."""
-    exempt = [NEW_TOOL, "set", node.path("files"), "fence=off"]
-    t.same(node.state()["fence"], "off", "fencing is off after the upgrade")
-    t.same((node.eye().code_and_output(exempt)[0], node.cat("files", ".fence")), (66, "mine"),
-           "a user's file `.fence` stays readable, and lockfs set leaves it alone")
-    node.eye().unlink(node.path("files", ".fence"))
-    tool(node, *exempt)
-    node.put("fence on\n", ".lockfs", "settings")
-    t.same((node.cat(".fence"), node.cat("files", ".fence")), ("on\n", "off\n"),
-           "fencing can be turned on for all but one directory")
 
 
 def fencing(cluster, programs):
@@ -190,8 +176,7 @@ def upgrade_while_stopped(old_daemon):
 
 
 def upgrade_with_stops(old_tool, old_daemon):
-    """A voter that starts on data of 0.9.0 is doubtful (rule C33). Here it must win an election with a
-    voter of the release, whose log is shorter."""
+    """An upgraded voter must win an election with a voter of the release, whose log is shorter."""
     cluster = s.cluster("--ttl", "60s", program=old_daemon)
     first, (second, last) = cluster.leader(), cluster.followers()
     programs = Programs(last, old_tool)
@@ -210,8 +195,6 @@ def upgrade_with_stops(old_tool, old_daemon):
     for node in (first, second):
         cluster.start(node)
         take_turns(node, last)
-    if not t.unfenced(old_daemon):
-        t.ok(tokens[-1] > 10 ** 14, "a voter of 0.9.0 follows a leap of the tokens")
     second.stop()
     s.install(second, t.LOCKFSD)
     cluster.start(second)
@@ -224,34 +207,71 @@ def upgrade_with_stops(old_tool, old_daemon):
     c.check_equal(cluster)
 
 
+def refusals(old_daemon):
+    old = s.Lone()
+    s.install(old, old_daemon)
+    old.start()
+    holder = old.agent()
+    fd = holder.flock_file(old.path("held"), t.EXCLUSIVE)
+    token = holder.token_of(fd)
+    s.install(old, t.LOCKFSD)
+    t.ok(s.reload(old) != 0 and "lockfs backup FILE" in old.log(), "a reload from the release is refused, with advice")
+    t.same(c.held(holder, fd), token, "the release keeps its locks after the refused reload")
+    holder.kill()
+    old.stop()
+    files = lambda: {name: os.stat(old.data + "/" + name).st_mtime_ns for name in os.listdir(old.data) if name != "lock"}
+    before, said = files(), len(old.log())
+    old.spawn()
+    t.ok(old.wait(30) != 0 and "lockfs backup FILE" in old.log()[said:], "the data of the release are refused, with advice")
+    t.same(files(), before, "the refused data are unchanged")
+
+    for first, second, words in ((old_daemon, t.LOCKFSD, "too new"), (t.LOCKFSD, old_daemon, "too old")):
+        cluster = c.Cluster(count=2)
+        member, stranger = cluster
+        s.install(member, first)
+        s.install(stranger, second)
+        cluster.start(member)
+        stranger.spawn("--join", cluster.invitation())
+        t.ok(t.comes_true(lambda: "lockfsd is " + words in stranger.log()), "a node that is %s cannot join" % words)
+        stranger.die()
+        member.die()
+
+
+def restore(old_tool, old_daemon):
+    old = s.Lone()
+    s.install(old, old_daemon)
+    old.start("--fence", "on")
+    Programs(old, old_tool)
+    backup = t.base() + "/backup"
+    tool(old, old_tool, "backup", "--mount", old.mount, backup)
+    next_token = lambda node, program: int(tool(node, program, "run", node.path("turns"), "-c", "echo $LOCKFS_TOKEN"))
+    last_token = next_token(old, old_tool)
+    old.die()
+
+    new = s.Lone().start("--restore", backup, "--others-stopped")
+    t.ok(old.name + "-directory" in new.ls(), "this tree restores the locks of a backup that the release wrote")
+    t.same(new.cat(old.name + "-text"), "content", "this tree restores the files of that backup")
+    t.ok(old.name + "-job.lock" in tool(new, NEW_TOOL, "jobs", "--mount", new.mount), "this tree restores its jobs")
+    t.ok(next_token(new, NEW_TOOL) > last_token, "tokens after that restore are larger than all before")
+
+
 def test():
-    old_tool, old_daemon = build(os.environ.get("REV") or revisions.last_release())
+    revision = os.environ.get("REV") or revisions.last_release()
+    old_tool, old_daemon = build(revision)
+    restore(old_tool, old_daemon)
+    if revision and not revisions.can_upgrade_from(revision):
+        refusals(old_daemon)
+        old_tool, old_daemon = NEW_TOOL, t.LOCKFSD
     upgrade_while_stopped(old_daemon)
     upgrade_with_stops(old_tool, old_daemon)
 
-    cluster = s.cluster(program=old_daemon, learners=1)
+    cluster = s.cluster("--fence", "on", program=old_daemon, learners=1)
     programs = [Programs(node, old_tool) for node in cluster]
-    lacks_fence = not t.unfenced(old_daemon)
-    if lacks_fence:
-        cluster.leader().eye().put(cluster.leader().path("files", ".fence"), "mine", t.PLAIN)
-    backup = t.base() + "/backup"
-    tool(cluster.leader(), old_tool, "backup", "--mount", cluster.leader().mount, backup)
-
-    last_token = upgrade(cluster, programs, old_tool)
-    if lacks_fence:
-        fence_settings(cluster.leader())
-        fencing(cluster, programs)
+    upgrade(cluster, programs, old_tool)
+    fencing(cluster, programs)
     for each in programs:
         each.release()
     restart_all(cluster)
-
-    with mock.patch.object(t, "unfenced", return_value=[]):
-        restored = s.Lone().start("--restore", backup, "--others-stopped")
-    t.ok(all(node.name + "-directory" in restored.ls() for node in cluster),
-         "this tree restores the locks of a backup that the release wrote")
-    t.ok(int(tool(restored, NEW_TOOL, "run", restored.path("turns"), "-c", "echo $LOCKFS_TOKEN")) > last_token,
-         "tokens after that restore are larger than all before")
-    t.same(restored.state()["fence"], "off", "fencing is off after a restore of the release's backup")
 
 
 t.main(test, limit_s=500)

@@ -21,6 +21,13 @@ def last_release():
     return commits[0]
 
 
+def can_upgrade_from(revision):
+    """Whether this tree accepts the format of that commit. If not, the way from there leads through a backup."""
+    theirs = subprocess.check_output(["git", "-C", REPOSITORY, "show", revision + ":fs/wire/format.h"], text=True)
+    with open(REPOSITORY + "/fs/wire/format.h") as ours:
+        return int(re.search(r"FORMAT = (\d+)", theirs)[1]) >= int(re.search(r"FORMAT_OLDEST = (\d+)", ours.read())[1])
+
+
 def make(tree, *arguments):
     """Runs make with that tree's own defaults, whatever the make above this process was given."""
     environment = {name: value for name, value in os.environ.items()

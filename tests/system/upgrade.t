@@ -39,6 +39,9 @@ def test():
     revision = revisions.last_release()
     if not revision:
         t.skip("an archive has no history")
+    if not revisions.can_upgrade_from(revision):
+        t.note("the format of the last release is refused, so the package of the last commit is upgraded")
+        revision = "HEAD~"
     old = package_of(revision)
     first, *others = boxes = s.containers(3)
     for box in boxes:

@@ -583,7 +583,7 @@ static void test_cost(uint64_t ranges, bool one_owner)
     slowest = 0;
     world_init(&world, &large);
     /* Only this format allows so many, and its logs must stay quick to apply. */
-    timed(&world, (struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+    timed(&world, (struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_9});
     world.seq--; /* the commands of a leader have no number */
     for (uint64_t i = 0; i < ranges; i++) {
         struct command command = request(one_owner ? 1 : 1 + i, CLAIM_EXCLUSIVE, i * 4, i * 4 + 1);

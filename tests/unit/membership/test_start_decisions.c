@@ -296,9 +296,9 @@ static void test_formats(void)
                machine_said(machine, "install a newer"),
            "data of a later format ask for a newer version");
     machine->file.format = format_oldest - 1;
-    tap_ok(machine_start(machine) == -EPROTO && machine_said(machine, "no format below") &&
-               machine_said(machine, "install an older"),
-           "data of an earlier format ask for an older version");
+    tap_ok(machine_start(machine) == -EPROTO && machine_said(machine, "lockfs backup FILE") &&
+               machine_said(machine, "--restore FILE"),
+           "data of an earlier format are refused, with the way through a backup");
     site_close(machine->site);
 }
 

@@ -452,7 +452,7 @@ static void test_share(void)
 
 static void test_old_format(void)
 {
-    begin_with(B, "7\n", FORMAT_OLDEST);
+    begin_with(B, "7\n", FORMAT_0_9);
     cut(B, 0);
     tap_equal(named(B, NODE_OP_UNLINK, "j.lock"), -ETIMEDOUT,
               "no removal is deferred in the format of release 0.9.0");

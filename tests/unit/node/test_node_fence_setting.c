@@ -73,7 +73,7 @@ static void test_settings(void)
 static void test_upgrade(void)
 {
     struct nodes *nodes = begin();
-    restart_all(nodes, FORMAT_OLDEST);
+    restart_all(nodes, FORMAT_0_9);
     tap_equal(nodes_set(nodes, B, ".lockfs", "settings", "fence on"), -EOPNOTSUPP,
               "`fence` needs the new format");
     tap_equal(nodes_set(nodes, B, "l", ".fence", "off"), -EOPNOTSUPP,

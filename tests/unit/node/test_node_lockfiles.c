@@ -174,7 +174,7 @@ static void test_older_daemon(void)
     struct nodes *nodes = begin_with(3, LONG_TTL_MS);
     nodes_set(nodes, A, "l", ".ttl", "10");
     nodes_crash(nodes, N, false);
-    nodes_at(nodes, N)->format = FORMAT_OLDEST;
+    nodes_at(nodes, N)->format = FORMAT_0_9;
     nodes_start(nodes, N);
     nodes_run(nodes, 3 * SLACK_MS);
     rows_renew(nodes, N, A);

@@ -204,7 +204,7 @@ int main(void)
     test_files_of_others(POOL_FILE_BYTES);
     test_chown();
     test_new_ids();
-    begin(POOL_FILES, FORMAT_OLDEST);
+    begin(POOL_FILES, FORMAT_0_9);
     fill(GREEDY, 0, POOL_FILES);
     tap_equal(lock_table_used(root.fixture->table, POOL_FILES), ROOM * 7 / 8,
               "in the format of 0.9.0 one learner gets all that learners share");

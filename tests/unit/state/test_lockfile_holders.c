@@ -296,7 +296,7 @@ static void test_converted_after_reboot(void)
 static void test_older_format(void)
 {
     begin();
-    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_9});
     make("files/x.lock", "a\nb\n");
     check_expiry(REMOVED, "a document under the format of release 0.9.0");
     make("files/x.lock", "a\nb\n");

@@ -379,7 +379,7 @@ static void test_unnamed_file(void)
     tap_ok(keep_as(command, token, "ops", 0) == token && root_find("f") == inode,
            "a manual claim gives the file its name");
 
-    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_9});
     claim("f", OTHER, CLAIM_FLOCK, true);
     give_back("f", "ops", 0);
     root_close(OTHER);

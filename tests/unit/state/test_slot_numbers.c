@@ -81,7 +81,7 @@ static void test_other_claims(void)
 static void test_format(void)
 {
     begin_test(&table_fixture_limits, 2);
-    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_9});
     tap_equal(number_of(take(1)), 0, "the format of 0.9.0 gives no number");
     root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_10});
     tap_equal(number_of(take(2)), 1, "the next format does, beside an older claim");

@@ -166,7 +166,7 @@ static void test_names(void)
     link.file = (struct file_command){.type = FILE_SYMLINK, .exclusive = true, .data = {"a\0b", 3}};
     cannot(give(link), "make a symbolic link with a NUL");
 
-    begin_with("", FORMAT_OLDEST, &table_fixture_limits);
+    begin_with("", FORMAT_0_9, &table_fixture_limits);
     be(LEARNER);
     can(root_mkdir(".fence"), "make the name .fence while release 0.9.0 may");
     cannot(root_mkdir("token"), "hide a control file of release 0.9.0");
@@ -725,7 +725,7 @@ static void test_inherited_locks(void)
 /* In format 13 an unlinked flock file that is filled forgets its name, and so its lock. */
 static void test_filling_in_format_13(void)
 {
-    begin_with("", FORMAT_OLDEST, &table_fixture_limits);
+    begin_with("", FORMAT_0_9, &table_fixture_limits);
     const int64_t named = must(root_open("named"));
     const int64_t held = must(root_open("held"));
     const int64_t awaited = must(root_open("awaited"));

@@ -470,18 +470,18 @@ static const struct {
     void (*run)(void);
     uint32_t format;
 } scenes[] = {
-    SCENE(old_links_in_lockfile, FORMAT_OLDEST),
+    SCENE(old_links_in_lockfile, FORMAT_0_9),
     SCENE(links, FORMAT),
     SCENE(large_tree, FORMAT),
     SCENE(lockfiles_and_orphans, FORMAT),
     SCENE(growth_among_orphans, FORMAT),
-    SCENE(growth_among_orphans, FORMAT_OLDEST),
+    SCENE(growth_among_orphans, FORMAT_0_9),
     SCENE(many_holders, FORMAT),
     SCENE(losers_of_one_path, FORMAT),
     SCENE(texts_in_lockfiles, FORMAT),
     SCENE(symlinks_in_lockfiles, FORMAT),
     SCENE(many_ranges, FORMAT),
-    SCENE(old_ranges, FORMAT_OLDEST),
+    SCENE(old_ranges, FORMAT_0_9),
     SCENE(nested_ranges, FORMAT),
     SCENE(many_grants, FORMAT),
     SCENE(waiters_on_many_files, FORMAT),

@@ -126,7 +126,7 @@ static void test_files(void)
         cluster_store(directory, &cluster) == 0 ? openat(directory, "cluster", O_RDONLY) : -1;
     const ssize_t len = read(file, bytes, sizeof bytes);
     has_bytes(len > 0 ? (size_t)len : 0,
-              "6c6f636b6673636c0d0000005a0000005f9edd2508016108070605040302817a2d08888e98a8c0e0"
+              "6c6f636b6673636c0f0000005a0000005f9edd2508016108070605040302817a2d08888e98a8c0e0"
               "80818101122000000000000000000000000000000000000000000000000000000000000000008106"
               "08070605040302813a140801110807060504030281290807060504030281",
               "the file `cluster`");
