@@ -56,18 +56,16 @@ void membership__hear_witness(const struct membership *membership, const struct 
                   (struct node_event){.type = NODE_EVENT_WITNESSED, .witnessed = progress});
 }
 
-/* Data without a boot are those of 0.9.0. A server that takes over has not seen them boot. */
 bool membership__note_boot(struct membership *membership, const uint8_t boot_id[BOOT_ID_BYTES])
 {
     struct cluster *cluster = &membership->cluster;
     membership->boot = hash_bytes(0, boot_id, BOOT_ID_BYTES) | 1;
     if (cluster->is_new)
         cluster->session_boot = membership->boot;
-    return cluster->session_boot ? cluster->session_boot != membership->boot
-                                 : !membership->config.takes_over;
+    return cluster->session_boot != membership->boot;
 }
 
-void membership__end_doubt(struct membership *membership)
+void membership__store_boot(struct membership *membership)
 {
     if (membership->cluster.session_boot == membership->boot)
         return;

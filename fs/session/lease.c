@@ -194,8 +194,6 @@ void session_apply_confirmations(struct session *session)
         uint64_t sent_ms = own->confirmations[i].sent_ms;
         if (sent_ms > own->lease_from_ms) {
             own->lease_from_ms = sent_ms;
-            if (own->paused_ms)
-                replica_step(session->replica, &(struct raft_event){.type = RAFT_EVENT_CAUGHT_UP});
             own->paused_ms = 0;
             own->lease_ttl_ms = session_ttl_ms(session);
             own->lease_grew = true;

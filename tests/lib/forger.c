@@ -613,7 +613,6 @@ static size_t forge_raft_message(struct forger *forger, uint64_t to, char *buffe
         message.vote_reply.campaign_term = message.term;
         message.vote_reply.granted = true;
         message.vote_reply.lost_term = near(forger, 0);
-        message.vote_reply.is_doubtful = one_in(forger, 2);
         break;
     }
     return codec_encode_message(&message, buffer);

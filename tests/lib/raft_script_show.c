@@ -120,10 +120,9 @@ static void print_message(FILE *out, const struct cluster_message *message)
         fprintf(out, "%s for term %" PRIu64 ": %s",
                 raft->type == RAFT_MESSAGE_VOTE_REPLY ? "vote" : "pre-vote",
                 raft->vote_reply.campaign_term,
-                !raft->vote_reply.granted      ? "no"
-                : raft->vote_reply.lost_term   ? "yes, if all vote"
-                : raft->vote_reply.is_doubtful ? "yes, just booted"
-                                               : "yes");
+                !raft->vote_reply.granted    ? "no"
+                : raft->vote_reply.lost_term ? "yes, if all vote"
+                                             : "yes");
         break;
     case RAFT_MESSAGE_APPEND:
         fprintf(out,

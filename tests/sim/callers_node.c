@@ -285,11 +285,7 @@ void callers_notice(struct server *server, const struct node_notice *notice)
                       (sim->recovering && sim->now_us > sim->recovering_us + calm_us &&
                        !members_has_left(server));
 
-    /* The node begins its session anew, and so loses all that it holds (rule C33). */
-    if (notice->type == NODE_NOTICE_GRANT_IN_DOUBT && sim->plan.profile == PROFILE_FENCES)
-        oracle_may_kill(server, 0);
     switch (notice->type) {
-    case NODE_NOTICE_GRANT_IN_DOUBT:
     case NODE_NOTICE_SESSION_LAPSED:
         sim->stats->sessions_lapsed++;
         callers_of(server)->lapses++;

@@ -107,10 +107,7 @@ void disaster_check_grant(const struct sim *sim, uint64_t token)
 {
     struct sim *old = sim->disaster->old;
 
-    /* Only a right clock covers a leap of the old tokens after the backup, and this one is ignored.
-     */
-    if (token <= world_of(old)->token &&
-        world_of(old)->token <= sim->disaster->backup_token + LIMIT_TOKEN_GAP)
+    if (token <= world_of(old)->token)
         sim_fail(old, SIM_SAFETY,
                  "the new cluster grants token %" PRIu64 ", and the old one has granted %" PRIu64,
                  token, world_of(old)->token);

@@ -73,6 +73,12 @@ struct node_server {
     size_t removals_count;
     uint32_t format; /* the newest one that its daemon knows; 0: it announces none */
     bool has_booted; /* since it was last ready */
+    /* The latest lease that the node has had. Its holders may rely on it even if the node does not.
+     */
+    struct {
+        uint64_t incarnation;
+        uint64_t began_us; /* in true time, at the earliest */
+    } lease;
 
     struct node_callers callers;
     struct takeover takeover;

@@ -835,7 +835,7 @@ struct applied_entry {
     uint64_t command;
 };
 
-/* Items by terms or tokens, which leap. */
+/* Items by terms or tokens, which have large gaps. */
 struct sparse {
     uint64_t *keys; /* in ascending order */
     char *items;

@@ -63,9 +63,11 @@ static void check_token(struct host *host, uint64_t token)
         return;
     trace_say(host->sim, host->server, "grants lock %llu with token %llu", host->run.caller.lock,
               token, 0);
-    require(host, token > host->run.caller.floor || site->may_have_split,
+    /* An unnoticed rollback of a voter takes tokens back together with their entries. */
+    const bool may_repeat = site->may_have_lost_entries;
+    require(host, token > host->run.caller.floor || may_repeat,
             "grants token %" PRIu64 " after %" PRIu64, token, host->run.caller.floor);
-    for (size_t i = 0; i < site->tokens_count && token <= site->token; i++)
+    for (size_t i = 0; i < site->tokens_count && token <= site->token && !may_repeat; i++)
         require(host, token != site->tokens[i], "grants token %" PRIu64 " again", token);
     site->tokens = sim_grow(site->tokens, &site->tokens_capacity, site->tokens_count + 1,
                             sizeof(*site->tokens));

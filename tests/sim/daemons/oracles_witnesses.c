@@ -3,8 +3,7 @@
  *
  * A witness tells a member the most that its pings have reported, and stores that when the member
  * falls silent. If the member has heard a witness before it votes, every other oracle stays in
- * force. Otherwise committed entries may be lost, and only the promise for tokens is left. If the
- * voters have changed since, there may even be two clusters, and tokens then only differ.
+ * force. Otherwise committed entries may be lost, and with them exclusion and the order of tokens.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -117,7 +116,6 @@ void oracle_votes(struct host *host)
 
     if (!host->data.lacks_entries || raft_is_rolled_back(raft))
         return;
-    site->may_have_split |= raft_get_last_index(raft) < site->change_index;
     if (site->may_have_lost_entries)
         return;
     trace_say(host->sim, host->server, "votes on a disk that was rolled back, without a witness", 0,

@@ -120,6 +120,20 @@ static void test_silence(void)
     nodes_close(nodes);
 }
 
+static void test_term(int64_t ahead_ms)
+{
+    struct nodes *nodes = begin();
+    nodes_run(nodes, 10000);
+    nodes_at(nodes, B)->wall_ahead_ms = ahead_ms;
+    ping(nodes, 0);
+    nodes_lead(nodes, B);
+    const int64_t term = (int64_t)raft_get_term(nodes_raft(nodes, B));
+    tap_ok(llabs(term - nodes_date_ms(nodes) / 1000) <= 2,
+           "a new term is the cluster's date, although the candidate's clock is far %s",
+           ahead_ms > 0 ? "ahead" : "behind");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     for (uint32_t at = A; at <= N; at++) {
@@ -129,5 +143,7 @@ int main(void)
     test_all_stepped();
     test_tie();
     test_silence();
+    test_term(10000 * (int64_t)DAY_MS);
+    test_term(-10000 * (int64_t)DAY_MS);
     return tap_done();
 }

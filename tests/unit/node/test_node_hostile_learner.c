@@ -525,8 +525,11 @@ static void test_raft_messages(void)
     begin("");
     for (uint32_t type = RAFT_MESSAGE_PRE_VOTE; type <= RAFT_MESSAGE_TIMEOUT_NOW; type++) {
         for (uint64_t to = SCENE_LEADER; to <= SCENE_HOLDER; to++) {
-            const struct raft_message message = {
-                .type = type, .from = SCENE_LEARNER, .to = to, .term = 1000, .confirmed = 1000};
+            const struct raft_message message = {.type = type,
+                                                 .from = SCENE_LEARNER,
+                                                 .to = to,
+                                                 .term = UINT32_MAX,
+                                                 .confirmed = 1000};
             scene_send(&scene, to, (struct span){bytes, codec_encode_message(&message, bytes)});
         }
     }

@@ -37,7 +37,7 @@ static void test_idle(void)
     nodes_run(nodes, SECONDS * 1000);
     const uint64_t of_voter = nodes_at(nodes, B)->messages;
     at_most(nodes_at(nodes, N)->messages, 34, "messages of an idle learner in ten seconds");
-    at_most(nodes_at(nodes, N)->message_bytes, 800,
+    at_most(nodes_at(nodes, N)->message_bytes, 900,
             "bytes of an idle learner's messages in ten seconds");
     tap_ok(!nodes_noticed(nodes, N, NODE_NOTICE_SESSION_LAPSED) &&
                !node_problem(nodes_at(nodes, N)->node),

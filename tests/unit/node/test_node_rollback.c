@@ -7,6 +7,8 @@
 
 enum { OLD_DISK = 4, PID = 100, GRANTS = 20 };
 
+#define DECADES_MS INT64_C(1500000000000)
+
 static struct nodes *nodes;
 
 /* Returns the token of a claim that is released at once, or 0. */
@@ -95,82 +97,83 @@ static void test_witness(void)
     const uint64_t before = next_token(2);
     nodes_crash(nodes, 1, false);
     tap_ok(nodes_elect(nodes, 1) && next_token(3) == before + 1,
-           "the rolled-back voter decides the next election, without a leap");
+           "the rolled-back voter decides the next election");
     nodes_close(nodes);
 }
 
-static void test_no_witness(int64_t clock_ahead_ms, const char *clocks)
+static uint64_t term_of(uint32_t at)
 {
-    begin(3);
+    return raft_get_term(nodes_raft(nodes, at));
+}
+
+static void set_clocks_ahead(const int64_t ahead_ms[3])
+{
     for (uint32_t at = 1; at <= 3; at++)
-        nodes_at(nodes, at)->wall_ahead_ms = clock_ahead_ms;
+        nodes_at(nodes, at)->wall_ahead_ms = ahead_ms[at - 1];
+}
+
+/* The lost part of the log has an election of its own. If the next leader used that term again,
+ * node 1 would keep the lost entries, and its table would differ from the others' for good. */
+static void test_no_witness(void)
+{
+    struct nodes_file held;
+    struct nodes_file second;
+    begin(3);
     nodes_copy(nodes, 2, OLD_DISK);
-    const uint64_t last = lose_grants();
-    tap_ok(nodes_elect(nodes, 1), "without a witness a leader is elected (%s)", clocks);
-    const uint64_t token = next_token(3);
-    tap_ok(token > last, "the new tokens are larger than the lost ones (%s)", clocks);
+    nodes_cut(nodes, 3);
+    nodes_crash(nodes, 1, false);
+    nodes_start(nodes, 1);
+    nodes_run(nodes, 5000);
+    const uint64_t lost_term = term_of(1);
+    lose_grants();
+    tap_ok(nodes_elect(nodes, 1), "without a witness a leader is elected");
+    tap_ok(term_of(nodes_leader(nodes)) > lost_term, "the lost term is not used again");
+    grant_some(3);
+    grant_some(3);
+    nodes_claim(nodes, 3, "job", "held", PID, &held);
 
     nodes_heal(nodes, 1);
     nodes_run(nodes, 3000);
     const char *failed = nodes_at(nodes, 1)->failed;
     tap_ok(failed && strstr(failed, "rolled back"),
-           "the node that has applied the lost entries fails (%s)", clocks);
+           "the node that has applied the lost entries fails");
     nodes_crash(nodes, 1, false);
     nodes_start(nodes, 1);
     nodes_run(nodes, 3000);
-    tap_ok(next_token(1) == token + 1, "the failed node serves after a restart (%s)", clocks);
+    tap_equal(nodes_claim(nodes, 1, "job", "second", PID + 1, &second), -EEXIST,
+              "after its restart, that node refuses the lock that is held");
     nodes_close(nodes);
 }
 
-static void test_lost_terms(void)
+/* Both followers reboot while the leader has a request in flight. */
+static void test_reboots(const int64_t ahead_ms[3], const char *clocks)
 {
+    struct nodes_file held;
+    struct nodes_file other;
+    uint64_t before = 0;
+    uint64_t after = 0;
+    uint64_t next = 0;
     begin(3);
-    nodes_copy(nodes, 2, OLD_DISK);
-    nodes_cut(nodes, 3);
-    boot(2);
-    nodes_run(nodes, 3000);
-    boot(2);
-    boot(1);
-    nodes_run(nodes, 5000);
-    const uint64_t last = lose_grants();
-    tap_ok(last > LIMIT_TOKEN_GAP, "the lost entries have a leap of their own");
-    tap_ok(nodes_elect(nodes, 1) && next_token(3) > last, "the next leap goes beyond it");
-    const uint64_t token = next_token(3);
-    nodes_crash(nodes, 1, false);
-    nodes_start(nodes, 1);
+    set_clocks_ahead(ahead_ms);
+    nodes_mkdir(nodes, 1, "other");
+    nodes_claim(nodes, 1, "job", "held", PID, &held);
+    nodes_token(nodes, &held, &before);
+    nodes_open_file(nodes, 1, "other", "file", PID + 1, &other);
+    nodes_end_loans(nodes);
+    nodes_cut(nodes, 1);
+    const uint32_t slot = nodes_ask_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, PID + 1);
+    for (uint32_t at = 2; at <= 3; at++)
+        nodes_crash(nodes, at, true);
+    nodes_run(nodes, 1200);
     nodes_heal(nodes, 1);
-    nodes_lead(nodes, 1);
-    tap_ok(next_token(1) > token, "the voter with the lost terms does not bring their tokens back");
-    nodes_close(nodes);
-}
-
-static bool has_leapt(struct nodes *cluster, const void *context)
-{
-    const uint32_t leader = nodes_leader(cluster);
-    (void)context;
-    return leader && raft_has_leapt(nodes_raft(cluster, leader));
-}
-
-static void test_leader_dies_after_leap(void)
-{
-    begin(3);
-    nodes_copy(nodes, 2, OLD_DISK);
-    const uint64_t last = lose_grants();
-    nodes_lose(nodes, 0, 0, NODES_APPEND_REPLY);
-    nodes_run_until(nodes, has_leapt, NULL, 5000);
-    nodes_run(nodes, 200);
-    tap_ok(has_leapt(nodes, NULL) && !nodes_logged(nodes, 3, COMMAND_TOKEN_FLOOR, 0),
-           "a leader has leapt, and has not skipped tokens yet");
-    for (uint32_t at = 1; at <= 3; at++) {
-        nodes_crash(nodes, at, false);
-        nodes_at(nodes, at)->has_booted = false;
-    }
-    nodes_let_go_all(nodes);
-    nodes_heal(nodes, 1);
-    for (uint32_t at = 1; at <= 3; at++)
-        nodes_start(nodes, at);
-    tap_ok(nodes_elect(nodes, 0) && !has_leapt(nodes, NULL) && next_token(3) > last,
-           "the next leader skips them, although its own election was ordinary");
+    nodes_at(nodes, 2)->has_booted = true;
+    nodes_start(nodes, 2);
+    tap_equal(nodes_wait(nodes, 1, slot, 5000), 0, "the request is granted (%s)", clocks);
+    nodes_run(nodes, 2 * NODES_TTL_MS);
+    tap_ok(nodes_token(nodes, &held, &after) == 0 && after == before,
+           "the reboots cost the node none of its locks (%s)", clocks);
+    tap_ok(nodes_token(nodes, &other, &next) == 0 && next == before + 1,
+           "the reboots skip no token (%s)", clocks);
     nodes_close(nodes);
 }
 
@@ -185,112 +188,22 @@ static void test_dead_voter_and_boot(void)
     tap_ok(nodes_elect(nodes, 1), "one dead voter and the boot of another do not stop the cluster");
     nodes_run(nodes, 2 * NODES_TTL_MS);
     tap_ok(nodes_token(nodes, &file, &held) == 0, "a claim of the third one stays");
-    nodes_release(nodes, &file);
-    const uint64_t token = next_token(3);
-    tap_ok(token > held && token < (uint64_t)nodes_date_ms(nodes) * 1000 - LIMIT_TOKEN_GAP,
-           "tokens stay so far below the clock that a backup can be restored at once");
-    nodes_close(nodes);
-}
-
-static void test_only_voter(void)
-{
-    begin(1);
-    nodes_copy(nodes, 1, OLD_DISK);
-    uint64_t last = grant_some(1);
-    for (int i = 1; i <= 2; i++) {
-        roll_back(1);
-        nodes_run(nodes, 2000);
-        tap_ok(next_token(1) > last,
-               "the only voter repeats no token after rollback %d to one disk", i);
-        last = grant_some(1);
-    }
-    nodes_close(nodes);
-}
-
-static void test_pause(void)
-{
-    begin(3);
-    const uint64_t before = next_token(3);
-    nodes_crash(nodes, 1, true);
-    nodes_event(nodes, 2, &(struct node_event){.type = NODE_EVENT_TIMER, .paused_ms = 60000});
-    tap_ok(nodes_elect(nodes, 1) && next_token(3) > before + LIMIT_TOKEN_GAP,
-           "tokens leap if a voter decides whose clock has missed time, as after a revert with its "
-           "memory");
-    nodes_close(nodes);
-}
-
-static void test_entry_from_before_leap(void)
-{
-    struct nodes_file first;
-    struct nodes_file second;
-    uint64_t lost = 0;
-    begin(3);
-    nodes_lead(nodes, 3);
-    nodes_open_file(nodes, 3, "job", "second", PID + 1, &second);
-    nodes_end_loans(nodes);
-    nodes_copy(nodes, 2, OLD_DISK);
-    nodes_cut(nodes, 3);
-    const uint32_t slot = nodes_ask_flock(nodes, &second, NODE_FLOCK_EXCLUSIVE, true, PID + 1);
-    nodes_elect(nodes, 3);
-    nodes_claim(nodes, 1, "job", "first", PID, &first);
-    nodes_token(nodes, &first, &lost);
-    nodes_cut(nodes, 1);
-    roll_back(2);
-    nodes_heal(nodes, 3);
-    const int answer = nodes_wait(nodes, 3, slot, 5000);
-    tap_ok(nodes_noticed(nodes, 3, NODE_NOTICE_GRANT_IN_DOUBT),
-           "a former leader commits its old request in the place of a lost grant");
-    uint64_t token = 0;
-    if (answer == 0)
-        nodes_token(nodes, &second, &token);
-    tap_ok(lost && answer != -EINPROGRESS && (answer != 0 || token > lost),
-           "the caller of the old request does not get the lost token (%d)", answer);
-    nodes_close(nodes);
-}
-
-static void test_paused_leader(void)
-{
-    begin(3);
-    nodes_lead(nodes, 3);
-    nodes_copy(nodes, 2, OLD_DISK);
-    nodes_cut(nodes, 3);
-    nodes_stop(nodes, 3);
-    const uint64_t stopped_ms = nodes_at(nodes, 3)->now_ms;
-    nodes_run(nodes, 3000);
-    const uint64_t last = grant_some(1);
-    nodes_cut(nodes, 1);
-    roll_back(2);
-    nodes_run(nodes, 20000);
-    const uint64_t missed_ms = nodes_at(nodes, 3)->now_ms - stopped_ms;
-    nodes_at(nodes, 3)->now_ms = stopped_ms;
-    nodes_heal(nodes, 3);
-    nodes_continue(nodes, 3);
-    nodes_event(nodes, 3,
-                &(struct node_event){.type = NODE_EVENT_TURN_END, .paused_ms = missed_ms});
-    nodes_run(nodes, 3000);
-    tap_ok(last && next_token(3) > last,
-           "a leader whose machine was paused all the while repeats no token");
-    const uint64_t token = next_token(3);
-    nodes_crash(nodes, 2, false);
-    nodes_at(nodes, 2)->has_booted = false;
-    nodes_start(nodes, 2);
-    nodes_run(nodes, 5000);
-    tap_ok(next_token(3) == token + 1, "a later election does not count that pause again");
     nodes_close(nodes);
 }
 
 static void test_clock_once_ahead(void)
 {
     begin(1);
-    nodes_at(nodes, 1)->wall_ahead_ms = 86400000;
-    boot(1);
-    nodes_run(nodes, 2000);
-    nodes_at(nodes, 1)->wall_ahead_ms = 0;
     const uint64_t first = next_token(1);
+    nodes_at(nodes, 1)->wall_ahead_ms = DECADES_MS;
     boot(1);
     nodes_run(nodes, 2000);
-    tap_ok(next_token(1) > first + LIMIT_TOKEN_GAP,
-           "a clock that was ahead does not shorten the next leap");
+    const uint64_t term = term_of(1);
+    nodes_at(nodes, 1)->wall_ahead_ms = 0;
+    boot(1);
+    nodes_run(nodes, 2000);
+    tap_ok(term_of(1) == term + 1 && next_token(1) == first + 1,
+           "after a clock that was ahead, terms and tokens go on by one");
     nodes_close(nodes);
 }
 
@@ -309,15 +222,11 @@ static void test_memory_rolled_back(void)
 int main(void)
 {
     test_witness();
-    test_no_witness(0, "right clocks");
-    test_no_witness(-INT64_C(1700000000000), "clocks that are decades behind");
-    test_lost_terms();
-    test_leader_dies_after_leap();
+    test_no_witness();
+    test_reboots((int64_t[]){0, 0, 0}, "right clocks");
+    test_reboots((int64_t[]){-DECADES_MS, -DECADES_MS, -DECADES_MS}, "all clocks decades behind");
+    test_reboots((int64_t[]){DECADES_MS, -DECADES_MS, 0}, "clocks decades apart");
     test_dead_voter_and_boot();
-    test_only_voter();
-    test_pause();
-    test_entry_from_before_leap();
-    test_paused_leader();
     test_clock_once_ahead();
     test_memory_rolled_back();
     return tap_done();

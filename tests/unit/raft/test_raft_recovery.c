@@ -147,12 +147,11 @@ static void test_loans_after_start(void)
 
 /* Boots */
 
-static uint64_t term_after_start(bool has_booted, uint64_t date_ms)
+static uint64_t term_after_start(uint64_t stored_term, uint64_t date_s)
 {
-    struct raft_config config = only_voter();
-    config.has_booted = has_booted;
-    struct lone *lone = with_config(config);
-    STEP(lone, START, .date_ms = date_ms);
+    struct lone *lone = with_config(only_voter());
+    lone_step(lone, state_event(stored_term, 0));
+    STEP(lone, START, .date_s = date_s);
     const uint64_t term = raft_get_term(lone->raft);
     lone_free(lone);
     return term;
@@ -160,11 +159,11 @@ static uint64_t term_after_start(bool has_booted, uint64_t date_ms)
 
 static void test_boots(void)
 {
-    const uint64_t date_ms = UINT64_C(1800000000000);
-    tap_equal(term_after_start(false, date_ms), 1, "a restart of the only voter makes no leap");
-    tap_equal(term_after_start(true, date_ms), date_ms, "after a boot the term leaps to the date");
-    tap_equal(term_after_start(true, RAFT_DATE_MS_MAX + 1), RAFT_TERM_LEAP,
-              "the term does not leap to an absurd date");
+    const uint64_t date_s = 1800000000;
+    tap_equal(term_after_start(7, 0), 8, "without a date the term grows by one");
+    tap_equal(term_after_start(7, date_s), date_s, "a new term is at least the date");
+    tap_equal(term_after_start(date_s, date_s), date_s + 1, "two terms in one second differ");
+    tap_equal(term_after_start(date_s, 1000), date_s + 1, "an early date takes no term back");
 
     static const struct raft_member members[] = {{1, true}, {2, true}, {3, true}};
     struct raft_config config = only_voter();

@@ -50,10 +50,10 @@ static void test_giving(void)
     lone_free(lone);
 }
 
-static void get_pre_vote(struct lone *lone, uint64_t from, uint64_t lost_term, bool is_doubtful)
+static void get_pre_vote(struct lone *lone, uint64_t from, uint64_t lost_term)
 {
     DELIVER(lone, PRE_VOTE_REPLY, from,
-            .vote_reply = {raft_get_term(lone->raft) + 1, true, lost_term, is_doubtful});
+            .vote_reply = {raft_get_term(lone->raft) + 1, true, lost_term});
 }
 
 static void get_vote(struct lone *lone, uint64_t from, uint64_t campaign_term)
@@ -68,7 +68,7 @@ static void test_counting(void)
     time_out(lone);
     DELIVER(lone, PRE_VOTE_REPLY, 2, .vote_reply = {.campaign_term = 2, .granted = true});
     tap_ok(has_role(lone, RAFT_PRE_CANDIDATE), "a pre-vote for an earlier campaign does not count");
-    get_pre_vote(lone, 2, 0, false);
+    get_pre_vote(lone, 2, 0);
     tap_equal(raft_get_term(lone->raft), 3, "an ordinary campaign is for the next term");
     get_vote(lone, 2, 3);
     get_vote(lone, 3, 3);
@@ -84,7 +84,7 @@ static void test_counting(void)
 
     lone = new_voter();
     time_out(lone);
-    get_pre_vote(lone, 2, 0, false);
+    get_pre_vote(lone, 2, 0);
     lone_persisted(lone);
     extend_log(lone, 3, NULL, 0);
     tap_ok(has_role(lone, RAFT_FOLLOWER), "a candidate follows the leader of its term");
@@ -92,7 +92,7 @@ static void test_counting(void)
 
     lone = new_voter();
     time_out(lone);
-    get_pre_vote(lone, 2, 0, false);
+    get_pre_vote(lone, 2, 0);
     DELIVER(lone, APPEND_REPLY, 2, .term = 9);
     tap_ok(raft_get_deadline_ms(lone->raft) != UINT64_MAX,
            "a candidate that is outvoted before its vote is durable will campaign again");
@@ -141,7 +141,7 @@ static struct lone *campaign_of_two(enum raft_change_type type, bool has_lost_ta
     STEP(lone, RECOVERED_HIGH_WATER, .recovered_high_water = {1, 1 + has_lost_tail});
     lone_start(lone);
     time_out(lone);
-    get_pre_vote(lone, 2, has_lost_tail ? 0 : 2, false);
+    get_pre_vote(lone, 2, has_lost_tail ? 0 : 2);
     return lone;
 }
 
@@ -150,10 +150,10 @@ static void test_former_voter(enum raft_change_type type, bool has_lost_tail, co
     struct lone *lone = campaign_of_two(type, has_lost_tail);
     tap_ok(has_role(lone, RAFT_PRE_CANDIDATE) && lone_sent(lone, RAFT_MESSAGE_PRE_VOTE, 3),
            "%s: the former voter is asked, too", what);
-    get_pre_vote(lone, 4, 0, false);
-    get_pre_vote(lone, 9, 0, false);
+    get_pre_vote(lone, 4, 0);
+    get_pre_vote(lone, 9, 0);
     tap_ok(has_role(lone, RAFT_PRE_CANDIDATE), "%s: no other server can vote in its place", what);
-    get_pre_vote(lone, 3, 0, false);
+    get_pre_vote(lone, 3, 0);
     tap_ok(has_role(lone, RAFT_CANDIDATE), "%s: the former voter's consent suffices", what);
     lone_free(lone);
 }
@@ -219,7 +219,7 @@ static void test_conditional_votes(void)
     struct lone *lone = new_follower_with(2, 0);
     extend_log(lone, 2, &(struct raft_entry){2, RAFT_ENTRY_CHANGE, 0, {RAFT_CHANGE_REMOVE, 3}}, 0);
     time_out(lone);
-    get_pre_vote(lone, 2, 2, false);
+    get_pre_vote(lone, 2, 2);
     tap_ok(has_role(lone, RAFT_CANDIDATE), "no former voter is needed if no later term was lost");
     lone_free(lone);
 
@@ -228,63 +228,25 @@ static void test_conditional_votes(void)
     extend_log(lone, 2, &(struct raft_entry){1, RAFT_ENTRY_CHANGE, 0, {RAFT_CHANGE_REMOVE, 4}}, 0);
     lone_persisted(lone);
     time_out(lone);
-    get_pre_vote(lone, 2, 2, false);
-    get_pre_vote(lone, 3, 2, false);
+    get_pre_vote(lone, 2, 2);
+    get_pre_vote(lone, 3, 2);
     tap_ok(has_role(lone, RAFT_CANDIDATE), "three voters need no former voter");
     lone_free(lone);
 
     lone = new_voter();
     time_out(lone);
-    get_pre_vote(lone, 2, 2, false);
+    get_pre_vote(lone, 2, 2);
     tap_ok(has_role(lone, RAFT_PRE_CANDIDATE), "a conditional vote completes no majority");
-    get_pre_vote(lone, 3, 2, false);
+    get_pre_vote(lone, 3, 2);
     tap_ok(has_role(lone, RAFT_CANDIDATE), "conditional votes count if every voter has voted");
     lone_free(lone);
 }
 
-static void test_leap(void)
+static void test_witness(void)
 {
     struct lone *lone = new_voter();
-    time_out(lone);
-    get_pre_vote(lone, 2, 0, true);
-    tap_equal(raft_get_term(lone->raft), 2 + RAFT_TERM_LEAP,
-              "a doubtful pre-vote makes terms leap");
-    tap_ok(!raft_has_leapt(lone->raft), "a candidate has not leapt before it leads");
-    tap_ok(lone_lead(lone) && raft_has_leapt(lone->raft), "the leader of that term has leapt");
-    lone_free(lone);
-
-    lone = new_voter();
-    time_out(lone);
-    get_pre_vote(lone, 2, 0, false);
-    lone_persisted(lone);
-    DELIVER(lone, VOTE_REPLY, 3, .vote_reply = {3, true, 0, true});
-    tap_ok(has_role(lone, RAFT_CANDIDATE), "a doubtful vote does not decide an ordinary campaign");
-    get_vote(lone, 2, 3);
-    tap_ok(has_role(lone, RAFT_LEADER) && !raft_has_leapt(lone->raft),
-           "a doubtful vote beside a majority of others causes no leap");
-    lone_free(lone);
-
-    lone = new_voter();
-    time_out(lone);
-    DELIVER(lone, PRE_VOTE_REPLY, 2, .vote_reply = {3, true, 2, true});
-    time_out(lone);
-    get_pre_vote(lone, 3, 0, false);
-    tap_equal(raft_get_term(lone->raft), 3, "a doubt of an earlier campaign causes no leap");
-    lone_free(lone);
-
-    lone = new_voter();
-    time_out(lone);
-    get_pre_vote(lone, 2, 2, false);
-    get_pre_vote(lone, 3, 0, true);
-    tap_equal(raft_get_term(lone->raft), 2 + RAFT_TERM_LEAP,
-              "a conditional vote does not stand in for a doubtful one");
-    lone_free(lone);
-
-    lone = new_voter();
+    STEP(lone, CAUGHT_UP, .now_ms = 0);
     STEP(lone, PAUSED, .now_ms = 0);
-    grants_pre_vote(lone, 3, 2);
-    tap_ok(sent(lone, RAFT_MESSAGE_PRE_VOTE_REPLY, 3).vote_reply.is_doubtful,
-           "the votes of a server that was paused are doubtful");
     STEP(lone, WITNESSED, .witnessed = {2, 1});
     tap_ok(has_role(lone, RAFT_FOLLOWER), "a witness of entries that are there changes nothing");
     STEP(lone, WITNESSED, .witnessed = {3, 1});
@@ -295,11 +257,11 @@ static void test_leap(void)
 static void test_last_term(void)
 {
     struct lone *lone = lone_new_of(3, 3);
-    lone_step(lone, state_event(UINT64_MAX - 1, 0));
+    lone_step(lone, state_event(UINT64_MAX, 0));
     lone_start(lone);
     time_out(lone);
-    get_pre_vote(lone, 2, 0, true);
-    tap_ok(has_role(lone, RAFT_FOLLOWER) && raft_get_term(lone->raft) == UINT64_MAX - 1,
+    get_pre_vote(lone, 2, 0);
+    tap_ok(has_role(lone, RAFT_FOLLOWER) && raft_get_term(lone->raft) == UINT64_MAX,
            "a server gives its campaign up if the term would wrap");
     lone_free(lone);
 }
@@ -314,7 +276,7 @@ int main(void)
     test_former_voter(RAFT_CHANGE_REMOVE, true, "removed, and the candidate's tail is lost");
     test_consent_of_former_voter();
     test_conditional_votes();
-    test_leap();
+    test_witness();
     test_last_term();
     return tap_done();
 }

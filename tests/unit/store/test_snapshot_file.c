@@ -106,7 +106,8 @@ static void test_round_trip(void)
            "an empty directory has no snapshot");
     uint64_t index = write_one(calls, fixture->node, "");
     tap_equal(load(calls, DIRECTORY, &info, &digest), 0, "the snapshot is loaded: %s", message);
-    tap_ok(info.index == index && info.term == 2, "the loaded snapshot has its index and term");
+    tap_ok(info.index == index && info.term == fixture->term,
+           "the loaded snapshot has its index and term");
     tap_ok(digest == lock_table_digest(node_table(fixture->node)),
            "the loaded snapshot has the same state");
 

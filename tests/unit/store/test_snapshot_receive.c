@@ -138,8 +138,8 @@ static void make_node(struct server *server, bool starts)
     if (!starts)
         return;
     /* A leader's term is known before its snapshot comes. */
-    step(server,
-         (struct node_event){.type = NODE_EVENT_RECOVERED_STATE, .recovered_state = {9, 0}});
+    step(server, (struct node_event){.type = NODE_EVENT_RECOVERED_STATE,
+                                     .recovered_state = {UINT32_MAX, 0}});
     step(server, (struct node_event){.type = NODE_EVENT_START});
 }
 

@@ -57,7 +57,6 @@ static struct raft_message message_of(enum raft_message_type type)
         message.vote_reply.campaign_term = 9;
         message.vote_reply.granted = true;
         message.vote_reply.lost_term = 7;
-        message.vote_reply.is_doubtful = true;
         break;
     case RAFT_MESSAGE_APPEND:
         message.confirmed = 14;
