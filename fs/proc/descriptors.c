@@ -129,6 +129,17 @@ static int compare_descriptors(const void *left, const void *right)
                                           : COMPARE(a->fd, b->fd);
 }
 
+/* The first descriptor of each file is not counted against its user's limit, so that a holder is
+ * found however many locks it has. The node limits the number of those files. */
+static bool is_counted(struct finder *finder, uint64_t inode)
+{
+    struct row *first = &finder->rows[finder__first_row(finder, inode)];
+    const bool had_descriptor = first->has_descriptor;
+
+    first->has_descriptor = true;
+    return had_descriptor;
+}
+
 /* The first `sorted` descriptors are those of earlier rounds. */
 static void note(struct finder *finder, size_t sorted, struct entry *entry, uint32_t fd)
 {
@@ -138,14 +149,15 @@ static void note(struct finder *finder, size_t sorted, struct entry *entry, uint
 
     if (!found.inode || (sorted && bsearch(&found, all, sorted, sizeof found, compare_descriptors)))
         return;
-    all = finder->payer->descriptors < LIMIT_FINDER_DESCRIPTORS
+    const bool counts = is_counted(finder, found.inode);
+    all = !counts || finder->payer->descriptors < LIMIT_FINDER_DESCRIPTORS
               ? finder__grow(all, finder->descriptor_count, sizeof found)
               : NULL;
     if (!all) {
-        entry->is_opaque = true;
+        entry->is_opaque = entry->has_missed = true;
         return;
     }
-    finder->payer->descriptors++;
+    finder->payer->descriptors += counts;
     finder->descriptors = all;
     all[finder->descriptor_count++] = found;
 }
@@ -167,7 +179,7 @@ static void search(struct finder *finder, size_t sorted, struct entry *entry)
     DIR *files = proc_list(entry->task, "fd");
     if (!entry->searching_round) {
         entry->searching_round = finder->round;
-        entry->is_opaque = !files && errno != ENOENT;
+        entry->has_missed = !files && errno != ENOENT;
     } else if (files) {
         seekdir(files, entry->position);
     }
@@ -175,7 +187,7 @@ static void search(struct finder *finder, size_t sorted, struct entry *entry)
         char link[16] = "";
         const bool has_link = readlinkat(dirfd(files), name->d_name, link, sizeof link - 1) > 0;
         if (!has_link && errno == EACCES)
-            entry->is_opaque = true;
+            entry->is_opaque = entry->has_missed = true;
         else if (!has_link || may_be_file(link))
             note(finder, sorted, entry, fd);
         if (!finder__may_work(finder, entry->status.real)) {
@@ -184,6 +196,7 @@ static void search(struct finder *finder, size_t sorted, struct entry *entry)
             return;
         }
     }
+    entry->is_opaque = entry->has_missed;
     entry->searched_round = entry->searching_round;
     entry->searching_round = 0;
 }
@@ -199,7 +212,7 @@ static void review(struct finder *finder)
             !is_wanted(finder, descriptor.inode))
             continue;
         finder__may_work(finder, descriptor.entry->status.real);
-        finder->payer->descriptors++;
+        finder->payer->descriptors += is_counted(finder, descriptor.inode);
         finder->payer = NULL;
         finder->descriptors[kept++] = descriptor;
     }

@@ -42,7 +42,9 @@ struct entry {
     /* The search of its descriptors: when the last complete one began, and the present one. */
     uint64_t searched_round, searching_round;
     long position;
-    bool is_opaque; /* not all of its descriptors can be examined */
+    bool is_opaque;  /* not all of its descriptors can be examined */
+    bool has_missed; /* the present search has found that; the last one counts until it is complete
+                      */
 
     uint32_t pauses; /* the jobs that have it as a member */
     enum hold hold;
@@ -77,6 +79,7 @@ struct row {
     struct fence_open_file file;
     enum fence_verdict verdict;
     uint32_t description;
+    bool has_descriptor; /* only in the first row of an inode: a descriptor of it is known */
 };
 
 struct share {

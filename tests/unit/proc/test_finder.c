@@ -573,6 +573,78 @@ static void test_newcomers(void)
            "a process that opens the file during the search hides no holder");
 }
 
+enum { MANY_FILES = LIMIT_FINDER_DESCRIPTORS + 100 };
+
+static const char *many_path(int i)
+{
+    static char name[32];
+
+    snprintf(name, sizeof name, "/tmp/many-%d", i);
+    return name;
+}
+
+static void opens_many(void)
+{
+    copies_descriptor(0);
+    for (int i = 0; i < MANY_FILES; i++)
+        must(open(many_path(i), O_RDONLY | O_CREAT, 0644) >= 0);
+}
+
+static void many_locks(void)
+{
+    CHILD('A', opens_many());
+}
+
+/* Returns how many of the jobs have the holder when they are first reported as paused. */
+static int count_paused(struct finder_job *many, enum fence_verdict verdict)
+{
+    const uint64_t end_ms = clock_ms() + TIMEOUT_MS;
+    bool *is_counted = calloc(MANY_FILES, sizeof *is_counted);
+    int done = 0;
+    int found = 0;
+
+    for (int i = 0; i < MANY_FILES; i++)
+        many[i].verdict = verdict;
+    while (done < MANY_FILES && clock_ms() < end_ms) {
+        finder_round(finder, &place, many, MANY_FILES);
+        for (int i = 0; i < MANY_FILES; i++) {
+            if (!many[i].state || is_counted[i])
+                continue;
+            is_counted[i] = true;
+            done++;
+            found += many[i].count == 1;
+        }
+    }
+    free(is_counted);
+    return found;
+}
+
+/* The lockers have ended, as after `flock 9`, so only the descriptors lead to the holder. */
+static void test_many_locks(void)
+{
+    struct rlimit limit;
+    struct stat file;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_max < MANY_FILES + 100) {
+        tap_note("a process may not have enough descriptors for the test of many locks");
+        return;
+    }
+    struct finder_job *many = calloc(MANY_FILES, sizeof *many);
+    set_scene(many_locks);
+    for (int i = 0; i < MANY_FILES; i++) {
+        must(stat(many_path(i), &file) == 0);
+        many[i].fence = (struct fence){.id = 1 + i,
+                                       .kind = FENCE_OPEN_FILE,
+                                       .inode = file.st_ino,
+                                       .handle = 1 + i,
+                                       .processes[FENCE_OPENER_AT] = shared->ids['A']};
+    }
+    count_paused(many, FENCE_PREPARE);
+    tap_equal(count_paused(many, FENCE_PAUSE), MANY_FILES,
+              "a process with more locks than the limit of descriptors is paused for each of them");
+    free(many);
+}
+
 static void nested_locks(void)
 {
     CHILD('A', takes(HOLDER); CHILD('B', takes(OTHER)));
@@ -855,6 +927,7 @@ int main(void)
     finder = finder_new();
     test_scenes();
     test_newcomers();
+    test_many_locks();
     test_two_jobs();
     test_changes();
     test_signals();
