@@ -87,6 +87,7 @@ static const char *name_of_signal(uint64_t number)
 struct words display_end(const struct fields *run)
 {
     static const char *const plain_ends[][2] = {{"running", "running"},
+                                                {"expired", "expired"},
                                                 {"lock_lost", "lock lost"},
                                                 {"machine_lost", "machine lost"},
                                                 {"killed", "killed"}};

@@ -121,6 +121,7 @@ static void take_word(struct row *row, char *word)
     if (word == NULL) {
         row->deadlock = row->deadlock || strcmp(key, "deadlock") == 0;
         row->standby = row->standby || strcmp(key, "standby") == 0;
+        row->expired = row->expired || strcmp(key, "expired") == 0;
         row->ended = row->ended || strcmp(key, "ended") == 0;
         return;
     }
@@ -366,6 +367,9 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
     const struct row *row = lasting != NULL ? lasting : holders->rows;
     bool deadlock = false;
 
+    /* The lock is only described as expired if all its claims are. */
+    for (size_t i = 1; i < holders->count && row->expired; i++)
+        row = holders->rows[i].expired ? row : &holders->rows[i];
     if (holders->count == 0) {
         text_string(&text, presence->type != NULL ? "free, but exists as a " : "free");
         text_string(&text, presence->type != NULL ? presence->type : "");
@@ -387,7 +391,9 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
             text_string(&text, " more");
         }
     } else {
-        text_string(&text, row_is_lockfile(row) ? "held by a lockfile of " : "held by ");
+        text_string(&text, row_is_lockfile(row) ? "held by a lockfile of "
+                           : row->expired       ? "expired, was held by "
+                                                : "held by ");
         row_describe(row, &text);
         text_string(&text, " for ");
         text_string(&text, display_seconds(row->seconds).text);
@@ -494,6 +500,8 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
             json_literal(json, "deadlock", "true");
         if (row->standby)
             json_literal(json, "standby", "true");
+        if (row->expired)
+            json_literal(json, "expired", "true");
         if (row->ended)
             json_literal(json, "ended", "true");
         if (row->forecast != NULL)

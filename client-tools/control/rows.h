@@ -58,6 +58,7 @@ struct row {
     uint64_t left_s;             /* until a manual claim ends by itself; 0: it does not */
     bool deadlock;               /* a waiter that closes a cycle of waits */
     bool standby;                /* a waiter that is meant to wait for long */
+    bool expired;                /* a claim whose node has been silent for the TTL */
     char *note;                  /* the text of a ROW_NOTE */
     bool ended;                  /* a holder whose process is gone, see rows_find_ended() */
     size_t openers_count;

@@ -36,8 +36,9 @@ const struct syntax jobs_syntax = {
              "for each period, in the job's time zone.\n",
     .options = option_rows,
     .notes = "END is running, ok, exit N, signal NAME, too long (--max-time), lock lost,\n"
-             "machine lost, or killed (lockfs run itself was). A job is OVERDUE when a due\n"
-             "run has not succeeded, and paused while 'lockfs lock' holds its lock.\n"
+             "machine lost, killed (lockfs run itself was), or expired (its node is silent;\n"
+             "the run may still resume). A job is OVERDUE when a due run has not succeeded,\n"
+             "and paused while 'lockfs lock' holds its lock.\n"
              "\n"
              "Exit status: 0 shown, 1 NAME is overdue or has failed, 64 usage, 65 damaged\n"
              "record, 66 no such job, 69 no lockfs, or no majority (what this machine knows\n"

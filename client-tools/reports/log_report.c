@@ -208,7 +208,6 @@ static const char *in_words(const char *value)
         {"lost", "the lock was lost"},
         {"broken", "the lock was broken"},
         {"stop", "its daemon was stopped"},
-        {"grace", "the cluster did not confirm the lock in time"},
         {"untraceable", "the lock was in doubt, and it could not be paused"},
         {"crash", "the lock ended with its daemon"},
         {"fencer", "the lock was in doubt, and the fencer of its daemon died"},

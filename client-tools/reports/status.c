@@ -234,6 +234,7 @@ static void list_row(struct table *table, const struct row *row)
     cells[COLUMN_COUNT] = row == NULL     ? ""
                           : row->deadlock ? "deadlock"
                           : row->standby  ? "standby"
+                          : row->expired  ? "expired"
                                           : "";
     table_line(table, cells, sizeof cells / sizeof *cells);
 }

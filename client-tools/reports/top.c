@@ -356,6 +356,7 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
             held.text, width, name, row->node, row->columns[COLUMN_PID],
             lock->deadlock ? "deadlock: "
             : is_lockfile  ? (row->ended ? "ended lockfile: " : "lockfile: ")
+            : row->expired ? "expired: "
             : row->ended   ? "ended: "
                            : manual,
             name_of(row), row_user(row), more, row->reason != NULL ? ": " : "",
@@ -382,6 +383,7 @@ static void add_queue(struct page *page, const struct top *top, const struct top
             token_width, columns[COLUMN_TOKEN], manual, name_of(&claim->row),
             claim->row.deadlock  ? " deadlock"
             : claim->row.standby ? " standby"
+            : claim->row.expired ? " expired"
             : claim->row.ended   ? " ended"
                                  : "");
         if (claim->row.reason != NULL && page->count < end)

@@ -29,7 +29,7 @@ enum phase {
 
 /* What the keeper knows about a pause of CMD (rule C30). Each new lease resets it. */
 struct pause {
-    int64_t began_ms;    /* when a thread was first seen paused; 0: never */
+    bool has_begun;      /* a thread has been seen paused */
     int64_t safe_ms;     /* until then CMD is paused, or has been resumed under a new lease */
     int64_t reprieve_ms; /* until then the keeper waits for a lease after a stall of its own */
 };

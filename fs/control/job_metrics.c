@@ -41,11 +41,10 @@ static const struct {
 
 static_assert((int)FAMILIES == (int)NODE_METRICS_OF_JOB, "the buffer has room for each family");
 
-static const struct run *last_run_that(const struct lock_table *table, const struct job *job,
-                                       bool is_under_way)
+static const struct run *last_ended_run(const struct lock_table *table, const struct job *job)
 {
     const struct run *run = lock_table_previous_run(table, job, NULL);
-    while (run && (run->end == RUN_UNDER_WAY) != is_under_way)
+    while (run && run->end == RUN_UNDER_WAY)
         run = lock_table_previous_run(table, job, run);
     return run;
 }
@@ -66,12 +65,15 @@ static bool find_value(const struct requests *requests, const struct job *job, e
         *ret_value = (uint64_t)job->last_success_ms;
         return true;
     case LAST_DURATION:
-        run = last_run_that(table, job, false);
+        run = last_ended_run(table, job);
         *ret_value =
             run && run->stop_ms > run->start_ms ? (uint64_t)(run->stop_ms - run->start_ms) : 0;
         return run != NULL;
     case RUNNING:
-        *ret_value = last_run_that(table, job, true) ? 1000 : 0;
+        run = lock_table_previous_run(table, job, NULL);
+        while (run && (run->end != RUN_UNDER_WAY || control__run_is_expired(requests, run)))
+            run = lock_table_previous_run(table, job, run);
+        *ret_value = run ? 1000 : 0;
         return true;
     case RUNS:
     case FAILURES:

@@ -98,7 +98,14 @@ void control__add_job_progress(const struct requests *requests, const struct nod
     text_string(line, "\n");
 }
 
-static void add_run(const struct run *run, struct text *line)
+bool control__run_is_expired(const struct requests *requests, const struct run *run)
+{
+    struct claim_view claim;
+    return run->end == RUN_UNDER_WAY &&
+           lock_table_find_token(requests->table, run->token, &claim) && claim.is_expired;
+}
+
+static void add_run(const struct requests *requests, const struct run *run, struct text *line)
 {
     text_string(line, "kind=run");
     add_count(line, "token", run->token);
@@ -109,7 +116,8 @@ static void add_run(const struct run *run, struct text *line)
     add_count(line, "start", (uint64_t)run->start_ms);
     if (run->end != RUN_UNDER_WAY)
         add_count(line, "stop", (uint64_t)run->stop_ms);
-    add_word(line, "end", run_end_name(run->end));
+    add_word(line, "end",
+             control__run_is_expired(requests, run) ? "expired" : run_end_name(run->end));
     if (run->end == RUN_EXITED || run->end == RUN_SIGNALLED)
         add_count(line, "code", run->code);
     if (run->is_overtime)
@@ -145,7 +153,7 @@ bool control__next_of_jobs(const struct rendering *file, struct text *line)
                                 : NULL;
     if (run) {
         reader->run = run->id;
-        add_run(run, line);
+        add_run(requests, run, line);
         return true;
     }
     do {

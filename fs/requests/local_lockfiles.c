@@ -136,9 +136,25 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
                                           &lockfile) &&
                 !is_on_path(requests, id);
     }
-    return waits && !pending__is_removed(requests, lockfile.name_id)
-               ? lockfile.lifetime_ms + requests__lockfile_grace_ms(requests, &lockfile)
-               : 0;
+    if (!waits || pending__is_removed(requests, lockfile.name_id))
+        return 0;
+    /* A fenced holder runs until shortly before the end of the lifetime. A request that it makes
+     * just then may still wait for the full time. */
+    return lockfile.lifetime_ms +
+           (requests__protected_fence(requests, &lockfile) ? LIMIT_LOCKFILE_WAIT_MS : 0);
+}
+
+/* Whether a request touches a lockfile whose holder is paused. If that failed, the holder would see
+ * the error when it resumes, and would probably give up a lock that is still its own. */
+static bool touches_paused_lockfile(struct requests *requests, const struct node_request *request)
+{
+    struct own_lockfile lockfile;
+    if (request->op != NODE_OP_SETATTR ||
+        !pending__get_own_lockfile(requests, subject_of(requests, request), &lockfile))
+        return false;
+    const uint32_t row = requests__protected_fence(requests, &lockfile);
+    return row && view__fence_at(requests, row)->job == JOB_PAUSED &&
+           view__fence_at(requests, row)->heard_ms == session_heard_ms(requests->session);
 }
 
 /* Many programs compare, touch or rename their lockfile before they remove it. If that failed in a
@@ -148,6 +164,9 @@ bool requests__waits_on(struct requests *requests, const struct node_request *re
 {
     const uint64_t total_ms = waited_ms + requests->step->config.op_timeout_ms;
     const uint32_t kernel_ms = view__wait_max_ms(requests);
-    return total_ms < LIMIT_LOCKFILE_WAIT_MS && (!kernel_ms || total_ms <= kernel_ms) &&
-           outlasts_timeout(requests, lifetime_at_stake(requests, request));
+    if (kernel_ms && total_ms > kernel_ms)
+        return false;
+    return touches_paused_lockfile(requests, request) ||
+           (total_ms < LIMIT_LOCKFILE_WAIT_MS &&
+            outlasts_timeout(requests, lifetime_at_stake(requests, request)));
 }

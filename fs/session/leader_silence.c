@@ -138,6 +138,14 @@ bool session__is_silence_void(const struct session *session, const struct lessee
     return !lessee->silence.is_logged && lessee->silence.index <= replica_applied(session->replica);
 }
 
+void session__hasten_silence(struct session *session, struct lessee *lessee,
+                             const struct claim_view *claim)
+{
+    if (!claim->is_expired &&
+        silence_at(session, lessee, majority_heard_ms(session)) >= claim->ttl_ms)
+        lessee->silence.next_ms = 0;
+}
+
 uint64_t session__hand_silence_on(struct session *session, struct lessee *lessee, uint64_t after_ms)
 {
     const uint64_t now_ms = session->step->now_ms;

@@ -341,6 +341,9 @@ struct claim_view {
     uint64_t incarnation;
     bool current; /* its session is its node's current one */
     bool suspect; /* its session is suspect */
+    /* Its node has been silent for its TTL, so others can take the lock. Until somebody does, the
+     * holder may still resume (rule C3). This is only for display, and lags behind the leader. */
+    bool is_expired;
     bool revoked;
     /* NULL unless it is a manual claim, which has no session. Valid until the next command. */
     const struct manual_view *manual;

@@ -42,7 +42,6 @@ enum fence_cause {
     FENCE_LOCK_BROKEN,
     FENCE_DAEMON_STOPS,
     /* The fencer finds these by itself. */
-    FENCE_GRACE_OVER,
     FENCE_CANNOT_PAUSE,
     FENCE_DAEMON_DIED,
     FENCE_FENCER_DIED,
@@ -94,8 +93,7 @@ enum fence_verdict {
 /* Times are those of clock_ms(), and may be negative after a pause of the machine (rule C2). */
 struct fence_times {
     int64_t now_ms;
-    int64_t heard_ms;  /* of the last NODE_ACTION_FENCE_LEASE */
-    int64_t paused_ms; /* since when the job is paused; 0: it is not */
+    int64_t heard_ms; /* of the last NODE_ACTION_FENCE_LEASE */
 };
 
 /* What is to be done with the job now. `ret_until_ms` gets the time at which that changes unless

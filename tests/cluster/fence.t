@@ -176,6 +176,31 @@ def check_cut(cluster):
     t.ok(t.comes_true(lambda: not any(map(f.fencers, cluster))), "no fencer runs without a fault")
 
 
+def check_expired(cluster):
+    node, other = cluster.nodes[3], cluster.nodes[0]
+    kept = f.Job(node, "unwanted", "$LOCKFS run --once-per 1d $F -- $WORK")
+    awaited = f.Job(node, "awaited")
+
+    def lockfs(*words):
+        return other.eye().shell(" ".join((t.BUILD + "/lockfs", *words)))
+
+    def line_of(*words):
+        return next(line for line in lockfs(*words, other.mount).stdout.splitlines() if kept.name in line)
+
+    cluster.isolate(node)
+    t.ok(t.comes_true(lambda: "expired, was held by" in line_of("ls"), 60), "lockfs ls marks the claim of a silent node as expired")
+    t.ok(" expired " in line_of("jobs") and "running" not in line_of("jobs"), "lockfs jobs no longer calls its job running")
+    t.ok('"expired": true' in lockfs("ls", "--json", other.mount).stdout, "the JSON has the mark too")
+    t.same(lockfs("wait", "-w", "30", other.path(awaited.name)).returncode, 0, "lockfs wait finds an expired lock free")
+    cluster.heal()
+    t.ok(f.become("ended", awaited), "the holder of a lock that was reported as free does not resume")
+    t.ok(f.become("runs", kept), "the holder of an expired lock that nobody has asked for resumes")
+    t.ok(t.comes_true(lambda: "running" in line_of("jobs") and "expired" not in line_of("ls")),
+         "a claim that has resumed is no longer marked as expired")
+    lockfs("break", other.path(kept.name))
+    t.ok(f.become("ended", kept), "a break ends the resumed holder")
+
+
 def check_removal(cluster, node):
     jobs = [f.Job(node, "removed"), f.Job(node, "removed.lock", f.LOCKFILE)]
     t.note(cluster.leader().member("remove", "--force", node.name)[1])
@@ -203,6 +228,7 @@ def of_locks():
     cluster = f.cluster(*OPTIONS, learners=2)
     check_break(*cluster.nodes[:2])
     check_cut(cluster)
+    check_expired(cluster.wait_ready())
     check_removal(cluster.wait_ready(), cluster.nodes[4])
     check_stop(cluster)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Outages of all nodes for 12 s and for 40 s end no job. Lockfiles stay fenced when their daemon ends."""
+"""Outages of all nodes for 12 s and for 70 s end no job. Lockfiles stay fenced when their daemon ends."""
 
 import time
 
@@ -28,7 +28,7 @@ def check_outages(cluster):
     jobs = [f.Job(node, name % node.number, script) for node in cluster for name, script in MANNERS.items()]
     agents, tokens = zip(*map(hold, cluster))
     before = [read() for read in tokens]
-    for outage_s in 12, 40:
+    for outage_s in 12, 70:
         wanted = "wanted-%d" % outage_s
         fd = agents[2].flock_file(cluster.nodes[2].path(wanted), t.EXCLUSIVE)
         agents[0].begin("flock", agents[0].plain(first.path(wanted)), t.EXCLUSIVE)

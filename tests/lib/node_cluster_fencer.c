@@ -49,6 +49,6 @@ void nodes_report(struct nodes *nodes, uint32_t at, uint32_t pid, enum fence_out
         .named = is_found,
         .processes = {{.pid = pid, .start = 10 * (uint64_t)pid, .comm = "job"}}};
     if (outcome == FENCE_KILLED && !report.fence.cause)
-        report.fence.cause = FENCE_GRACE_OVER;
+        report.fence.cause = FENCE_CANNOT_PAUSE;
     nodes_event(nodes, at, &(struct node_event){.type = NODE_EVENT_FENCED, .fenced = &report});
 }

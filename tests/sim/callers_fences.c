@@ -1,4 +1,4 @@
-/* Workers, and the faults that aim at their grace: see fences.h. */
+/* Workers, and the faults that pause them: see fences.h. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -528,14 +528,13 @@ static void isolate_holders(struct server *server, uint64_t until_us)
 void workers_strike(struct server *server)
 {
     struct sim *sim = server->sim;
-    const uint64_t grace_us = UINT64_C(1000000000) * LIMIT_FENCE_GRACE_MS / sim->plan.rate_max;
+    const uint64_t long_us = 45 * UINT64_C(1000000);
     const uint64_t ttl_us = 1000 * (uint64_t)sim->plan.ttl_ms;
     const uint64_t what = sim->plan.has_only_outages ? 0 : callers_draw(server, 8);
-    uint64_t for_us =
-        callers_draw(server, callers_draw(server, 4) ? 2 * ttl_us : grace_us - ttl_us);
+    uint64_t for_us = callers_draw(server, callers_draw(server, 4) ? 2 * ttl_us : long_us);
 
-    if (!sim->plan.has_only_outages && callers_draw(server, 4) == 0)
-        for_us = grace_us + callers_draw(server, 2 * ttl_us);
+    if (callers_draw(server, 4) == 0)
+        for_us = long_us + callers_draw(server, 2 * ttl_us);
     else if (what == 4)
         for_us = 1000 * LIMIT_LOCKFILE_GRACE_MS + ttl_us + callers_draw(server, 2 * ttl_us);
     if (sim->now_us < sim->absent_until_us && callers_draw(server, 4) != 0)

@@ -101,9 +101,9 @@ static void set_row(struct server *server, uint32_t at, const struct fence *fenc
               fence->id ? fence->processes[fence->kind != FENCE_LOCKFILE].pid : 0, fence->cause);
     fencer->rows = sim_grow(fencer->rows, &fencer->rows_capacity, at + 1, sizeof(*fencer->rows));
     while (fencer->rows_count <= at)
-        fencer->rows[fencer->rows_count++] = (struct fencer_row){.paused_ms = 0};
+        fencer->rows[fencer->rows_count++] = (struct fencer_row){.is_paused = false};
     if (fencer->rows[at].last.fence.id != fence->id && fencer->rows[at].fence.id != fence->id)
-        fencer->rows[at] = (struct fencer_row){.paused_ms = 0};
+        fencer->rows[at] = (struct fencer_row){.is_paused = false};
     fencer->rows[at].fence = *fence;
 }
 
@@ -197,8 +197,8 @@ static void report_outcome(struct server *server, struct fencer_row *row,
 /* Returns the worker that the row keeps paused, or NULL. */
 static struct worker *follow_verdict(struct server *server, struct fencer_row *row)
 {
-    const struct fence_times times = {(int64_t)server_clock_ms(server), fencer_of(server)->heard_ms,
-                                      row->paused_ms};
+    const struct fence_times times = {(int64_t)server_clock_ms(server),
+                                      fencer_of(server)->heard_ms};
     struct worker *worker = find_job(server, &row->fence);
     int64_t until_ms;
     const enum fence_verdict verdict = fence_verdict(&row->fence, &times, &until_ms);
@@ -208,21 +208,20 @@ static struct worker *follow_verdict(struct server *server, struct fencer_row *r
     if (until_ms != INT64_MAX)
         wake_in(server, (uint64_t)(until_ms - times.now_ms));
     if (verdict < FENCE_PAUSE) {
-        if (row->paused_ms != 0)
+        if (row->is_paused)
             report_outcome(server, row, FENCE_RESUMED, FENCE_NO_CAUSE);
-        row->paused_ms = 0;
+        row->is_paused = false;
         return NULL;
     }
     if (verdict == FENCE_KILL || (worker != NULL && worker->reach == REACH_UNTRACEABLE)) {
-        const enum fence_cause own = verdict == FENCE_KILL ? FENCE_GRACE_OVER : FENCE_CANNOT_PAUSE;
-        report_outcome(server, row, FENCE_KILLED, row->fence.cause ? row->fence.cause : own);
+        report_outcome(server, row, FENCE_KILLED,
+                       row->fence.cause ? row->fence.cause : FENCE_CANNOT_PAUSE);
         kill_job(server, worker, row->last.fence.cause);
         return NULL;
     }
-    if (row->paused_ms == 0 || row->last.heard_ms != times.heard_ms)
+    if (!row->is_paused || row->last.heard_ms != times.heard_ms)
         report_outcome(server, row, FENCE_PAUSED, FENCE_NO_CAUSE);
-    if (row->paused_ms == 0)
-        row->paused_ms = times.now_ms;
+    row->is_paused = true;
     return worker;
 }
 
@@ -233,7 +232,6 @@ static void set_paused(struct server *server, struct worker *worker, bool is_pau
     if (is_paused && worker->state == WORKER_RUNS) {
         trace_say(sim, server, "pauses worker %llu", worker->process.pid, 0, 0);
         worker->state = WORKER_PAUSED;
-        worker->paused_us = sim->now_us;
     } else if (!is_paused && worker->state == WORKER_PAUSED) {
         trace_say(sim, server, "resumes worker %llu", worker->process.pid, 0, 0);
         sim->stats->workers_resumed++;
@@ -284,7 +282,7 @@ void fencer_dies(struct server *server)
         if (fencer->workers[i].state == WORKER_PAUSED)
             kill_job(server, &fencer->workers[i], FENCE_DAEMON_DIED);
     for (size_t at = 0; at < fencer->rows_count; at++) {
-        fencer->rows[at].paused_ms = 0;
+        fencer->rows[at].is_paused = false;
         fencer->rows[at].last.outcome = 0;
     }
     fencer->reports_count = 0;

@@ -4,7 +4,7 @@
  * nodes of other profiles have a fencer too, which reports as usual but stops nobody.
  *
  *     fencer.c          has the duties of fs/step/fence.h, and knows only the published rows
- *     callers_fences.c  the workers, and the faults that aim at their grace
+ *     callers_fences.c  the workers, and the faults that pause them
  *     oracles_fences.c  what must hold
  */
 #ifndef TESTS_SIM_FENCES_H
@@ -69,12 +69,11 @@ struct worker {
     bool may_be_killed;                  /* something has happened that rule C30 names as a cause */
     uint64_t until_us;                   /* of its step */
     uint64_t promised_us;
-    uint64_t paused_us;
 };
 
 struct fencer_row {
     struct fence fence;
-    int64_t paused_ms;
+    bool is_paused;
     struct fence_report last; /* an outcome of 0: none */
     uint64_t doubted_ms; /* since when the node knows of no pause, although the lease is over */
     int64_t doubted_heard_ms;

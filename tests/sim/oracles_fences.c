@@ -5,9 +5,9 @@
  * One that the fencer cannot stop works only within a promised lease, so this also shows that such
  * a lease is kept at a break, a stop and a restart.
  *
- * One that holds nothing has no fence. None stays paused beyond the grace, and none has grace
- * without being paused. None is killed without a cause, and an outage of all servers that is
- * shorter than the grace is no cause. In the end no fence is left.
+ * One that holds nothing has no fence, and none has grace without being paused. None is killed
+ * without a cause, and an outage of all servers is no cause, however long it lasts. In the end no
+ * fence is left.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -150,23 +150,15 @@ void oracle_fences_restored(struct server *server)
     }
 }
 
-static uint64_t paused_for_ms(const struct sim *sim, const struct worker *worker, uint64_t rate)
-{
-    return worker->state == WORKER_PAUSED ? (sim->now_us - worker->paused_us) * rate / 1000000000
-                                          : 0;
-}
-
 void oracle_killed(struct server *server, const struct worker *worker, enum fence_cause cause)
 {
     struct sim *sim = server->sim;
-    const bool is_overdue = paused_for_ms(sim, worker, sim->plan.rate_max) >= LIMIT_FENCE_GRACE_MS;
 
     sim->stats->killed_at_loss += cause == FENCE_LOCK_LOST;
     sim->stats->killed_at_break += cause == FENCE_LOCK_BROKEN;
     sim->stats->killed_at_stop += cause == FENCE_DAEMON_STOPS;
-    sim->stats->killed_after_grace += cause == FENCE_GRACE_OVER;
     sim->stats->signers_killed += worker->manner == WORKS_BY_LOCKFILE && cause == FENCE_LOCK_LOST;
-    if (!worker->may_be_killed && !is_overdue && !has_lockfile_expired(sim, worker) &&
+    if (!worker->may_be_killed && !has_lockfile_expired(sim, worker) &&
         cause != FENCE_DAEMON_DIED && cause != FENCE_CANNOT_PAUSE)
         fail(server, worker, "is killed without a cause");
     may_kill_sharers(server, worker);
@@ -228,9 +220,6 @@ void oracle_fences(struct server *server, bool is_followed)
             fail(server, worker, "holds nothing, and has a fence");
         if (worker->reach == REACH_EXEMPT)
             fail(server, worker, "has asked for a signal, and has a fence");
-        if (paused_for_ms(sim, worker, sim->plan.rate_min) >
-            LIMIT_FENCE_GRACE_MS + 2 * sim->plan.ttl_ms)
-            fail(server, worker, "stays paused beyond the grace");
         /* A conversion that was given up may move the bytes to a handle that is lost by then. */
         if (worker->state == WORKER_PAUSED && worker->handles[1] != 0 && worker->is_unsure)
             may_kill_sharers(server, worker);

@@ -369,7 +369,7 @@ static void make_votes(struct plan *plan, struct rng *rng)
 /* In a quarter of the runs nothing goes wrong that could cost a worker its lock. */
 static void make_fences(struct plan *plan, struct rng *rng, bool has_takeovers)
 {
-    if (rng_below(rng, 2) == 0) { /* the run lasts for several graces */
+    if (rng_below(rng, 2) == 0) { /* the run lasts for several long outages */
         plan->ttl_ms = plan->ttl_ms / plan->election_ms * 700;
         plan->election_ms = 700;
     }

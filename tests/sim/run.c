@@ -11,11 +11,15 @@
 enum {
     EVENTS_AT_A_TIME_MAX = 1000000, /* at one moment of virtual time */
     /* Election timeouts that recovery may take, and milliseconds on top. What a machine held that
-     * stays down is free after its TTL: up to 400 and 40,000 of them (callers_control.c). */
+     * stays down is free after its TTL: up to 400 and 40,000 of them (callers_control.c).
+     * A claim that nobody wants stays until its node is away. */
     RECOVERY_ELECTIONS = 600,
-    RECOVERY_MS = 70000 + LIMIT_FENCE_GRACE_MS,
-    RECOVERY_STEPS = 1000000, /* in which much less is to be done */
+    RECOVERY_MS = 70000 + NODE_AWAY_MS_DEFAULT,
+    RECOVERY_STEPS = 2000000, /* in which much less is to be done */
     CHECK_US = 2000,
+    /* A recovery that has taken so long mostly waits for a timeout, and is checked less often. */
+    SLOW_RECOVERY_US = 60000000,
+    SLOW_CHECK_US = 50000,
 };
 
 void *sim_alloc(size_t size)
@@ -159,7 +163,8 @@ static void recover(struct sim *sim)
     deadline_us =
         sim->now_us + 1000 * (RECOVERY_MS + (uint64_t)RECOVERY_ELECTIONS * sim->plan.election_ms);
     while (sim->now_us < deadline_us && sim->stats->steps < steps_max) {
-        sim_run_for(sim, CHECK_US);
+        sim_run_for(sim,
+                    sim->now_us < sim->recovering_us + SLOW_RECOVERY_US ? CHECK_US : SLOW_CHECK_US);
         if (!sim->callers.stopped) {
             if (mark == 0 && is_served(sim, before))
                 mark = sim->oracles.applied_count;

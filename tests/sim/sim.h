@@ -213,7 +213,6 @@ enum sim_exit {
     X(killed_at_loss, 0)                                                                           \
     X(killed_at_break, 0)                                                                          \
     X(killed_at_stop, 0)                                                                           \
-    X(killed_after_grace, 0)                                                                       \
     X(leases_promised, 0)                                                                          \
     X(signers_killed, 0)                                                                           \
     X(outages, 0)                                                                                  \
@@ -643,7 +642,7 @@ struct plan {
     enum profile profile;
     enum profile workload; /* callers of nodes act as in this profile */
     bool has_fencers;
-    bool has_only_outages; /* of all servers, which are shorter than the grace */
+    bool has_only_outages; /* of all servers */
 
     uint32_t election_ms;
     uint32_t heartbeat_ms;

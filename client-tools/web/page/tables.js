@@ -56,7 +56,7 @@ function claimCells({ model, pictureTime }, claim, place) {
   const age = cell(waits ? "time waits" : "time", duration(pictureTime - claim.since));
   if (claim.mode === "delay") return [cell("waits", "delayed"), age, html("td", { colspan: 3, class: "quiet" }, "after a loss")];
   return [
-    cell(waits ? "waits" : "", waits ? `waits #${place}` : "holds"),
+    cell(waits ? "waits" : "", waits ? `waits #${place}` : claim.expired ? tag("expired", "warn") : "holds"),
     age,
     cell("", claim.node !== null && machine(model, claim.node)),
     cell("who", html("bdi", {}, claim.holder ?? claim.command), " ", quiet([claim.user, claim.pid && `pid ${claim.pid}`].filter(Boolean).join(", ")), " ",
@@ -87,7 +87,7 @@ function lockRows(view, lock) {
 export function locksSection(view) {
   const locks = view.model.locks.filter(view.selection.hasLock);
   const shown = locks.slice(0, view.rows.locks);
-  const held = locks.filter((lock) => lock.holders.length > 0).length;
+  const held = locks.filter((lock) => lock.holders.some((claim) => !claim.expired)).length;
   const waiting = locks.reduce((sum, lock) => sum + lock.waiters.length, 0);
   const unread = view.whyUnread("locks");
   return [heading("Locks", !unread && `${number(held)} held, ${number(waiting)} waiting`),

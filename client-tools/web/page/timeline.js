@@ -61,7 +61,7 @@ function drawBars(model, { bars, laneCount }, scale, rowHeight) {
   return bars.map(({ claim: { who, begin, end: ended }, end, left, right, lane }) =>
     svg("svg", { class: `claim ${model.colourOf(who.node)}`, x: percent(left), width: percent(right - left), y: lane * height, height },
       svg("title", {}, `${who.holder ?? who.command} (${who.user} on ${who.node}) from ${moment(begin)}`,
-        ended === undefined ? ", still held" : ` for ${exactDuration(end - begin)}`, who.reason && `: ${who.reason}`),
+        ended === undefined ? (who.expired ? ", expired" : ", still held") : ` for ${exactDuration(end - begin)}`, who.reason && `: ${who.reason}`),
       svg("rect", { width: "100%", height, rx: 2 }),
       laneCount <= 2 && (right - left) * scale.pixelsPerPercent >= LETTER_WIDTH * (String(who.node).length + 1)
         && svg("text", { x: LETTER_WIDTH + 1, y: height / 2, class: laneCount > 1 && "small" }, who.node)));

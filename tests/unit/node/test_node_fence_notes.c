@@ -89,7 +89,7 @@ static void test_pauses(void)
         tell(nodes, &report, FENCE_RESUMED);
     }
     tell(nodes, &report, FENCE_PAUSED);
-    nodes_run(nodes, 2 * (uint64_t)LIMIT_FENCE_GRACE_MS);
+    nodes_run(nodes, LIMIT_FENCE_NOTE_CHECK_MS + 5000);
     tap_equal(
         count_in(nodes, C, "history", "event=resumed path=/l file=x node=2 command=sh value=2000 "),
         2, "the history has each finished pause with its length");
@@ -106,13 +106,13 @@ static void test_greedy_user(void)
     for (report.fence.account = 1000; report.fence.id <= LIMIT_FENCE_NOTES; report.fence.id++)
         tell(nodes, &report, FENCE_KILLED);
     report.fence.account = 1001;
-    report.fence.cause = FENCE_GRACE_OVER;
+    report.fence.cause = FENCE_CANNOT_PAUSE;
     tell(nodes, &report, FENCE_KILLED);
     nodes_heal(nodes, B);
     nodes_run(nodes, 5000);
     tap_equal(count_in(nodes, B, "metrics", "unrecorded_total 0\n"), 0,
               "reports beyond a share are counted");
-    tap_equal(count_in(nodes, C, "metrics", "kills_total{cause=\"grace\"} 1\n"), 1,
+    tap_equal(count_in(nodes, C, "metrics", "kills_total{cause=\"untraceable\"} 1\n"), 1,
               "a greedy user does not displace another's kill");
     tap_equal(count_in(nodes, C, "metrics", "kill_time_seconds{"), LIMIT_METRICS_KILLS,
               "the metrics name only the latest kills");

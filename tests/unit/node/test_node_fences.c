@@ -1,4 +1,7 @@
 /* Which claims have a fence, their grace, and for how long they are withheld (rule C30). */
+#include <stdio.h>
+#include <string.h>
+
 #include "fs/lockfs.h"
 #include "interleavings.h"
 
@@ -69,10 +72,11 @@ static void test_verdicts(void)
         struct fence_times times;
         enum fence_verdict verdict;
         int64_t until_ms;
-    } rows[] = {{{3499, 0, 0}, FENCE_RUN, 3500},           {{5999, 0, 0}, FENCE_PREPARE, 6000},
-                {{6000, 0, 0}, FENCE_PAUSE, 52000},        {{51999, 0, 6000}, FENCE_PAUSE, 52000},
-                {{52000, 0, 6000}, FENCE_KILL, INT64_MAX}, {{52000, 51000, 6000}, FENCE_RUN, 54500},
-                {{100000, 0, 0}, FENCE_PAUSE, 146000}};
+    } rows[] = {{{3499, 0}, FENCE_RUN, 3500},
+                {{5999, 0}, FENCE_PREPARE, 6000},
+                {{6000, 0}, FENCE_PAUSE, INT64_MAX},
+                {{52000, 51000}, FENCE_RUN, 54500},
+                {{INT64_C(1) << 40, 0}, FENCE_PAUSE, INT64_MAX}};
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         int64_t until_ms;
         tap_ok(fence_verdict(&fence, &rows[i].times, &until_ms) == rows[i].verdict &&
@@ -104,6 +108,24 @@ static void test_outage(enum claim_kind kind, uint64_t outage_ms)
     nodes_close(nodes);
 }
 
+/* Time without a quorum is not counted as silence, so not even `away` ends the claim. */
+static void test_long_outage(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_FLOCK, &file);
+    char text[1 << 16] = "";
+    uint64_t token;
+    cut_from(nodes, A);
+    pause_job(nodes, true);
+    nodes_run(nodes, 2 * (uint64_t)NODE_AWAY_MS_DEFAULT);
+    tap_equal(verdict(nodes), FENCE_PAUSE, "a job stays paused during an outage of ten minutes");
+    nodes_read(nodes, N, ".lockfs", "metrics", OPERATOR, 0, text, sizeof text);
+    tap_ok(strstr(text, "\nlockfs_fence_paused 1\n") != NULL, "the metrics still count its pause");
+    tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &token),
+           "the job goes on with its lock afterwards");
+    nodes_close(nodes);
+}
+
 static void test_next_holder(enum claim_kind kind, bool by_snapshot)
 {
     struct nodes_file file, next;
@@ -130,22 +152,38 @@ static void test_no_grace(void)
         const char *why;
         bool is_found;
         bool asks;
-        uint64_t ms;
-    } rows[] = {{"nobody was paused", false, false, 0},
-                {"a caller asks for its token", true, true, 0},
-                {"the fencer does not end the grace", true, false,
-                 LIMIT_FENCE_GRACE_MS + LIMIT_FENCE_REPORT_MS}};
+    } rows[] = {{"nobody was paused", false, false}, {"a caller asks for its token", true, true}};
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         struct nodes_file file;
         struct nodes *nodes = begin(CLAIM_FLOCK, &file);
         cut_from(nodes, N);
         pause_job(nodes, rows[i].is_found);
-        nodes_run(nodes, NODES_TTL_MS / 7 + rows[i].ms);
+        nodes_run(nodes, NODES_TTL_MS / 7);
         tap_ok((!rows[i].asks || rows_is_lost(nodes, &file)) && nodes_at(nodes, N)->losses == 1 &&
                    verdict(nodes) == FENCE_KILL,
                "a claim in doubt is lost if %s", rows[i].why);
         nodes_close(nodes);
     }
+}
+
+static void test_many_fences(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
+    nodes_set(nodes, A, "l", ".limit", "unlimited");
+    for (uint32_t i = 0; i < 1000; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "f%u", i);
+        rows_hold(nodes, N, name, CLAIM_FLOCK, HOLDER + i, &file);
+    }
+    cut_from(nodes, N);
+    nodes_run_until(nodes, must_stop, NULL, NODES_TTL_MS);
+    nodes_run(nodes, NODES_TTL_MS / 7 + LIMIT_FENCE_REPORT_MS + 500);
+    tap_equal(nodes_at(nodes, N)->losses, 0, "the fencer gets more time to pause many jobs");
+    nodes_run(nodes, 1000);
+    tap_ok(nodes_at(nodes, N)->losses > 0, "many claims are lost if the fencer never reports");
+    nodes_close(nodes);
 }
 
 static void test_given_back(enum claim_kind kind)
@@ -290,7 +328,9 @@ int main(void)
         test_kill_first(kind, FENCE_LOCK_BROKEN);
         test_kill_first(kind, FENCE_DAEMON_STOPS);
     }
+    test_long_outage();
     test_no_grace();
+    test_many_fences();
     test_closer();
     test_exemptions();
     for (int closes = 0; closes < 2; closes++) {

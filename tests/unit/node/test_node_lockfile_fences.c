@@ -263,6 +263,26 @@ static void test_touch_in_outage(bool has_loan, bool ends)
               ends ? "succeeds after the outage" : "fails at the limit");
 }
 
+static void test_touch_of_paused_holder(void)
+{
+    begin_signed();
+    const struct node_request touch = {.op = NODE_OP_SETATTR,
+                                       .inode = file.inode,
+                                       .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
+    settle();
+    for (uint32_t at = A; at <= N; at++)
+        nodes_cut(nodes, at);
+    const uint32_t slot = nodes_ask(nodes, N, touch, HOLDER);
+    nodes_run(nodes, LIFETIME_MS);
+    nodes_report(nodes, N, HOLDER, FENCE_PAUSED, true);
+    tap_equal(nodes_wait(nodes, N, slot, 3 * (uint64_t)LIMIT_LOCKFILE_WAIT_MS), -EINPROGRESS,
+              "a touch waits for as long as the holder is paused");
+    for (uint32_t at = A; at <= N; at++)
+        nodes_heal(nodes, at);
+    tap_ok(!nodes_wait(nodes, N, slot, TIMEOUT_MS) && heal() == FENCE_RUN,
+           "the touch succeeds after a long outage, and the holder goes on");
+}
+
 static void test_removals(void)
 {
     begin("fence all");
@@ -472,6 +492,7 @@ int main(void)
         test_touch_in_outage(has_loan, true);
         test_touch_in_outage(has_loan, false);
     }
+    test_touch_of_paused_holder();
     test_removals();
     test_untold_signature();
     test_old_lease();

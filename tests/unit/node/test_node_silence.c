@@ -1,5 +1,6 @@
 /* Which time counts as the silence of a machine (rule C1), and when an overdue claim ends (rule
  * C3). */
+#include "fs/lockfs.h"
 #include "interleavings.h"
 
 enum { HOLDER = 7, OTHER = 8, SLACK_MS = 300, LONG_TTL_MS = 30000, SHORT_TTL_MS = 5000 };
@@ -212,10 +213,13 @@ static void test_ends(void)
 {
     struct nodes_file file;
     check_ends(begin_file("fence off", CLAIM_FLOCK), NODES_TTL_MS, "without fencing");
-    check_ends(begin_file("fence on", CLAIM_FLOCK), NODES_TTL_MS + LIMIT_FENCE_GRACE_MS,
-               "that nobody wants");
+    check_ends(begin_file("fence on", CLAIM_FLOCK), NODE_AWAY_MS_DEFAULT, "that nobody wants");
 
     struct nodes *nodes = begin_file("fence on", CLAIM_FLOCK);
+    nodes_set(nodes, A, ".lockfs", "settings", "away 30s");
+    check_ends(nodes, 30000, "that nobody wants, with `away 30s`,");
+
+    nodes = begin_file("fence on", CLAIM_FLOCK);
     rows_ask_claim(nodes, B, "f", CLAIM_FLOCK, true, OTHER, &file);
     check_ends(nodes, NODES_TTL_MS, "with a waiter");
 
@@ -282,6 +286,90 @@ static void test_getlk(void)
     nodes_close(nodes);
 }
 
+static bool shows(struct nodes *nodes, const char *directory, const char *name, const char *words)
+{
+    static char text[1 << 16];
+    return !nodes_read(nodes, B, directory, name, OTHER, 0, text, sizeof text) &&
+           strstr(text, words);
+}
+
+static bool is_marked(struct nodes *nodes)
+{
+    return shows(nodes, "l", "holders", " expired\n") &&
+           shows(nodes, ".lockfs", "locks", " expired\n") &&
+           shows(nodes, ".lockfs", "jobs", " end=expired") &&
+           shows(nodes, ".lockfs", "metrics", "lockfs_job_running{path=\"/l/f\"} 0");
+}
+
+static bool is_running(struct nodes *nodes)
+{
+    return claims(nodes) && !shows(nodes, "l", "holders", " expired") &&
+           shows(nodes, ".lockfs", "jobs", " end=running") &&
+           shows(nodes, ".lockfs", "metrics", "lockfs_job_running{path=\"/l/f\"} 1");
+}
+
+/* N runs a job under a claim on an ordinary file, and is cut off. The job is paused in time. */
+static struct nodes *begin_paused_job(void)
+{
+    const struct lockfs_run run = {5, 0, 10, 1, 0, "10s", "UTC"};
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on");
+    nodes_set(nodes, A, "l", ".release", "never");
+    nodes_run(nodes, SLACK_MS);
+    rows_hold(nodes, N, "f", CLAIM_FLOCK, HOLDER, &held);
+    const struct node_request request = {.op = NODE_OP_IOC_BEGIN_RUN,
+                                         .inode = held.inode,
+                                         .handle = held.handle,
+                                         .structure = {(const char *)&run, sizeof run}};
+    nodes_wait(nodes, N, nodes_ask(nodes, N, request, HOLDER), NODES_TIMEOUT_MS);
+    rows_renew(nodes, N, A);
+    nodes_cut(nodes, N);
+    nodes_run(nodes, NODES_TTL_MS - SLACK_MS);
+    nodes_report(nodes, N, HOLDER, FENCE_PAUSED, true);
+    return nodes;
+}
+
+static void test_resumable(void)
+{
+    struct nodes *nodes = begin_paused_job();
+    uint64_t token;
+    tap_ok(is_running(nodes), "nothing is marked as expired before the TTL");
+    nodes_run(nodes, 2 * (uint64_t)SLACK_MS);
+    tap_ok(is_marked(nodes), "the claim and its run are marked as expired after the TTL");
+    nodes_run(nodes, NODE_AWAY_MS_DEFAULT / 2);
+    move_lead(nodes);
+    nodes_run(nodes, NODE_AWAY_MS_DEFAULT / 4);
+    tap_ok(is_marked(nodes), "the marks outlast the leader");
+    tap_ok(shows(nodes, "l", "token", " f\n"), "`token` does not call a resumable claim free");
+    nodes_heal(nodes, N);
+    nodes_run(nodes, 3000);
+    tap_ok(nodes_verdict(nodes, N, HOLDER) == FENCE_RUN && !nodes_token(nodes, &held, &token),
+           "the holder resumes before its node is away, although others have read its state");
+    tap_ok(is_running(nodes), "the marks go when the node is back");
+    nodes_close(nodes);
+}
+
+static void test_ended_for_good(bool is_asked_for)
+{
+    struct nodes *nodes = begin_paused_job();
+    struct nodes_file file;
+    nodes_run(nodes, NODE_AWAY_MS_DEFAULT / 2);
+    if (is_asked_for) {
+        nodes_open_file(nodes, B, "l", "f", OTHER, &file);
+        tap_equal(test_lock(nodes, &file), NODE_FLOCK_UNLOCK, "F_GETLK finds an expired lock free");
+    } else {
+        move_lead(nodes);
+        nodes_run(nodes, NODE_AWAY_MS_DEFAULT * 5 / 8);
+    }
+    const char *when = is_asked_for ? "after F_GETLK" : "at `away`, despite a new leader";
+    tap_ok(!claims(nodes) && shows(nodes, ".lockfs", "jobs", " end=machine_lost"),
+           "the claim and its run have ended %s", when);
+    nodes_heal(nodes, N);
+    nodes_run(nodes, 3000);
+    tap_equal(nodes_verdict(nodes, N, HOLDER), FENCE_KILL, "the holder does not resume %s", when);
+    nodes_close(nodes);
+}
+
 static void test_crowded(void)
 {
     struct nodes *nodes = begin_file("fence on", CLAIM_FLOCK);
@@ -319,6 +407,9 @@ int main(void)
     test_first_try(B, CLAIM_FCNTL, false);
     test_first_try(B, CLAIM_FLOCK, true);
     test_getlk();
+    test_resumable();
+    test_ended_for_good(true);
+    test_ended_for_good(false);
     test_crowded();
     return tap_done();
 }
