@@ -122,12 +122,17 @@ def outages(cluster, page):
     page.open(first_address)
     cluster.heal()
     t.ok(page.shows("#freshness", "live") and has_mark(page, "db", "pause"), "the page is live again, and the timeline marks the pause")
+    b.start(three, "lockfs run --record $M/unwanted -- sleep 600")
+    t.ok(page.shows("#jobs tr", "unwanted", "running"), "a job that has begun is shown as running")
     three.die()
     t.ok(page.shows("#machines .unwell", "node3"), "a dead machine appears")
     t.ok(has_mark(page, "db", "loss") and page.shows("#events tr", "lost", "db by first"), "the dead machine's loss is marked in the timeline, and listed")
     t.ok(t.comes_true(lambda: len(set(page.evaluate(
         "return [...document.querySelectorAll(\"#timeline [data-key='/db'] .claim rect\")].map((bar) => getComputedStyle(bar).fill)"))) > 1),
         "the next holder has a bar in another colour")
+    t.ok(page.shows("#locks tr", "unwanted", "expired") and page.shows("#jobs tr", "unwanted", "expired"),
+         "the dead machine's claim that nobody wants is marked as expired, and so is its job")
+    b.run(one, "flock $M/unwanted true")
 
 
 def processor_s(pid):
