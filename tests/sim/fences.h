@@ -74,6 +74,8 @@ struct worker {
 struct fencer_row {
     struct fence fence;
     bool is_paused;
+    uint64_t seen_ms;         /* when the oracle last looked at the row */
+    uint64_t waited_ms;       /* for how long the node has run since the doubt began */
     struct fence_report last; /* an outcome of 0: none */
     uint64_t doubted_ms; /* since when the node knows of no pause, although the lease is over */
     int64_t doubted_heard_ms;

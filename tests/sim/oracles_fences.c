@@ -8,6 +8,13 @@
  * One that holds nothing has no fence, and none has grace without being paused. None is killed
  * without a cause, and an outage of all servers is no cause, however long it lasts. In the end no
  * fence is left.
+ *
+ * The causes are an expiry, a break, the end of the daemon or its fencer, and a job that cannot be
+ * paused or whose pause is not reported. A node also gives up a claim in doubt that nobody else may
+ * want, and so kills its job, in these cases:
+ *  - A caller asks whether the claim is held, and is told ESTALE.
+ *  - A snapshot hides whether it has expired or was replaced by a request in flight.
+ *  - It shares its handle with a lost claim, or a cancelled conversion may have moved it to one.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -166,22 +173,30 @@ void oracle_killed(struct server *server, const struct worker *worker, enum fenc
 
 /* Rows */
 
-/* The node waits only so long for the report of a pause. */
+/* The node waits only so long for the report of a pause. A stall of the node counts for at most a
+ * third of that time. The steps of a server that is taking over are not seen here. */
 static void check_grace(struct server *server, struct fencer_row *row, const struct worker *worker)
 {
     const int64_t heard_ms = fencer_of(server)->heard_ms;
     const uint64_t now_ms = node_kind_of(server)->now_ms;
 
-    if (row->doubted_ms != 0 && now_ms >= row->doubted_ms + LIMIT_FENCE_REPORT_MS &&
-        row->told_heard_ms != row->doubted_heard_ms) {
-        oracle_may_kill(server, row->fence.handle);
-        if (worker->reach == REACH_HIDDEN && row->fence.cause == 0)
+    if (row->doubted_ms != 0 && row->told_heard_ms != row->doubted_heard_ms) {
+        const uint64_t gap_ms = now_ms - row->seen_ms;
+        row->waited_ms += gap_ms < LIMIT_FENCE_REPORT_MS / 3 ? gap_ms : LIMIT_FENCE_REPORT_MS / 3;
+        if ((server->sim->options.takeovers ? now_ms - row->doubted_ms : row->waited_ms) >=
+            LIMIT_FENCE_REPORT_MS)
+            oracle_may_kill(server, row->fence.handle);
+        if (row->waited_ms >= 2 * (uint64_t)LIMIT_FENCE_REPORT_MS &&
+            worker->reach == REACH_HIDDEN && row->fence.cause == 0)
             fail(server, worker, "has grace without being paused");
     }
-    if ((int64_t)now_ms < heard_ms + row->fence.lease_ms)
+    if ((int64_t)now_ms < heard_ms + row->fence.lease_ms) {
         row->doubted_ms = 0;
-    else if (row->doubted_ms == 0 || row->doubted_heard_ms != heard_ms)
+    } else if (row->doubted_ms == 0 || row->doubted_heard_ms != heard_ms) {
         row->doubted_ms = now_ms;
+        row->waited_ms = 0;
+    }
+    row->seen_ms = now_ms;
     row->doubted_heard_ms = heard_ms;
 }
 

@@ -166,6 +166,23 @@ static void test_no_grace(void)
     }
 }
 
+static void test_stall_before_report(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_FLOCK, &file);
+    cut_from(nodes, A);
+    nodes_run_until(nodes, must_stop, NULL, NODES_TTL_MS);
+    nodes_run(nodes, NODES_TTL_MS / 7 + 100);
+    nodes_stop(nodes, N);
+    nodes_run(nodes, 3 * (uint64_t)LIMIT_FENCE_REPORT_MS);
+    nodes_continue(nodes, N);
+    nodes_run(nodes, 100);
+    nodes_report(nodes, N, HOLDER, FENCE_PAUSED, true);
+    tap_equal(heal(nodes), FENCE_RUN,
+              "a job goes on although its node has stalled before reading the report of the pause");
+    nodes_close(nodes);
+}
+
 static void test_many_fences(void)
 {
     struct nodes_file file;
@@ -330,6 +347,7 @@ int main(void)
     }
     test_long_outage();
     test_no_grace();
+    test_stall_before_report();
     test_many_fences();
     test_closer();
     test_exemptions();
