@@ -275,16 +275,14 @@ static void time_commit(struct daemon *daemon, uint64_t applied)
     daemon->timed_index = 0;
 }
 
-/* A snapshot must cover nothing that is not yet durable in the log. */
 static void consider_snapshot(struct daemon *daemon)
 {
     uint64_t index;
     uint64_t term;
     node_get_applied(daemon->node, &index, &term);
     time_commit(daemon, index);
-    if (index <= wal_durable_index(daemon->wal))
-        snapshot_writer_consider(daemon->snapshots, daemon->node, wal_written_bytes(daemon->wal),
-                                 wal_is_short_of_room(daemon->wal));
+    snapshot_writer_consider(daemon->snapshots, daemon->node, wal_written_bytes(daemon->wal),
+                             wal_is_short_of_room(daemon->wal));
 }
 
 void loop__step(struct daemon *daemon, struct node_event *event)

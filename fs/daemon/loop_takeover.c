@@ -84,8 +84,8 @@ void loop__share(struct daemon *daemon)
     supervised_keep(fuse_edge_fd(daemon->fuse), daemon->shared.fd, daemon->data_dir.lock_file);
 }
 
-/* Waits until the node has applied as much as the last server had. A leader can apply an entry
- * before its own disk has it, and its successor then needs the next leader for that entry. If no
+/* Waits until the node has applied as much as the last server had. A node can apply an entry
+ * before its own disk has it, and its successor then needs a leader for that entry. If no
  * leader comes in time, the supervisor gives the mount up. */
 int loop__take_over(struct daemon *daemon)
 {

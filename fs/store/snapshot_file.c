@@ -100,6 +100,8 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
 {
     writer->needed_bytes = node_snapshot_bytes(node);
     writer->written_bytes = written_bytes;
+    if (writer->rename_waits)
+        snapshot_file__finish_written(writer);
     if (writer->stage != SNAPSHOT__IDLE)
         return;
     /* A node that receives this snapshot needs time for the log that follows it, so the snapshot's

@@ -96,7 +96,8 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
  * it is too small. While a snapshot is sent to another node, the log may grow by more before the
  * next one is due. `written_bytes` is wal_written_bytes(), `short_of_room` is
  * wal_is_short_of_room(). Call this after each step, except while the node reads its log back or
- * has still to be restored, and while it has applied more than wal_durable_index(). */
+ * has still to be restored. A snapshot of entries that are not yet durable in the log is completed
+ * by a later call, once they are. */
 void snapshot_writer_consider(struct snapshot_writer *writer, const struct node *node,
                               uint64_t written_bytes, bool short_of_room);
 

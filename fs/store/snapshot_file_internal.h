@@ -186,7 +186,7 @@ struct snapshot_writer {
     uint64_t last_work;    /* the same for the last snapshot that this node has written */
     struct snapshot_file__child *child;
     struct snapshot_file__finishing *finishing;
-    bool rename_waits; /* renaming waits until a received snapshot is renamed */
+    bool rename_waits; /* for the rename of a received snapshot, or for the log */
     char why[256];     /* why writing has failed */
 
     struct snapshot_file__receiving receiving;

@@ -58,10 +58,14 @@ void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__w
     assert(!error);
 }
 
-/* The file is discarded if a snapshot that was received meanwhile covers as much. */
+/* The file is discarded if a snapshot that was received meanwhile covers as much. A node may apply
+ * entries before its own disk has them, and a start refuses a log that ends before the node's own
+ * snapshot. So the file keeps its temporary name until the log has caught up. */
 void snapshot_file__finish_written(struct snapshot_writer *writer)
 {
-    writer->rename_waits = snapshot_file__is_renaming_received(writer);
+    writer->rename_waits = snapshot_file__is_renaming_received(writer) ||
+                           (writer->current.index > writer->last.index &&
+                            writer->current.index > node_get_progress(writer->node).index);
     if (writer->rename_waits)
         return;
     snapshot_file__finish(writer, writer->current.index > writer->last.index

@@ -6,7 +6,7 @@
 #include "raft/raft.h"
 
 /* The largest size of a message without the data of its entries and the bytes of its snapshot. */
-enum { CODEC_PEER_HEADER_BYTES = 256 };
+enum { CODEC_PEER_HEADER_BYTES = 288 };
 /* The largest size of what precedes the data of an entry. */
 enum { CODEC_PEER_ENTRY_BYTES = 32 };
 

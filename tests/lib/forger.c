@@ -596,7 +596,7 @@ static size_t forge_raft_message(struct forger *forger, uint64_t to, char *buffe
     case RAFT_MESSAGE_APPEND:
         message.append.prev_index = near(forger, forger->last_index);
         message.append.prev_term = near(forger, forger->term);
-        message.append.commit = near(forger, forger->last_index);
+        message.append.commit = message.append.committed = near(forger, forger->last_index);
         break;
     case RAFT_MESSAGE_SNAPSHOT:
         message.snapshot.index = near(forger, forger->last_index + 1);

@@ -480,14 +480,19 @@ static void fail(struct nodes_server *server)
     bury(server);
 }
 
+static void lose_writes(struct nodes_server *server)
+{
+    nodes__forget_writes(server);
+    nodes__log_copy(&server->log, &server->durable);
+    server->term = server->durable_term;
+    server->vote = server->durable_vote;
+}
+
 void nodes_crash(struct nodes *nodes, uint32_t at, bool power_loss)
 {
     struct nodes_server *server = nodes_at(nodes, at);
     if (power_loss) {
-        nodes__forget_writes(server);
-        nodes__log_copy(&server->log, &server->durable);
-        server->term = server->durable_term;
-        server->vote = server->durable_vote;
+        lose_writes(server);
         server->boot++;
         memset(server->fences, 0, sizeof server->fences);
     } else { /* what the page cache has is rewritten, and synced, by the next one */
@@ -608,10 +613,14 @@ void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms)
     server->inherited = calloc(1, mirror_image_size(server->mirror));
     assert(server->inherited);
     mirror_commit(server->mirror, server->inherited);
+    if (server->dies_before_writing)
+        lose_writes(server);
     nodes_crash(nodes, at, false);
     nodes_run(nodes, pause_ms);
     nodes_start(nodes, at);
-    /* Its own log has all that it needs, so the mirror is loaded by now. */
+    /* If its own log has all that it needs, the mirror is loaded by now. */
+    if (server->dies_before_writing)
+        nodes_run(nodes, NODES_ELECTION_MS);
     free(server->inherited);
     server->inherited = NULL;
 }

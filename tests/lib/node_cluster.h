@@ -130,7 +130,8 @@ struct nodes_server {
     bool stopped; /* like SIGSTOP */
     bool cut;     /* its messages are lost, both ways */
     bool holds_writes;
-    bool holds_snapshots; /* received snapshots wait for nodes_install() */
+    bool dies_before_writing; /* nodes_take_over() loses the writes that are held back */
+    bool holds_snapshots;     /* received snapshots wait for nodes_install() */
 
     /* The disk. */
     uint8_t host; /* identifies the machine; `boot` counts its boots */

@@ -42,6 +42,14 @@ static uint64_t a_lease_us(struct sim *sim)
     return rng_between(&sim->rng, 500 * sim->plan.ttl_ms, 2500 * (uint64_t)sim->plan.ttl_ms);
 }
 
+static bool is_ahead_of_log(const struct server *server)
+{
+    if (server->state != SERVER_UP || server_leads(server))
+        return false;
+    const struct raft *raft = server->sim->kind->get_raft(server);
+    return raft_get_commit(raft) > raft_get_durable(raft);
+}
+
 static void crash(struct sim *sim, struct server *server)
 {
     uint64_t us = sim->now_us + rng_skewed(&sim->rng, 100, 4000 * sim->plan.election_ms);
@@ -50,13 +58,24 @@ static void crash(struct sim *sim, struct server *server)
         server_crash(server, us);
 }
 
+/* With nodes, a disk may hang for longer than a lease. */
+static void hang_disk(struct sim *sim, struct server *server)
+{
+    if (server == NULL)
+        return;
+    const bool is_long = sim->options.nodes && rng_below(&sim->rng, 4) == 0;
+    sim->stats->disks_hung++;
+    server->disk.stuck_until_us = sim->now_us + (is_long ? a_lease_us(sim) : some_time_us(sim));
+}
+
 static void lose_power(struct sim *sim)
 {
     const bool all = rng_below(&sim->rng, 2) == 0;
 
     sim->stats->power_losses++;
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
-        if (all || rng_below(&sim->rng, 2) == 0) {
+        if (all || is_ahead_of_log(&sim->servers[slot]) || rng_below(&sim->rng, 2) == 0) {
+            sim->stats->power_lost_ahead += is_ahead_of_log(&sim->servers[slot]);
             sim->servers[slot].reboots = true;
             crash(sim, &sim->servers[slot]);
         }
@@ -354,6 +373,8 @@ static void strike(struct sim *sim, enum fault fault)
             sim->stats->slow_disks++;
             server->disk.slow_until_us = sim->now_us + some_time_us(sim);
         }
+        if (rng_below(&sim->rng, 2) == 0)
+            hang_disk(sim, random_server(sim));
         break;
     case FAULT_FULL_DISK:
         server = leader_or_random(sim);
@@ -426,6 +447,10 @@ void faults_event(struct sim *sim)
     at = rng_below(&sim->rng, all);
     while (at >= plan->weights[fault])
         at -= plan->weights[fault++];
+    /* By chance alone, the power would hardly ever fail while a follower is ahead of its log. */
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX && plan->weights[FAULT_POWER_LOSS]; slot++)
+        if (is_ahead_of_log(&sim->servers[slot]) && rng_below(&sim->rng, 4) == 0)
+            fault = FAULT_POWER_LOSS;
     strike(sim, (enum fault)fault);
     schedule_add(sim, sim->now_us + rng_between(&sim->rng, 1, 2 * plan->fault_us),
                  (struct event){.type = EVENT_FAULT});

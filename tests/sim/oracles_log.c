@@ -178,6 +178,8 @@ static void check_append(struct server *server, const struct message *message,
         sim_broken(sim, server, "sends a previous term that its log does not have");
     if (message->raft.append.commit > raft_get_read_index(raft))
         sim_broken(sim, server, "sends a commit index for which reads do not wait");
+    if (message->raft.append.committed > raft_get_commit(raft))
+        sim_broken(sim, server, "calls an entry committed that it has not committed");
     if (message->raft.append.count > RAFT_APPEND_ENTRIES_MAX)
         sim_broken(sim, server, "sends too many entries");
     for (uint32_t i = 1; i < message->raft.append.count; i++)

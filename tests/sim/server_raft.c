@@ -678,6 +678,15 @@ static void persist(struct server *server, struct disk_write write)
 {
     struct raft_server *own = kind_of(server);
 
+    /* Entries that this write replaces are no longer made durable by earlier writes. */
+    if (write.type != DISK_STATE) {
+        const uint64_t kept = write.type == DISK_ENTRIES ? write.index - 1 : write.index;
+        if (own->durable > kept)
+            own->durable = kept;
+        for (size_t i = 0; i < own->covers_count; i++)
+            if (own->covers[i].last > kept)
+                own->covers[i].last = kept;
+    }
     own->covers =
         sim_grow(own->covers, &own->covers_capacity, own->covers_count + 1, sizeof(*own->covers));
     own->covers[own->covers_count++] = (struct cover){.write = write.number, .last = own->log.last};

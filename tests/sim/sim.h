@@ -125,6 +125,8 @@ enum sim_exit {
     X(duels, 1)                                                                                    \
     X(strikes, 1)                                                                                  \
     X(slow_disks, 1)                                                                               \
+    X(disks_hung, 1)                                                                               \
+    X(power_lost_ahead, 1)                                                                         \
     X(full_disks, 1)                                                                               \
     X(older_kept, 2)                                                                               \
     X(session_delays, 2)                                                                           \

@@ -207,22 +207,24 @@ static bool diverges(struct raft_message message, const struct raft_entry *entri
 
 static void test_divergence(void)
 {
-    tap_ok(diverges(APPEND(3, 3, 2, 0, 1, 0), NULL), "another committed entry stops a follower");
-    tap_ok(diverges(APPEND(3, 2, 1, 0, 1, 1), &of_term_2),
+    tap_ok(diverges(APPEND(3, 3, 2, 0, 0, 1, 0), NULL), "another committed entry stops a follower");
+    tap_ok(diverges(APPEND(3, 2, 1, 0, 0, 1, 1), &of_term_2),
            "an entry in place of a committed one stops a follower");
-    tap_ok(diverges(APPEND(3, 1, 2, 0, 1, 0), NULL), "another entry in the snapshot stops it, too");
+    tap_ok(diverges(APPEND(3, 1, 2, 0, 0, 1, 0), NULL),
+           "another entry in the snapshot stops it, too");
     tap_ok(diverges(SNAPSHOT(3, 2, 0, 9, false, 1), NULL), "another snapshot stops a follower");
     tap_ok(!diverges(SNAPSHOT(3, 1, 0, 9, false, 1), NULL), "the same snapshot stops nobody");
-    tap_ok(!diverges(APPEND(3, 1, 1, 0, 1, 0), NULL), "the same entry in a snapshot stops nobody");
-    tap_ok(!diverges(APPEND(3, 4, 2, 0, 1, 0), NULL), "an entry after the commit stops nobody");
-    tap_ok(!diverges(APPEND(1, 3, 2, 0, 1, 0), NULL), "an old leader's entries stop nobody");
+    tap_ok(!diverges(APPEND(3, 1, 1, 0, 0, 1, 0), NULL),
+           "the same entry in a snapshot stops nobody");
+    tap_ok(!diverges(APPEND(3, 4, 2, 0, 0, 1, 0), NULL), "an entry after the commit stops nobody");
+    tap_ok(!diverges(APPEND(1, 3, 2, 0, 0, 1, 0), NULL), "an old leader's entries stop nobody");
 
     struct lone *lone = new_follower_with(1, 0);
     extend_log(lone, 2, &of_term_2, 2);
     lone_persisted(lone);
     lone_step(lone, persisted_event(1));
     tap_equal(raft_get_durable(lone->raft), 2, "the late report of a write takes nothing back");
-    DELIVER(lone, APPEND, 3, .term = 3, .append = {2, 1, 0, 1, 0});
+    DELIVER(lone, APPEND, 3, .term = 3, .append = {2, 1, 0, 0, 1, 0});
     tap_ok(raft_has_diverged(lone->raft), "an older entry in place of a committed one stops it");
     lone_free(lone);
 }

@@ -154,6 +154,7 @@ static void some_message(struct run *run)
             below(run, 10) == 0 ? some_term_at(run, message.append.prev_index)
                                 : raft_get_term_at(run->lone->raft, message.append.prev_index);
         message.append.commit = some_index(run);
+        message.append.committed = message.append.commit / 2;
         message.append.round = like(run, run->lone->raft->owed_round);
         message.append.count = fill_entries(run, message.append.prev_term, message.term, entries);
         break;

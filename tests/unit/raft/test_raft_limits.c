@@ -423,6 +423,27 @@ static void test_windows(void)
     lone_free(lone);
 }
 
+/* The follower answers each heartbeat, and acknowledges nothing. */
+static void test_backlog(uint32_t bytes, uint64_t wanted)
+{
+    enum { PROPOSED = 8 };
+    struct lone *lone = new_lone_leader(2, 2);
+    const uint64_t match = raft_get_last_index(lone->raft);
+    uint64_t entries = 0;
+
+    for (int i = 0; i < 2 * RAFT_INFLIGHT_ENTRIES_MAX / PROPOSED; i++) {
+        lone_propose(lone, PROPOSED, bytes);
+        lone_turn_end(lone);
+        const struct raft_message *append = lone_sent(lone, RAFT_MESSAGE_APPEND, 2);
+        entries += append != NULL ? append->append.count : 0;
+        lone_reply(lone, 2, match, 1);
+    }
+    tap_ok(entries <= wanted && entries + RAFT_APPEND_ENTRIES_MAX > wanted,
+           "a follower whose disk hangs gets entries of %u bytes up to the limit of its backlog",
+           (unsigned)bytes);
+    lone_free(lone);
+}
+
 static void test_sizes(void)
 {
     enum { LARGE = 100 };
@@ -692,6 +713,8 @@ int main(void)
     test_changes_full();
     test_follower_runs_full();
     test_windows();
+    test_backlog(1, RAFT_INFLIGHT_ENTRIES_MAX);
+    test_backlog(512, RAFT_INFLIGHT_BYTES_MAX / 512);
     test_sizes();
     test_entry_bytes();
     test_promote_lag();

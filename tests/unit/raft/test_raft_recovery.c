@@ -111,7 +111,7 @@ static void test_lost_tails(void)
     STEP(lone, WITNESSED, .witnessed = {6, 1});
     tap_ok(raft_is_rolled_back(lone->raft), "a witness of more than the mark shows a rollback");
     STEP(lone, PAUSED, .now_ms = 0);
-    DELIVER(lone, APPEND, 2, .confirmed = 9, .append = {9, 1, 0, 1, 0});
+    DELIVER(lone, APPEND, 2, .confirmed = 9, .append = {9, 1, 0, 0, 1, 0});
     STEP(lone, CAUGHT_UP, .now_ms = 0);
     tap_ok(has_role(lone, RAFT_FOLLOWER) && !raft_lacks_tail(lone->raft),
            "a rollback is over when the server has caught up");
@@ -188,7 +188,7 @@ static bool survives_confirmation(bool dropped_log, bool has_members)
     config.members_count = has_members ? 2 : 0;
     struct lone *lone = with_config(config);
     lone_start(lone);
-    DELIVER(lone, APPEND, 2, .term = 1, .confirmed = 5, .append = {5, 1, 0, 1, 0});
+    DELIVER(lone, APPEND, 2, .term = 1, .confirmed = 5, .append = {5, 1, 0, 0, 1, 0});
     const bool survives = !raft_has_forgotten(lone->raft);
     lone_free(lone);
     return survives;
@@ -256,7 +256,7 @@ static void test_members_by_index(void)
     lone_step(lone, compacted_event(1));
     tap_ok(members_at(lone, 1) == 4 && members_at(lone, 3) == 6,
            "a compaction keeps the changes after it");
-    lone_append(lone, (struct raft_message){RAFT_MESSAGE_APPEND, 2, .append = {3, 1, 0, 1, 1}},
+    lone_append(lone, (struct raft_message){RAFT_MESSAGE_APPEND, 2, .append = {3, 1, 0, 0, 1, 1}},
                 &(struct raft_entry){.term = 2, .type = RAFT_ENTRY_NOOP});
     tap_equal(raft_count_members(lone->raft), 6, "a truncation undoes only the changes it removes");
     lone_free(lone);

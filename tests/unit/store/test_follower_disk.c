@@ -177,8 +177,6 @@ static bool replay_entry(void *context, uint64_t index, uint64_t term, uint32_t 
 /* What the daemon's loop has to do, in this order. */
 static void step(struct follower *follower, struct node_event *event)
 {
-    uint64_t applied, term;
-
     step_once(follower, event);
     while (!follower->failed && follower->replay_first) {
         uint64_t first = follower->replay_first;
@@ -192,11 +190,8 @@ static void step(struct follower *follower, struct node_event *event)
     if (!follower->wal || !follower->started || follower->failed)
         return;
     wal_want_room(follower->wal, 40000);
-    node_get_applied(follower->node, &applied, &term);
-    if (applied <= wal_durable_index(follower->wal))
-        snapshot_writer_consider(follower->snapshots, follower->node,
-                                 wal_written_bytes(follower->wal),
-                                 wal_is_short_of_room(follower->wal));
+    snapshot_writer_consider(follower->snapshots, follower->node, wal_written_bytes(follower->wal),
+                             wal_is_short_of_room(follower->wal));
 }
 
 static void end_turn(struct follower *follower)
@@ -424,6 +419,7 @@ static void send_append(struct follower *follower)
                                    .append = {.prev_index = prev,
                                               .prev_term = leader->terms[prev],
                                               .commit = leader->committed,
+                                              .committed = leader->committed,
                                               .round = ++leader->round,
                                               .count = (uint32_t)count}};
     size_t len = codec_encode_message(&message, bytes);

@@ -63,6 +63,7 @@ static struct raft_message message_of(enum raft_message_type type)
         message.append.prev_index = 9;
         message.append.prev_term = 10;
         message.append.commit = 11;
+        message.append.committed = 10;
         message.append.round = 12;
         break;
     case RAFT_MESSAGE_APPEND_REPLY:

@@ -1,0 +1,114 @@
+/* A node whose own disk hangs applies what the others have committed, and so keeps its lease. */
+#include "interleavings.h"
+
+enum { PID = 100 };
+
+static const char *role_of(uint32_t at)
+{
+    return at == N ? "learner" : "follower";
+}
+
+static bool is_ahead_of_disk(const struct nodes *nodes, uint32_t at)
+{
+    return nodes_applied(nodes, at) > raft_get_durable(nodes_raft(nodes, at));
+}
+
+/* The leader takes and releases another lock `count` times, each time in new messages. */
+static void work_elsewhere(struct nodes *nodes, uint32_t count, uint64_t pause_ms)
+{
+    struct nodes_file file;
+    if (nodes_open_file(nodes, A, "other", "f", PID, &file) != 0)
+        tap_ok(false, "the leader opens a file of another lock");
+    for (uint32_t i = 0; i < count; i++) {
+        if (nodes_flock(nodes, &file, i % 2 ? NODE_FLOCK_UNLOCK : NODE_FLOCK_EXCLUSIVE, false, PID))
+            tap_ok(false, "the leader works while another node's disk hangs");
+        nodes_run(nodes, pause_ms);
+    }
+    nodes_release(nodes, &file);
+    nodes_run(nodes, NODES_ELECTION_MS);
+}
+
+/* The node `at` holds a lock, and then its disk hangs. */
+static struct nodes *begin(uint32_t at, struct nodes_file *ret_file)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    rows_mirror(nodes, at);
+    nodes_mkdir(nodes, A, "other");
+    rows_claim(nodes, at, "holder", PID, ret_file);
+    nodes_end_loans(nodes);
+    nodes_at(nodes, at)->holds_writes = true;
+    return nodes;
+}
+
+static void test_lease_goes_on(uint32_t at)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(at, &file);
+    const uint64_t durable = raft_get_durable(nodes_raft(nodes, at));
+
+    work_elsewhere(nodes, 4 * RAFT_INFLIGHT_MAX, NODES_TTL_MS / 20);
+    tap_equal(rows_token(nodes, &file), 0, "a %s keeps its lock while its disk hangs", role_of(at));
+    tap_equal(node_get_progress(nodes_at(nodes, at)->node).index, durable,
+              "a %s reports only what is on its disk", role_of(at));
+    tap_equal(nodes_mkdir(nodes, at, "new"), 0, "a %s serves its callers while its disk hangs",
+              role_of(at));
+    nodes_close(nodes);
+}
+
+static void test_needed_disk(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(B, &file);
+
+    nodes_cut(nodes, C);
+    tap_ok(nodes_mkdir(nodes, B, "new") != 0 && !is_ahead_of_disk(nodes, B),
+           "a follower does not apply an entry that needs its disk for a quorum");
+    nodes_close(nodes);
+}
+
+static void test_power_failure(uint32_t at)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(at, &file);
+
+    tap_ok(nodes_mkdir(nodes, at, "new") == 0 && is_ahead_of_disk(nodes, at),
+           "a %s answers a caller before its disk has the entry", role_of(at));
+    nodes->watched_count = 0;
+    nodes_crash(nodes, at, true);
+    nodes_at(nodes, at)->holds_writes = false;
+    nodes_start(nodes, at);
+    nodes_crash(nodes, A, true);
+    nodes_elect(nodes, A);
+    nodes_run(nodes, NODES_TTL_MS / 2);
+    tap_ok(nodes_lock(nodes, at, "new") != 0,
+           "a change that was applied early survives a power failure of the %s and of the leader",
+           role_of(at));
+    nodes_close(nodes);
+}
+
+static void test_live_restart(uint32_t at)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(at, &file);
+
+    work_elsewhere(nodes, 4, 10);
+    tap_ok(is_ahead_of_disk(nodes, at), "the state of a %s is ahead of its log", role_of(at));
+    nodes->watched_count = 0;
+    nodes_at(nodes, at)->dies_before_writing = true;
+    nodes_take_over(nodes, at, 10);
+    work_elsewhere(nodes, 20, NODES_TTL_MS / 10);
+    tap_equal(rows_token(nodes, &file), 0, "a %s keeps its lock in a live restart in that state",
+              role_of(at));
+    nodes_close(nodes);
+}
+
+int main(void)
+{
+    for (uint32_t at = B; at <= N; at += N - B) {
+        test_lease_goes_on(at);
+        test_power_failure(at);
+        test_live_restart(at);
+    }
+    test_needed_disk();
+    return tap_done();
+}
