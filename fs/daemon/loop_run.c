@@ -92,6 +92,9 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
     signal(SIGCHLD, SIG_DFL); /* with SIG_IGN, the exit status of a snapshot's child is lost */
     daemon.inherits = supervised_inherited(&daemon.inherited.fuse, &daemon.inherited.shared,
                                            &daemon.inherited.data_lock);
+    const struct handover handover = supervised_take_handover();
+    if (daemon.inherits)
+        daemon.handover = handover;
     if (!loop__init_membership(&daemon))
         return EXIT_UNAVAILABLE;
     if (!loop__start(&daemon)) {
@@ -111,7 +114,7 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
                 config->no_mount ? "its cluster without a mount" : config->mount_point,
                 config->data);
     bool looked = false;
-    while (!daemon.stopping) {
+    while (!daemon.stopping && !daemon.is_free_to_leave) {
         if (daemon.has_session && !looked) {
             looked = true;
             loop__check_lost_processes(&daemon);

@@ -182,10 +182,18 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_DIGEST:
         digester_start(&daemon->digester, node_table(daemon->node), action->digest_index);
         break;
+    case NODE_ACTION_DRAINED:
+        if (daemon->leaves && daemon->serves && daemon->sharing == SHARING_OWN &&
+            daemon->drain == DRAIN_NONE) {
+            daemon->is_free_to_leave = true;
+            uv_stop(&daemon->loop);
+        } else {
+            membership_act(daemon->membership, action, daemon->step_ns / 1000000);
+        }
+        break;
     case NODE_ACTION_SEND:
     case NODE_ACTION_SEND_SESSION:
     case NODE_ACTION_MEMBER_TASK:
-    case NODE_ACTION_DRAINED:
     case NODE_ACTION_OUTDATED:
     case NODE_ACTION_FAILED:
         membership_act(daemon->membership, action, daemon->step_ns / 1000000);

@@ -118,13 +118,42 @@ void loop__on_leave(uv_signal_t *handle, int number)
     }
 }
 
+static bool is_renaming(const struct daemon *daemon)
+{
+    return membership_is_storing(daemon->membership) ||
+           snapshot_writer_is_renaming(daemon->snapshots);
+}
+
+/* No lease is renewed between two servers, so the successor must not have to wait for the disk.
+ * This server goes on serving until all that it has begun to write is durable, however long that
+ * takes. The log is halted last, because a quorum may need it. Entries that arrive later were never
+ * acknowledged, so the leader sends them to the successor. */
+static struct handover finish_writing(struct daemon *daemon)
+{
+    supervised_waits_for_disk();
+    membership_end_periodic_stores(daemon->membership);
+    while (!daemon->stopping && is_renaming(daemon))
+        uv_run(&daemon->loop, UV_RUN_ONCE);
+    wal_settle(daemon->wal);
+    wal_halt(daemon->wal);
+    while (!daemon->stopping && (is_renaming(daemon) || !wal_is_idle(daemon->wal)))
+        uv_run(&daemon->loop, UV_RUN_ONCE);
+    if (daemon->stopping || !membership_is_stored(daemon->membership))
+        return (struct handover){.is_durable = false};
+    return (struct handover){.is_durable = true,
+                             .start_is_counted = membership_start_is_counted(daemon->membership)};
+}
+
 void loop__leave_if_asked(struct daemon *daemon)
 {
-    if (daemon->leaves && daemon->snapshots)
+    struct handover handover = {.is_durable = false};
+    if (daemon->is_free_to_leave)
+        handover = finish_writing(daemon);
+    else if (daemon->leaves && daemon->snapshots)
         wal_settle(daemon->wal);
     if (!daemon->leaves || daemon->exit_code != EXIT_DONE)
         return;
-    supervised_leaves();
+    supervised_leaves(handover);
     report_info("leaving the %s to the next server", daemon->config->no_mount ? "vote" : "mount");
     report_finish();
     _exit(EXIT_DONE);

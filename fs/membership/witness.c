@@ -44,8 +44,14 @@ void membership__store_progress(struct membership *membership, uint64_t now_ms, 
         return;
     for (struct member *member = membership->members; member < members_end(membership); member++)
         member->progress_is_unstored = false;
-    membership->progress_due_ms = now_ms + LIMIT_WITNESS_STORE_MS;
+    if (membership->progress_due_ms != UINT64_MAX)
+        membership->progress_due_ms = now_ms + LIMIT_WITNESS_STORE_MS;
     membership__store_later(membership);
+}
+
+void membership_end_periodic_stores(struct membership *membership)
+{
+    membership->progress_due_ms = UINT64_MAX;
 }
 
 void membership__hear_witness(const struct membership *membership, const struct member *from,

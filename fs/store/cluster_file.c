@@ -40,8 +40,7 @@ int cluster_load(int directory, struct cluster *ret_cluster)
         !ret_cluster->keys.count)
         return -EBADMSG;
     ret_cluster->format = format;
-    /* A daemon that was killed may have renamed the file without syncing the directory. */
-    return fsync(directory) < 0 ? -errno : 0;
+    return 0;
 }
 
 int cluster_store(int directory, const struct cluster *cluster)

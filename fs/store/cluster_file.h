@@ -7,7 +7,7 @@
 /* Read and write the file `cluster` in the data directory `directory`. Both block, and return 0 or
  * a negative errno: -ENOENT if there is none, -EPROTO if this daemon does not know the format of
  * the data, which is then in `ret_cluster`, -EBADMSG if the file is damaged. A stored file survives
- * a loss of power, as a whole. */
+ * a loss of power, as a whole. Loading syncs nothing: see data_dir_open(). */
 int cluster_load(int directory, struct cluster *ret_cluster);
 int cluster_store(int directory, const struct cluster *cluster);
 

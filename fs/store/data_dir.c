@@ -352,8 +352,10 @@ static int read_identity(const struct opening *opening, uint64_t *ret_identity)
     if (identity == 0 || format_identity(identity, expected, sizeof expected) != len ||
         memcmp(text, expected, (size_t)len) != 0)
         return refuse(opening, -EBADMSG, "has a damaged file 'identity'");
-    /* A daemon that was killed may have renamed the file without syncing the directory. */
-    if (fsync(opening->directory) < 0)
+    /* A daemon that was killed may have renamed this file or `cluster` without syncing the
+     * directory. A server that takes over leaves that to wal_open(), which comes before any
+     * message. */
+    if (opening->inherited < 0 && fsync(opening->directory) < 0)
         return refuse(opening, -errno, "cannot be synced: %s", strerror(errno));
     *ret_identity = identity;
     return 0;

@@ -44,7 +44,8 @@ struct snapshot_info {
 
 /* Finds the newest snapshot in `directory`, checks it, and restores `node` from it, which must be
  * as node_init() made it. Deletes older and unfinished snapshots. Blocks. Returns 0 or a negative
- * errno, with a sentence in `message` that names file and offset: -EBADMSG if it is damaged. */
+ * errno, with a sentence in `message` that names file and offset: -EBADMSG if it is damaged. The
+ * snapshot's name may not be durable until wal_open() has synced the directory. */
 int snapshot_load(const struct disk *disk, const char *directory, struct node *node,
                   struct snapshot_info *ret_info, char *message, size_t message_size);
 
@@ -100,6 +101,9 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
  * by a later call, once they are. */
 void snapshot_writer_consider(struct snapshot_writer *writer, const struct node *node,
                               uint64_t written_bytes, bool short_of_room);
+
+/* Whether a snapshot is getting its final name, which is not durable yet. */
+bool snapshot_writer_is_renaming(const struct snapshot_writer *writer);
 
 /* The largest size that the next snapshot may have. node_snapshot_bytes() must not exceed it. */
 uint64_t snapshot_writer_room(const struct snapshot_writer *writer);

@@ -27,6 +27,16 @@ bool snapshot_file__is_renaming_received(const struct snapshot_writer *writer)
     return writer->storing->step == SNAPSHOT__RENAME_RECEIVED;
 }
 
+static bool is_renaming_written(const struct snapshot_writer *writer)
+{
+    return writer->finishing && writer->finishing->work == SNAPSHOT__RENAME_WRITTEN;
+}
+
+bool snapshot_writer_is_renaming(const struct snapshot_writer *writer)
+{
+    return is_renaming_written(writer) || snapshot_file__is_renaming_received(writer);
+}
+
 /* A snapshot that was written here */
 
 static void finished(uv_work_t *request, int status);
@@ -141,7 +151,7 @@ static void submit(struct snapshot_writer *writer, enum snapshot_file__step step
 void snapshot_file__continue_receiving(struct snapshot_writer *writer)
 {
     struct snapshot_file__receiving *receiving = &writer->receiving;
-    const bool names_own = writer->finishing && writer->finishing->work == SNAPSHOT__RENAME_WRITTEN;
+    const bool names_own = is_renaming_written(writer);
 
     if (writer->storing->step != SNAPSHOT__NOTHING)
         return;

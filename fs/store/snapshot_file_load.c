@@ -158,13 +158,6 @@ int snapshot_load(const struct disk *disk, const char *directory, struct node *n
     }
     if (!error)
         error = remove_others(disk, directory, &listing, message, message_size);
-    /* A daemon that was killed may have renamed a file without syncing the directory. */
-    if (!error && (listing.newest.index || listing.others_count)) {
-        error = disk->sync_directory(disk->context, directory);
-        if (error)
-            snprintf(message, message_size, "%s: cannot sync this directory: %s", directory,
-                     strerror(-error));
-    }
     free(listing.others);
     if (error == -ENOMEM)
         snprintf(message, message_size, "%s: out of memory", directory);

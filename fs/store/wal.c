@@ -99,6 +99,7 @@ int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
     wal->segment_bytes = segment_bytes;
     wal->snapshot_index = options->snapshot_index;
     wal->snapshot_received = options->snapshot_received;
+    wal->was_left_durable = options->was_left_durable;
     wal->sync_times = options->sync_times;
     wal->offset = WAL__SEGMENT_HEADER_BYTES;
     wal->number = 1;

@@ -59,9 +59,12 @@ struct wal_handler {
 };
 
 struct wal_options {
-    uint64_t segment_bytes;       /* of new segments; 0: LIMIT_SEGMENT_BYTES */
-    uint64_t snapshot_index;      /* of the last entry that the snapshot covers; 0: there is none */
-    bool snapshot_received;       /* it came from a leader, see snapshot_file.h */
+    uint64_t segment_bytes;  /* of new segments; 0: LIMIT_SEGMENT_BYTES */
+    uint64_t snapshot_index; /* of the last entry that the snapshot covers; 0: there is none */
+    bool snapshot_received;  /* it came from a leader, see snapshot_file.h */
+    /* In this boot, the last owner has halted the log and left it idle, and has synced the
+     * directory after all its own renames. Then nothing needs to be repaired or synced. */
+    bool was_left_durable;
     struct histogram *sync_times; /* the caller's; NULL: not counted */
 };
 
@@ -123,6 +126,12 @@ void wal_hold(struct wal *wal);
 /* Writes the queued records, and runs the loop until they are durable or the log has failed.
  * Callbacks are called meanwhile. */
 void wal_settle(struct wal *wal);
+
+/* No further batch is written, ever. Records are still accepted, and are lost with the process. */
+void wal_halt(struct wal *wal);
+
+/* Whether no batch is being written, and no segment is being made or deleted. */
+bool wal_is_idle(const struct wal *wal);
 
 /* The number of bytes that can be appended without more room from the filesystem. A record with
  * `len` bytes of data takes at most `len` + LIMIT_RECORD_OVERHEAD_BYTES. */

@@ -160,7 +160,7 @@ void wal__write_next(struct wal *wal)
 {
     struct wal__work *work = wal->writing;
 
-    if (!wal->urgent || wal->held || work->stage != WAL__IDLE || wal->error)
+    if (!wal->urgent || wal->held || wal->halted || work->stage != WAL__IDLE || wal->error)
         return;
     if (wal->out_of_memory) {
         /* The error passes through the writer, so that the loop reports it like any failed
@@ -206,10 +206,21 @@ void wal_settle(struct wal *wal)
 {
     uint64_t write = wal->write;
 
-    while (!wal->error && wal->reported_write < write) {
+    while (!wal->error && !wal->halted && wal->reported_write < write) {
         wal_flush(wal);
         uv_run(wal->loop, UV_RUN_ONCE);
     }
+}
+
+void wal_halt(struct wal *wal)
+{
+    wal->halted = true;
+}
+
+bool wal_is_idle(const struct wal *wal)
+{
+    return wal->writing->stage == WAL__IDLE && wal->making->stage == WAL__IDLE &&
+           wal->dropping->stage == WAL__IDLE;
 }
 
 uint64_t wal_written_bytes(const struct wal *wal)

@@ -175,8 +175,10 @@ struct wal {
 
     int error; /* why the log has failed, or 0 */
     bool out_of_memory;
-    bool urgent; /* the queue is to be written without delay */
-    bool held;   /* see wal_hold() */
+    bool urgent;           /* the queue is to be written without delay */
+    bool held;             /* see wal_hold() */
+    bool halted;           /* see wal_halt() */
+    bool was_left_durable; /* see struct wal_options */
     bool snapshot_received;
     bool short_of_room; /* the last try to make a segment failed */
     bool state_queued;  /* wal__append_state_again() is not durable yet */

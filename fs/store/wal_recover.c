@@ -162,7 +162,10 @@ static int remove_leftovers(struct recovery *recovery)
         if (error && error != -ENOENT)
             return refuse_call(recovery, "remove this unfinished file", path.text, error);
     }
-    /* A daemon that was killed may have renamed a segment without syncing the directory. */
+    if (wal->was_left_durable)
+        return 0;
+    /* A daemon that was killed may have renamed a segment, a snapshot or the file `cluster` without
+     * syncing the directory. */
     int error = wal->disk->sync_directory(wal->disk->context, wal->directory);
     return error ? refuse_call(recovery, "sync this directory", wal->directory, error) : 0;
 }
@@ -521,6 +524,8 @@ static int repair(struct recovery *recovery)
         if (file < 0)
             return refuse_call(recovery, "open this file of the log for writing", path.text, file);
         wal->segments[i].file = file;
+        if (wal->was_left_durable && wal->segments[i].mark)
+            continue;
         int error = look_at(recovery, i);
         if (error)
             return error;

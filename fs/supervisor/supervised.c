@@ -312,10 +312,29 @@ void supervised_publish(void)
         atomic_store_explicit(&record->lease_end_ms, deferred.lease_end_ms, memory_order_release);
 }
 
-void supervised_leaves(void)
+void supervised_leaves(struct handover handover)
+{
+    if (!supervision.record)
+        return;
+    supervision.record->handover = handover;
+    supervision.record->end = END_LEFT;
+}
+
+void supervised_waits_for_disk(void)
 {
     if (supervision.record)
-        supervision.record->end = END_LEFT;
+        supervision.record->waits_for_disk = 1;
+}
+
+struct handover supervised_take_handover(void)
+{
+    const struct handover none = {.is_durable = false};
+
+    if (!supervision.record)
+        return none;
+    const struct handover handover = supervision.record->handover;
+    supervision.record->handover = none;
+    return handover;
 }
 
 void supervised_starts_over(void)

@@ -6,11 +6,11 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "supervision.h"
+
 struct fence_table;
 struct node_action;
 struct node_lease;
-struct rtc_watch;
-struct supervision;
 
 /* The supervisor calls this in its child. `channel` is a socket to it, `parent` its pidfd. */
 void supervised_begin(const struct supervision *inherited, int channel, int parent);
@@ -78,8 +78,14 @@ void supervised_publish(void);
 
 /* Call one of these before an exit, so that a successor takes the mount over, or begins with a new
  * mount. Otherwise the exit is final. */
-void supervised_leaves(void);
+void supervised_leaves(struct handover handover);
 void supervised_starts_over(void);
+
+/* Keeps the supervisor from killing this server for taking long to leave. */
+void supervised_waits_for_disk(void);
+/* Returns what the last server has passed to supervised_leaves(), or zeros, and erases it. Call
+ * this before anything is written to the data directory. */
+struct handover supervised_take_handover(void);
 
 /* Counts a signal to stop, and returns true if it duplicates an earlier one. A SIGTERM that is sent
  * to both processes reaches the server twice, because the supervisor forwards its copy as

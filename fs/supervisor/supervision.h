@@ -61,6 +61,13 @@ struct loss_signal {
     _Atomic uint32_t sender;
 };
 
+/* What a server that leaves has done already, so that its successor need not wait for the disk. */
+struct handover {
+    bool is_durable;       /* all that it has written to the log and to the file `cluster` */
+    bool start_is_counted; /* see struct membership_config */
+    bool reserved[2];
+};
+
 struct supervision_record {
     _Atomic uint64_t lease_from_ms;
     _Atomic uint64_t lease_end_ms; /* by clock_ms(); 0: no claim depends on a lease */
@@ -86,7 +93,10 @@ struct supervision_record {
     struct rtc_watch rtc;
     volatile uint64_t applying_index; /* the entry that the server is applying; 0: none */
     uint64_t hung_index; /* the entry at which a server was killed as hung; 0: none was */
-    char reserved[4016]; /* zeros, for later versions */
+    /* The server was told to leave, and goes on serving until its writes are durable. */
+    _Atomic uint32_t waits_for_disk;
+    struct handover handover; /* from a server that has left, until the next one takes it */
+    char reserved[4008];      /* zeros, for later versions */
     _Atomic uint32_t loss_signals_used;
     struct loss_signal loss_signals[]; /* one for each slot of a handle */
 };

@@ -137,6 +137,7 @@ static void start_server(struct supervisor *self)
     strcpy(record->data, self->config->data);
     record->end = END_CRASHED;
     record->has_answered = 0;
+    record->waits_for_disk = 0;
     record->step_due_ms = 0;
     record->applying_index = 0;
     self->ready_ms = 0;
@@ -334,7 +335,10 @@ static void check_deadlines(struct supervisor *self)
      * core. */
     if (lease_ends_by(self, now_ms - TICK_MS))
         supervision_signal_losses(self->supervision, now_ms - TICK_MS);
-    if (self->kill_at_ms && now_ms >= self->kill_at_ms) {
+    /* A server that waits for its disk renews its lease meanwhile, which a successor could not. If
+     * it hangs itself, watch_steps() kills it. */
+    const bool is_spared = self->record->waits_for_disk && !self->checker && !self->stops;
+    if (self->kill_at_ms && now_ms >= self->kill_at_ms && !is_spared) {
         self->kill_at_ms = 0;
         if (self->checker) {
             kill(self->checker, SIGKILL);

@@ -2,9 +2,12 @@
 """Disks that hang: what goes on meanwhile, and what the nodes report."""
 
 import os
+import signal
+import time
 
 import cluster_test as c
 import lockfs_test as t
+import supervised_test as s
 
 
 def slow_flag(number):
@@ -71,8 +74,49 @@ def hung_log():
     t.ok(t.comes_true(lambda: leader.state()["state"] == "serving"), "the leader says serving when the disks work again")
 
 
+def hung_holder():
+    """A follower keeps its lock while its log hangs, also if it is reloaded meanwhile."""
+    cluster = s.cluster(*c.QUICK, environment=lambda number: dict(
+        t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=hang_flag(number)))
+    leader = cluster.leader().make_unlimited()
+    node = cluster.others(leader)[0]
+    holder, other = node.agent(), leader.agent()
+    fd = holder.acquire(node.unlimited("held"))
+    before = s.starts(node)
+    c.touch(hang_flag(node.number))
+    s.send(node, node.server(), signal.SIGUSR2)
+    # Longer than a TTL, and than the time in which a server must otherwise leave.
+    work_for(other, leader, 1.5 * c.TTL_S)
+    t.ok(isinstance(c.held(holder, fd), int), "a follower keeps its lock while its log hangs")
+    os.unlink(hang_flag(node.number))
+    t.ok(t.comes_true(lambda: s.starts(node) > before), "a reload completes when the disk works again")
+    t.ok(isinstance(c.held(holder, fd), int), "the lock outlasts that reload")
+
+
+def work_for(agent, node, seconds):
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        agent.close(agent.acquire(node.unlimited("busy%f" % time.monotonic())))
+        time.sleep(0.05)
+
+
+def reload_without_syncs():
+    """Every sync of the new server hangs."""
+    cluster = s.cluster(*c.QUICK, environment=lambda number: dict(
+        t.preload("block_new_syncs"), LOCKFS_TEST_FLAG=hang_flag(number)))
+    leader = cluster.leader().make_unlimited()
+    for role, node in (("follower", cluster.others(leader)[0]), ("leader", leader)):
+        holder = node.agent()
+        fd = holder.acquire(node.unlimited(role))
+        t.put(hang_flag(node.number), str(node.server()), t.PLAIN)
+        t.same(s.reload(node), 0, "the reload of a %s waits for no sync of its new processes" % role)
+        t.ok(isinstance(holder.acquire(node.unlimited(role + "2")), int) and isinstance(c.held(holder, fd), int),
+             "the %s keeps its lock and grants another one" % role)
+        os.unlink(hang_flag(node.number))
+
+
 def test():
-    t.separately(slow_files, hung_log)
+    t.separately(slow_files, hung_log, hung_holder, reload_without_syncs)
 
 
 t.main(test)
