@@ -17,8 +17,6 @@
 #include "fs/supervisor/supervised.h"
 #include "loop_internal.h"
 #include "notice.h"
-#include "promises_file.h"
-#include "removals_file.h"
 
 /* Room in the log beyond the reserve, so that work does not wait for preallocation. */
 enum { LOG_AHEAD_BYTES = 2 << 20 };
@@ -48,17 +46,12 @@ static void set_timer(struct daemon *daemon, uint64_t at_ms)
     loop__arm_timer(daemon);
 }
 
-/* Exits if the promise cannot be recorded, because the next daemon could then end the claim before
- * the promised lease has run out. */
-static void note_promise(const struct daemon *daemon, const struct node_action *action)
+void loop__share_promises(const struct daemon *daemon)
 {
-    const int error = promises_note(daemon->data_dir.directory, action);
-    if (!error)
+    if (!daemon->shared.header)
         return;
-    report_error("%s/promises can be neither written nor removed: %s", daemon->config->data,
-                 strerror(-error));
-    report_finish();
-    _exit(EXIT_FAILED);
+    daemon->shared.header->promises_queued = daemon->counts.promises_queued;
+    daemon->shared.header->promises_written = daemon->counts.promises_written;
 }
 
 static void carry_out(void *context, const struct node_action *action)
@@ -101,23 +94,17 @@ static void carry_out(void *context, const struct node_action *action)
         daemon->restored = true;
         break;
     case NODE_ACTION_PROMISE:
-        note_promise(daemon, action);
+        side_writer_add(daemon->side_writer, action);
+        loop__share_promises(daemon);
         break;
     case NODE_ACTION_SAVE_LOST_HOLDER:
         lockers_note(daemon->lockers, action->save_lost_holder.row,
                      &action->save_lost_holder.loser);
         break;
     case NODE_ACTION_FORGET_PROMISES:
-        promises_forget(daemon->data_dir.directory);
-        break;
     case NODE_ACTION_NOTE_REMOVAL:
-        if (!removals_note(daemon->data_dir.directory, &action->removal))
-            report_error(
-                "%s/removals cannot be written: a removed lockfile may stay after a restart",
-                daemon->config->data);
-        break;
     case NODE_ACTION_FORGET_REMOVALS:
-        removals_forget(daemon->data_dir.directory);
+        side_writer_add(daemon->side_writer, action);
         break;
     case NODE_ACTION_REPLAY:
         daemon->replay_first = action->replay.first;

@@ -11,6 +11,7 @@
 #include "fs/supervisor/supervised.h"
 #include "loop.h"
 #include "loop_internal.h"
+#include "promises_file.h"
 
 static void do_without(const char *what, int error)
 {
@@ -34,6 +35,20 @@ static void mirror_node(struct daemon *daemon)
     node_keep_events(daemon->node, &daemon->shared.header->events);
 }
 
+/* The node does not repeat promises that the last server has left unwritten. */
+static int inherit_promises(struct daemon *daemon)
+{
+    const struct shared_header *header = daemon->shared.header;
+    const int error = header->promises_written == header->promises_queued
+                          ? 0
+                          : promises_protect_all(daemon->data_dir.directory);
+    if (error)
+        return error;
+    daemon->counts.promises_written = daemon->counts.promises_queued = header->promises_queued;
+    loop__share_promises(daemon);
+    return 0;
+}
+
 static int inherit(struct daemon *daemon)
 {
     struct fuse_edge_options options = loop__mount_options(daemon);
@@ -45,7 +60,7 @@ static int inherit(struct daemon *daemon)
     options.inherited_fd = daemon->inherited.fuse;
     error = fuse_edge_mount(&daemon->fuse, &daemon->loop, &options, &loop__fuse_handler, daemon,
                             daemon->message, sizeof daemon->message);
-    if (error)
+    if (error || (error = inherit_promises(daemon)))
         return refuse(error);
     node_take_over(daemon->node, daemon->shared.inherited);
     loop__check_request_timeout(daemon);

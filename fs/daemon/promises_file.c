@@ -70,7 +70,12 @@ int promises_note(int directory, const struct node_action *action)
 
     if (file >= 0)
         close(file);
-    return is_noted || unlinkat(directory, FILE_NAME, 0) == 0 || errno == ENOENT ? 0 : -errno;
+    return is_noted ? 0 : promises_protect_all(directory);
+}
+
+int promises_protect_all(int directory)
+{
+    return unlinkat(directory, FILE_NAME, 0) == 0 || errno == ENOENT ? 0 : -errno;
 }
 
 void promises_forget(int directory)

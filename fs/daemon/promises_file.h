@@ -18,6 +18,9 @@ void promises_load(int directory, struct promised_handles *list);
  * Returns a negative errno if both fail. */
 int promises_note(int directory, const struct node_action *action);
 
+/* Removes the file. Returns 0 or a negative errno. */
+int promises_protect_all(int directory);
+
 /* Carries out NODE_ACTION_FORGET_PROMISES. If it fails, the next restart only frees locks later. */
 void promises_forget(int directory);
 

@@ -44,7 +44,7 @@ enum fuse_slot_state {
     FUSE_SLOT_ASKED,    /* the node owes an answer */
     FUSE_SLOT_ANSWERED, /* the answer is on its way to the kernel */
     FUSE_SLOT_REFUSED,  /* the reply reached nobody, so its grant must be undone */
-    FUSE_SLOT_KEPT,     /* the node does not have it yet, since facts about it are missing */
+    FUSE_SLOT_KEPT,     /* facts about it are missing, or the node has deferred it */
     FUSE_SLOT_GATED,    /* an OPENDIR that the node has granted, and whose gate is not shut yet */
 };
 
@@ -64,10 +64,12 @@ struct fuse_slot {
     uint8_t state;        /* enum fuse_slot_state */
     uint8_t op;           /* enum node_op */
     bool unlock;          /* FLOCK, SETLK */
+    bool exclusive;       /* SETLK */
+    bool wait;            /* SETLK */
     uint64_t owner;       /* SETLK; and its range */
     uint64_t range_start; /* of a kept READ, too */
     uint64_t range_end;
-    uint64_t kept_ns; /* a kept OPENDIR: when it came, by uv_hrtime(); and its caller */
+    uint64_t kept_ns; /* a kept OPENDIR: when it came, by uv_hrtime() */
     uint32_t uid;
     uint32_t gid;
     bool interrupted; /* the reply may be EINTR */
@@ -227,7 +229,10 @@ void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
 /* The same for an OPENDIR whose caller wants to flock the directory (rule A7). */
 void fuse_edge__submit_open_to_flock(struct fuse_edge *edge, fuse_req_t request,
                                      const struct node_request *asked);
-void fuse_edge__add_groups(fuse_req_t request, struct node_request *asked);
+/* Adds the facts that the node needs to a request. If these are ancestors or a namespace, its
+ * process must have been identified. */
+void fuse_edge__add_facts(fuse_req_t request, struct node_request *asked,
+                          const struct node_needs *needs);
 
 /* Keeps the poll handle (NULL: none) in place of the handle's earlier one. */
 void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,

@@ -39,7 +39,8 @@ void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror)
     static const struct mirror_member slot[] = {
         SLOT(unique) SLOT(asked_ns) SLOT(inode) SLOT(handle) SLOT(account) SLOT(size) SLOT(state)
         SLOT(op) SLOT(unlock) SLOT(owner) SLOT(range_start) SLOT(range_end) SLOT(tid)
-        SLOT(interrupted) SLOT(open_flags) SLOT(kept_ns) SLOT(uid) SLOT(gid) {NULL, 0, 0}};
+        SLOT(interrupted) SLOT(open_flags) SLOT(kept_ns) SLOT(uid) SLOT(gid) SLOT(exclusive)
+        SLOT(wait) {NULL, 0, 0}};
     /* clang-format on */
     edge->slots_mirrored = mirror_add_array(mirror, "fuse.slots", edge->slots, sizeof *edge->slots,
                                             edge->slots_max, slot);

@@ -4,8 +4,19 @@
  *
  * An fcntl request moves the bytes that its owner holds to a claim of the request's handle. So the
  * promise is recorded for that handle too, before the request can be granted.
+ *
+ * The record is written in the background. Only requests on a handle whose record is still missing
+ * wait for it, so a disk that hangs does not disturb holders that have asked before.
  */
+#include <errno.h>
+
 #include "pending.h"
+
+static int check_written(const struct requests *requests, const struct handle *handle)
+{
+    const struct node_edge_counts *edge = requests->step->config.edge_counts;
+    return edge && handle->promise_number > edge->promises_written ? -ERESTART : 0;
+}
 
 /* Only the first process that asks is recorded by name. After a second one, the next daemon assumes
  * that some process relies on the lease. */
@@ -25,16 +36,21 @@ static void note(struct requests *requests, struct handle *handle, const struct 
         .promise = {handle->number, view__handle_slot(requests, handle),
                     is_only_asker ? *asker : (struct process){0}, handle->opener}};
     step_emit(requests->step, &action);
+    if (requests->step->config.edge_counts)
+        handle->promise_number = requests->step->config.edge_counts->promises_queued;
 }
 
-static void note_for_requests_of(struct requests *requests, const struct handle *holder,
-                                 uint64_t owner)
+static void note_for_requests_of(struct requests *requests, struct handle *holder, uint64_t owner)
 {
     const struct request *request = NULL;
-    while ((request = pending__next_of_owner(requests, holder->inode, owner, request)))
-        if (pending__may_become_claim(request))
-            note(requests, view__handle(requests, request->handle), &request->process,
-                 holder->promised_until_ms);
+    while ((request = pending__next_of_owner(requests, holder->inode, owner, request))) {
+        if (!pending__may_become_claim(request))
+            continue;
+        struct handle *handle = view__handle(requests, request->handle);
+        note(requests, handle, &request->process, holder->promised_until_ms);
+        if (handle->promise_number > holder->promise_number)
+            holder->promise_number = handle->promise_number;
+    }
 }
 
 /* This is true for exactly one of the records that an owner has through a handle. */
@@ -49,23 +65,24 @@ static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
     return true;
 }
 
-void pending__promise_lease(struct requests *requests, struct handle *handle,
-                            const struct process *asker)
+int pending__promise_lease(struct requests *requests, struct handle *handle,
+                           const struct process *asker)
 {
     note(requests, handle, asker,
          requests->step->now_ms + session_lease_left_ms(requests->session, handle->ttl_ms));
     if (!tree_at(&requests->tree, handle->inode)->fcntl_requests)
-        return;
+        return check_written(requests, handle);
     for (uint32_t slot = handle->fcntl.head; slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (is_last_of_owner(requests, slot))
             note_for_requests_of(requests, handle, record->owner);
         slot = record->in_handle.next;
     }
+    return check_written(requests, handle);
 }
 
-void pending__pass_promise_on(struct requests *requests, struct handle *handle,
-                              const struct command *acquire)
+int pending__pass_promise_on(struct requests *requests, struct handle *handle,
+                             const struct command *acquire)
 {
     struct claim_view claim;
     uint64_t last;
@@ -77,8 +94,9 @@ void pending__pass_promise_on(struct requests *requests, struct handle *handle,
         if (holder && holder != handle && holder->promised_to)
             note(requests, handle, &acquire->process, holder->promised_until_ms);
         if (last >= acquire->claim.range_end)
-            return;
+            break;
     }
+    return check_written(requests, handle);
 }
 
 uint64_t pending__promised_ms(const struct requests *requests, const struct handle *handle)
