@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/mount/proc_reader.h"
 #include "fs/os/privilege.h"
 #include "fs/os/report.h"
 #include "fs/proc/ability.h"
@@ -90,6 +91,7 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
     daemon.exit_code = EXIT_DONE;
     signal(SIGPIPE, SIG_IGN);
     signal(SIGCHLD, SIG_DFL); /* with SIG_IGN, the exit status of a snapshot's child is lost */
+    proc_reader_enable();
     daemon.inherits = supervised_inherited(&daemon.inherited.fuse, &daemon.inherited.shared,
                                            &daemon.inherited.data_lock);
     const struct handover handover = supervised_take_handover();
