@@ -43,7 +43,7 @@ static bool parse(const char *line, struct named *ret_named, bool *ret_is_number
     return true;
 }
 
-/* Reads the passwd file directly, because a name service could block the event loop. */
+/* Reads the passwd file directly, because a name service could hang. */
 static void find_owners(const char *path, struct named *named, size_t count)
 {
     FILE *file = fopen(path, "re");
@@ -72,7 +72,6 @@ static void read_ranges(struct accounts *accounts)
     struct named *all = NULL;
     size_t count = 0;
 
-    accounts_close(accounts);
     while (file != NULL && fgets(line, sizeof line, file) != NULL) {
         struct named *more = realloc(all, (count + 1) * sizeof *all);
         bool is_number;
@@ -97,7 +96,8 @@ static void read_ranges(struct accounts *accounts)
         qsort(accounts->ranges, accounts->count, sizeof *accounts->ranges, compare);
 }
 
-static void reread_if_changed(struct accounts *accounts)
+/* `accounts` must have no ranges. Returns whether the file has changed. */
+static bool read_if_changed(struct accounts *accounts)
 {
     struct stat now;
 
@@ -106,21 +106,72 @@ static void reread_if_changed(struct accounts *accounts)
     if (now.st_ino == accounts->seen.st_ino && now.st_size == accounts->seen.st_size &&
         now.st_mtim.tv_sec == accounts->seen.st_mtim.tv_sec &&
         now.st_mtim.tv_nsec == accounts->seen.st_mtim.tv_nsec)
-        return;
+        return false;
     accounts->seen = now;
     read_ranges(accounts);
+    return true;
 }
 
-uint32_t accounts_owner(struct accounts *accounts, uint32_t uid, uint64_t now_ms)
+void accounts_open(struct accounts *accounts, const char *subuid, const char *passwd)
+{
+    *accounts = (struct accounts){.subuid = subuid, .passwd = passwd};
+    read_if_changed(accounts);
+}
+
+struct accounts_refresh {
+    uv_work_t work;
+    struct accounts *owner; /* NULL: it is closed */
+    struct accounts found;
+    bool has_changed;
+};
+
+static void refresh_on_pool(uv_work_t *work)
+{
+    struct accounts_refresh *refresh = work->data;
+
+    refresh->has_changed = read_if_changed(&refresh->found);
+}
+
+static void on_refreshed(uv_work_t *work, int status)
+{
+    struct accounts_refresh *refresh = work->data;
+    struct accounts *owner = refresh->owner;
+
+    (void)status;
+    if (owner && refresh->has_changed) {
+        free(owner->ranges);
+        *owner = refresh->found;
+    } else {
+        free(refresh->found.ranges);
+    }
+    if (owner)
+        owner->refresh = NULL;
+    free(refresh);
+}
+
+static void begin_refresh(struct accounts *accounts, uv_loop_t *loop)
+{
+    struct accounts_refresh *refresh = malloc(sizeof *refresh);
+
+    if (refresh == NULL)
+        return;
+    *refresh =
+        (struct accounts_refresh){.work.data = refresh, .owner = accounts, .found = *accounts};
+    refresh->found.ranges = NULL;
+    accounts->refresh = refresh;
+    uv_queue_work(loop, &refresh->work, refresh_on_pool, on_refreshed);
+}
+
+uint32_t accounts_owner(struct accounts *accounts, uv_loop_t *loop, uint32_t uid, uint64_t now_ms)
 {
     size_t from = 0;
     size_t to;
 
     if (uid == 0)
         return 0;
-    if (accounts->looked_ms == 0 || now_ms >= accounts->looked_ms + LOOK_EVERY_MS) {
-        accounts->looked_ms = now_ms != 0 ? now_ms : 1;
-        reread_if_changed(accounts);
+    if (accounts->refresh == NULL && now_ms >= accounts->looked_ms + LOOK_EVERY_MS) {
+        accounts->looked_ms = now_ms;
+        begin_refresh(accounts, loop);
     }
     to = accounts->count;
     while (from < to) {
@@ -138,6 +189,9 @@ uint32_t accounts_owner(struct accounts *accounts, uint32_t uid, uint64_t now_ms
 
 void accounts_close(struct accounts *accounts)
 {
+    if (accounts->refresh != NULL)
+        accounts->refresh->owner = NULL;
+    accounts->refresh = NULL;
     free(accounts->ranges);
     accounts->ranges = NULL;
     accounts->count = 0;

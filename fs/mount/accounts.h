@@ -11,6 +11,8 @@
 #include <stdint.h>
 #include <sys/stat.h>
 
+#include <uv.h>
+
 struct accounts {
     /* subuid(5) and passwd(5). */
     const char *subuid;
@@ -21,13 +23,16 @@ struct accounts {
         uint32_t owner;
     } * ranges; /* by their first uids */
     size_t count;
-    uint64_t looked_ms; /* when `subuid` was last checked; 0: never */
-    struct stat seen;   /* its state when it was last read */
+    uint64_t looked_ms;               /* when `subuid` was last checked */
+    struct stat seen;                 /* its state when it was last read */
+    struct accounts_refresh *refresh; /* NULL: none is running */
 };
 
-/* The owner's uid, or `uid` itself. The files are checked now and then, and read again when they
- * have changed. */
-uint32_t accounts_owner(struct accounts *accounts, uint32_t uid, uint64_t now_ms);
+/* Reads the files for the first time. Blocks. */
+void accounts_open(struct accounts *accounts, const char *subuid, const char *passwd);
+/* The owner's uid, or `uid` itself. Now and then this has libuv's pool check the files and read
+ * them again, so later calls see a change. */
+uint32_t accounts_owner(struct accounts *accounts, uv_loop_t *loop, uint32_t uid, uint64_t now_ms);
 void accounts_close(struct accounts *accounts);
 
 #endif
