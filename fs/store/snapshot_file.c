@@ -47,7 +47,7 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
     writer->context = context;
     writer->last = *last;
     writer->retry_ms = SNAPSHOT__RETRY_MS_MIN;
-    writer->sending_file = writer->receiving.file = -1;
+    writer->sending_file = -1;
     writer->storing = snapshot_file__new_storing(writer);
     if (!writer->directory || !writer->storing) {
         snapshot_writer_close(writer);

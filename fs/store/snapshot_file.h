@@ -116,11 +116,11 @@ bool snapshot_writer_room_grows(const struct snapshot_writer *writer);
 int snapshot_read(struct snapshot_writer *writer, uint64_t index, uint64_t offset, char *buffer,
                   size_t size, size_t *ret_len, bool *ret_done);
 
-/* Writes a part of a leader's snapshot. The parts come in order, from offset 0 to the one that is
+/* Takes a part of a leader's snapshot. The parts come in order, from offset 0 to the one that is
  * `done`; if offset 0 comes again, a new snapshot begins, and the earlier parts are dropped. After
  * the last part, `received` or `refused` is called from the loop, and until then no other part may
- * come. A failed write is reported then, too. The write blocks, and is synced later on libuv's
- * pool. It does not use the reserve. */
+ * come. A failed write is reported then, too. The parts stay in memory until libuv's pool
+ * writes them all. That does not use the reserve. */
 void snapshot_receive_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
                             uint64_t offset, const char *data, size_t len, bool done);
 

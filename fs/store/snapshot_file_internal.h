@@ -126,8 +126,7 @@ struct snapshot_file__child {
 /* What the pool does with a received snapshot. */
 enum snapshot_file__step {
     SNAPSHOT__NOTHING,
-    SNAPSHOT__SYNC_PART,
-    SNAPSHOT__CHECK, /* restore and sync */
+    SNAPSHOT__CHECK, /* write, restore and sync */
     SNAPSHOT__RENAME_RECEIVED,
     SNAPSHOT__REMOVE, /* delete a snapshot that is refused */
     SNAPSHOT__FORGET, /* free the lock table that it has replaced */
@@ -148,17 +147,18 @@ struct snapshot_file__storing {
     char message[512];
 };
 
-/* The snapshot that is being received from a leader. */
+/* The snapshot that is being received from a leader. It is gathered in memory, so that the loop
+ * does not wait for the disk. The pool owns it from SNAPSHOT__WHOLE on. */
 struct snapshot_file__receiving {
     uint64_t index; /* 0: nothing */
     uint64_t term;
     uint64_t offset; /* of the next chunk */
-    uint64_t synced;
-    int file; /* -1: none */
+    char *bytes;
+    size_t capacity;
     enum {
         SNAPSHOT__PARTIAL,
         SNAPSHOT__WHOLE,   /* the last chunk has arrived */
-        SNAPSHOT__CHECKED, /* it is also restored and synced */
+        SNAPSHOT__CHECKED, /* it is also written, restored and synced */
     } progress;
     bool rejected; /* it will be refused */
     char why[512];
@@ -226,8 +226,8 @@ void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__w
 struct snapshot_file__storing *snapshot_file__new_storing(struct snapshot_writer *writer);
 void snapshot_file__close_receiving(struct snapshot_writer *writer);
 /* snapshot_receive_chunk(), without starting the next step. */
-void snapshot_file__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
-                                uint64_t offset, const char *data, size_t len, bool done);
+void snapshot_file__take_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
+                               uint64_t offset, const char *data, size_t len, bool done);
 struct snapshot_file__path snapshot_file__unfinished_path(const struct snapshot_writer *writer);
 /* Marks the snapshot to be refused. Only the first reason is kept. */
 __attribute__((format(printf, 2, 3))) void snapshot_file__reject(struct snapshot_writer *writer,

@@ -155,13 +155,8 @@ void snapshot_file__continue_receiving(struct snapshot_writer *writer)
 
     if (writer->storing->step != SNAPSHOT__NOTHING)
         return;
-    if (receiving->progress == SNAPSHOT__PARTIAL) {
-        if (!receiving->rejected && receiving->offset - receiving->synced >= SNAPSHOT__SYNC_BYTES) {
-            receiving->synced = receiving->offset;
-            submit(writer, SNAPSHOT__SYNC_PART);
-        }
+    if (receiving->progress == SNAPSHOT__PARTIAL)
         return;
-    }
     if (!receiving->rejected && receiving->progress == SNAPSHOT__CHECKED && names_own)
         return; /* wait for that rename, to see which snapshot is newer */
     if (receiving->index <= writer->last.index)
@@ -182,8 +177,7 @@ static void named(struct snapshot_writer *writer)
 
     info.received = true;
     snapshot_file__set_last(writer, &info, writer->written_bytes);
-    writer->disk->close(writer->disk->context, writer->receiving.file);
-    writer->receiving = (struct snapshot_file__receiving){.file = -1};
+    writer->receiving = (struct snapshot_file__receiving){.index = 0};
     if (writer->rename_waits)
         snapshot_file__finish_written(writer);
     writer->handler->received(writer->context, &info, storing->members, storing->members_count);
@@ -195,7 +189,7 @@ static void refused(struct snapshot_writer *writer)
     char why[sizeof writer->receiving.why];
 
     memcpy(why, writer->receiving.why, sizeof why);
-    writer->receiving = (struct snapshot_file__receiving){.file = -1};
+    writer->receiving = (struct snapshot_file__receiving){.index = 0};
     writer->handler->refused(writer->context, why);
 }
 
@@ -216,11 +210,6 @@ static void stored(uv_work_t *request, int status)
     switch (step) {
     case SNAPSHOT__NOTHING:
     case SNAPSHOT__FORGET:
-        break;
-    case SNAPSHOT__SYNC_PART:
-        if (storing->error)
-            snapshot_file__reject(writer, "%s: it cannot be synced: %s", storing->path.text,
-                                  strerror(-storing->error));
         break;
     case SNAPSHOT__CHECK:
         assert(writer->receiving.progress == SNAPSHOT__WHOLE);
@@ -249,6 +238,6 @@ static void stored(uv_work_t *request, int status)
 void snapshot_receive_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
                             uint64_t offset, const char *data, size_t len, bool done)
 {
-    snapshot_file__write_chunk(writer, index, term, offset, data, len, done);
+    snapshot_file__take_chunk(writer, index, term, offset, data, len, done);
     snapshot_file__continue_receiving(writer);
 }

@@ -1,6 +1,7 @@
 /*
- * The file operations for a snapshot from a leader: writing its chunks, and then checking,
- * restoring, syncing and renaming it on libuv's pool. snapshot_file_jobs.c orders these steps.
+ * The file operations for a snapshot from a leader: gathering its chunks, and then writing,
+ * checking, restoring, syncing and renaming it on libuv's pool. snapshot_file_jobs.c orders these
+ * steps.
  */
 #include <assert.h>
 #include <errno.h>
@@ -10,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fs/os/lazy_memory.h"
 #include "snapshot_file_internal.h"
@@ -55,51 +57,42 @@ __attribute__((format(printf, 2, 3))) void snapshot_file__reject(struct snapshot
     va_end(arguments);
 }
 
-/* Discards the chunks that have arrived so far. */
-static void abandon(struct snapshot_writer *writer)
+static void free_bytes(struct snapshot_file__receiving *receiving)
 {
-    struct snapshot_file__receiving *receiving = &writer->receiving;
-    const struct disk *disk = writer->disk;
-
-    if (receiving->file >= 0) {
-        disk->close(disk->context, receiving->file);
-        disk->unlink(disk->context, snapshot_file__unfinished_path(writer).text);
-    }
-    *receiving = (struct snapshot_file__receiving){.file = -1};
+    free(receiving->bytes);
+    receiving->bytes = NULL;
+    receiving->capacity = 0;
 }
 
-static void begin(struct snapshot_writer *writer, uint64_t index, uint64_t term)
+static bool make_room(struct snapshot_file__receiving *receiving, size_t bytes)
 {
-    struct snapshot_file__receiving *receiving = &writer->receiving;
-    const struct disk *disk = writer->disk;
-
-    abandon(writer);
-    receiving->index = index;
-    receiving->term = term;
-    struct snapshot_file__path path = snapshot_file__unfinished_path(writer);
-    disk->unlink(disk->context, path.text); /* a leftover of an earlier failure */
-    receiving->file = disk->open(disk->context, path.text, O_RDWR | O_CREAT | O_EXCL);
-    if (receiving->file < 0)
-        snapshot_file__reject(writer, "%s: it cannot be made: %s", path.text,
-                              strerror(-receiving->file));
+    if (bytes <= receiving->capacity)
+        return true;
+    const size_t capacity = bytes + bytes / 4;
+    char *grown = realloc(receiving->bytes, capacity);
+    if (!grown)
+        return false;
+    receiving->bytes = grown;
+    receiving->capacity = capacity;
+    return true;
 }
 
-void snapshot_file__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
-                                uint64_t offset, const char *data, size_t len, bool done)
+void snapshot_file__take_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
+                               uint64_t offset, const char *data, size_t len, bool done)
 {
     struct snapshot_file__receiving *receiving = &writer->receiving;
-    const struct disk *disk = writer->disk;
 
     assert(index && term && receiving->progress == SNAPSHOT__PARTIAL);
-    if (offset == 0)
-        begin(writer, index, term);
+    if (offset == 0) {
+        free_bytes(receiving);
+        *receiving = (struct snapshot_file__receiving){.index = index, .term = term};
+    }
     assert(index == receiving->index && term == receiving->term && offset == receiving->offset);
     if (!receiving->rejected && len) {
-        int error = disk->write(disk->context, receiving->file, data, len, offset);
-        if (error)
-            snapshot_file__reject(writer, "%s, byte %" PRIu64 ": it cannot be written: %s",
-                                  snapshot_file__unfinished_path(writer).text, offset,
-                                  strerror(-error));
+        if (make_room(receiving, offset + len))
+            memcpy(receiving->bytes + offset, data, len);
+        else
+            snapshot_file__reject(writer, "snapshot %" PRIu64 ": out of memory", index);
     }
     receiving->offset += len;
     receiving->progress = done ? SNAPSHOT__WHOLE : SNAPSHOT__PARTIAL;
@@ -127,6 +120,39 @@ __attribute__((format(printf, 3, 4))) static int complain(struct snapshot_file__
     return error;
 }
 
+static int write_and_sync(struct snapshot_file__storing *storing, int file)
+{
+    const struct snapshot_file__receiving *receiving = &storing->writer->receiving;
+    const struct disk *disk = storing->writer->disk;
+
+    for (uint64_t at = 0; at < receiving->offset; at += SNAPSHOT__SYNC_BYTES) {
+        const size_t len = MIN(receiving->offset - at, SNAPSHOT__SYNC_BYTES);
+        int error = disk->write(disk->context, file, receiving->bytes + at, len, at);
+        if (error)
+            return complain(storing, error, "%s, byte %" PRIu64 ": it cannot be written: %s",
+                            storing->path.text, at, strerror(-error));
+        error = disk->sync(disk->context, file);
+        if (error)
+            return complain(storing, error, "%s: it cannot be synced: %s", storing->path.text,
+                            strerror(-error));
+    }
+    return 0;
+}
+
+static int write_received(struct snapshot_file__storing *storing)
+{
+    const struct disk *disk = storing->writer->disk;
+
+    disk->unlink(disk->context, storing->path.text); /* a leftover of an earlier failure */
+    const int file = disk->open(disk->context, storing->path.text, O_RDWR | O_CREAT | O_EXCL);
+    if (file < 0)
+        return complain(storing, file, "%s: it cannot be made: %s", storing->path.text,
+                        strerror(-file));
+    const int error = write_and_sync(storing, file);
+    disk->close(disk->context, file);
+    return error;
+}
+
 static int check(struct snapshot_file__storing *storing)
 {
     const struct snapshot_writer *writer = storing->writer;
@@ -151,22 +177,7 @@ static int check(struct snapshot_file__storing *storing)
         return complain(storing, -EBADMSG, "%s: records of the snapshot are missing", path.text);
     if (!storing->members_count)
         return complain(storing, -EBADMSG, "%s: the snapshot names no members", path.text);
-    error = disk->sync(disk->context, receiving->file);
-    if (error)
-        complain(storing, error, "%s: it cannot be synced: %s", path.text, strerror(-error));
-    return error;
-}
-
-/* Syncs through a descriptor of its own, because the loop may close the other one meanwhile. */
-static int sync_part(const struct snapshot_file__storing *storing)
-{
-    const struct disk *disk = storing->writer->disk;
-    int file = disk->open(disk->context, storing->path.text, O_RDWR);
-    if (file < 0)
-        return 0; /* it is gone */
-    int error = disk->sync(disk->context, file);
-    disk->close(disk->context, file);
-    return error;
+    return 0;
 }
 
 /* Returns the second lock table's memory to the kernel. It can be large, and is rarely needed. */
@@ -180,25 +191,24 @@ static void forget_restored(struct node *node)
 void snapshot_file__store_on_pool(uv_work_t *request)
 {
     struct snapshot_file__storing *storing = request->data;
-    const struct snapshot_writer *writer = storing->writer;
+    struct snapshot_writer *writer = storing->writer;
     struct snapshot_file__path path;
 
     switch (storing->step) {
     case SNAPSHOT__NOTHING:
         break;
-    case SNAPSHOT__SYNC_PART:
-        storing->error = sync_part(storing);
-        break;
     case SNAPSHOT__CHECK:
-        storing->error = check(storing);
+        storing->error = write_received(storing);
+        free_bytes(&writer->receiving);
+        if (!storing->error)
+            storing->error = check(storing);
         break;
     case SNAPSHOT__RENAME_RECEIVED:
         path = snapshot_file__path(writer->directory, writer->receiving.index, SNAPSHOT__RECEIVED);
         storing->error = snapshot_file__rename(writer, storing->path.text, path.text);
         break;
     case SNAPSHOT__REMOVE:
-        if (writer->receiving.file >= 0)
-            writer->disk->close(writer->disk->context, writer->receiving.file);
+        free_bytes(&writer->receiving);
         writer->disk->unlink(writer->disk->context, storing->path.text);
         forget_restored(writer->node);
         break;
@@ -214,15 +224,14 @@ void snapshot_file__close_receiving(struct snapshot_writer *writer)
     struct snapshot_file__storing *storing = writer->storing;
 
     if (storing && storing->step != SNAPSHOT__NOTHING) {
-        if (uv_cancel((uv_req_t *)&storing->request) != 0) {
+        if (uv_cancel((uv_req_t *)&storing->request) != 0)
             uv_sem_wait(&storing->ended);
-            if (storing->step == SNAPSHOT__REMOVE)
-                writer->receiving.file = -1;
-        }
         storing->writer = NULL; /* its callback frees it */
     } else if (storing) {
         snapshot_file__free_storing(storing);
     }
     writer->storing = NULL;
-    abandon(writer);
+    free_bytes(&writer->receiving);
+    if (writer->receiving.progress != SNAPSHOT__PARTIAL)
+        writer->disk->unlink(writer->disk->context, snapshot_file__unfinished_path(writer).text);
 }

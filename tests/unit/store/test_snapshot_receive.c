@@ -581,19 +581,20 @@ static void test_parts(void)
     struct server server;
 
     open_server(&server, disk);
-    for (unsigned fails = 0; fails < 3; fails++) {
+    for (unsigned fails = 0; fails < 2; fails++) {
         uint64_t syncs = powerless_disk_count(disk, POWERLESS_SYNC);
+        const uint64_t used = powerless_disk_used(disk);
         if (fails == 1)
             powerless_disk_fail(disk, POWERLESS_SYNC, 1, 1, -EIO);
         for (unsigned i = 0; i < CHUNKS; i++) {
+            if (i == CHUNKS - 1)
+                tap_equal(powerless_disk_used(disk), used, "the loop writes no chunk");
             snapshot_receive_chunk(server.writer, 50, 3, (uint64_t)i * CHUNK, chunk, CHUNK,
                                    i == CHUNKS - 1);
-            if (fails < 2)
-                run(&server);
         }
         run(&server);
         syncs = powerless_disk_count(disk, POWERLESS_SYNC) - syncs;
-        tap_ok(server.refused == fails + 1 && syncs == (fails == 0 ? 2 : 1),
+        tap_ok(server.refused == fails + 1 && syncs == (fails == 0 ? 3 : 1),
                "a large invalid snapshot is refused after %d syncs: %s", (int)syncs, server.why);
     }
     tap_ok(has_only(disk, NULL), "nothing is left of the large invalid snapshot");
