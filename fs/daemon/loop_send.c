@@ -1,102 +1,250 @@
-/* Encodes what this node sends to other members, and adds the entries or the part of the snapshot
- * that a message of Raft names. */
+/*
+ * Encodes what this node sends to other members, and adds the entries or the part of the snapshot
+ * that a message of Raft names.
+ *
+ * A member that lags needs bytes that are only on disk. Such a message is queued, and a thread
+ * reads them. Further messages of Raft to that member queue up behind it, so they keep their order.
+ * A message that finds no room, or cannot be read, is dropped, and Raft repeats it.
+ */
 #include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "fs/os/report.h"
+#include "fs/os/worker.h"
 #include "loop_internal.h"
 
-/* The position while entries are added to a message. */
-struct adding {
-    struct daemon *daemon;
-    uint64_t next;
+/* Queued messages to one member: a full window of Raft, and the heartbeats between. */
+enum { QUEUED_MAX = 2 * (RAFT_INFLIGHT_MAX + RAFT_CHUNKS_MAX) };
+
+struct bytes {
+    char *data;
+    size_t len;
+    size_t capacity;
+    bool has_failed; /* for lack of memory */
 };
+
+/* It is sent as `head`, `read` and `tail`. */
+struct queued_message {
+    struct queued_message *next;
+    uint64_t to;
+    char head[CODEC_PEER_HEADER_BYTES];
+    size_t head_len;
+    struct snapshot_part part; /* to be read, unless its `len` is 0 */
+    struct wal *log;           /* a copy, from which `first` to `last` are read; or NULL */
+    uint64_t first;
+    uint64_t last;
+    struct bytes read;
+    struct bytes tail; /* the entries that were in memory */
+    int error;
+};
+
+/* Returns room for `len` more bytes, or NULL. */
+static char *extend(struct bytes *bytes, size_t len)
+{
+    if (!bytes->has_failed && bytes->len + len > bytes->capacity) {
+        const size_t capacity = MAX(bytes->len + len, 2 * bytes->capacity);
+        char *data = realloc(bytes->data, capacity);
+        bytes->has_failed = !data;
+        if (data) {
+            bytes->data = data;
+            bytes->capacity = capacity;
+        }
+    }
+    if (bytes->has_failed)
+        return NULL;
+    bytes->len += len;
+    return bytes->data + bytes->len - len;
+}
 
 static bool add_entry(void *context, uint64_t index, uint64_t term, uint32_t type, const char *data,
                       size_t len)
 {
-    struct adding *adding = context;
     char head[CODEC_PEER_ENTRY_BYTES];
-    size_t head_len = codec_encode_entry(term, type, (uint32_t)len, head);
-    assert(index == adding->next);
-    peers_add(adding->daemon->peers, (struct span){head, head_len});
-    peers_add(adding->daemon->peers, (struct span){data, len});
-    adding->next++;
-    return true;
+    const size_t head_len = codec_encode_entry(term, type, (uint32_t)len, head);
+    char *room = extend(context, head_len + len);
+    (void)index;
+    if (room)
+        memcpy(mempcpy(room, head, head_len), data, len);
+    return room != NULL;
 }
 
-/* Adds entries to the message, from memory or else from disk. Returns false if one cannot be
- * read. */
-static bool add_entries(struct daemon *daemon, uint64_t first, uint32_t count)
+static void free_queued(struct queued_message *queued)
 {
-    struct adding adding = {.daemon = daemon, .next = first};
+    wal_free_copy(queued->log);
+    free(queued->read.data);
+    free(queued->tail.data);
+    free(queued);
+}
+
+static bool needs_disk(const struct queued_message *queued)
+{
+    return queued->log || queued->part.len;
+}
+
+/* The thread owns the first message of the queue, except for its `next` and `to`. */
+static void read_first(void *context)
+{
+    struct send_queue *queue = &((struct daemon *)context)->send_queue;
+    struct queued_message *queued = queue->first;
+    if (queued->log)
+        queued->error = wal_read(queued->log, queued->first, queued->last, add_entry, &queued->read,
+                                 queue->problem, sizeof queue->problem);
+    else if (queued->part.len && extend(&queued->read, queued->part.len))
+        queued->error = snapshot_read_part(&queued->part, queued->read.data);
+}
+
+static void send_first(struct daemon *daemon)
+{
+    struct queued_message *queued = daemon->send_queue.first;
+    const struct span parts[] = {{queued->head, queued->head_len},
+                                 {queued->read.data ? queued->read.data : "", queued->read.len},
+                                 {queued->tail.data ? queued->tail.data : "", queued->tail.len}};
+    if (queued->error && queued->log && !wal_copy_is_outdated(queued->log, daemon->wal))
+        report_error("%s", daemon->send_queue.problem);
+    if (!queued->error && !queued->read.has_failed && !queued->tail.has_failed && daemon->peers)
+        peers_send(daemon->peers, queued->to, parts, 3);
+    daemon->send_queue.first = queued->next;
+    free_queued(queued);
+}
+
+static void on_read(void *context)
+{
+    struct daemon *daemon = context;
+    struct send_queue *queue = &daemon->send_queue;
+    do
+        send_first(daemon);
+    while (queue->first && !needs_disk(queue->first));
+    daemon->turn_end_wanted = true;
+    if (queue->first)
+        worker_begin(queue->reader);
+}
+
+int loop__open_send_queue(struct daemon *daemon)
+{
+    return worker_open(&daemon->loop, read_first, on_read, daemon, &daemon->send_queue.reader);
+}
+
+void loop__close_send_queue(struct daemon *daemon)
+{
+    struct send_queue *queue = &daemon->send_queue;
+    worker_close(queue->reader);
+    queue->reader = NULL;
+    while (queue->first) {
+        struct queued_message *queued = queue->first;
+        queue->first = queued->next;
+        free_queued(queued);
+    }
+}
+
+/* The last entry of a message that is no longer in memory; 0: there is none. */
+static uint64_t last_on_disk(const struct daemon *daemon, const struct raft_message *message)
+{
     char buffer[LIMIT_COMMAND_BYTES];
-    while (adding.next < first + count) {
+    size_t len;
+    uint64_t term;
+    uint32_t type;
+    for (uint32_t i = message->type == RAFT_MESSAGE_APPEND ? message->append.count : 0; i > 0; i--)
+        if (!node_copy_entry(daemon->node, message->append.prev_index + i, buffer, &len, &term,
+                             &type))
+            return message->append.prev_index + i;
+    return 0;
+}
+
+/* Passes the entries of a message that follow `after` to `visitor`. They must be in memory. */
+static void visit_entries(const struct daemon *daemon, const struct raft_message *message,
+                          uint64_t after, wal_visitor *visitor, void *context)
+{
+    char buffer[LIMIT_COMMAND_BYTES];
+    if (message->type != RAFT_MESSAGE_APPEND)
+        return;
+    for (uint64_t index = MAX(after, message->append.prev_index) + 1;
+         index <= message->append.prev_index + message->append.count; index++) {
         size_t len;
         uint64_t term;
         uint32_t type;
-        uint64_t from = adding.next;
-        if (node_copy_entry(daemon->node, from, buffer, &len, &term, &type)) {
-            add_entry(&adding, from, term, type, buffer, len);
-            continue;
-        }
-        uint64_t last = from;
-        while (last + 1 < first + count &&
-               !node_copy_entry(daemon->node, last + 1, buffer, &len, &term, &type))
-            last++;
-        int error = wal_read(daemon->wal, from, last, add_entry, &adding, daemon->message,
-                             sizeof daemon->message);
-        if (error || adding.next != last + 1) {
-            report_error("%s", error ? daemon->message : "the log lacks an entry");
-            return false;
-        }
+        const bool is_copied = node_copy_entry(daemon->node, index, buffer, &len, &term, &type);
+        assert(is_copied);
+        visitor(context, index, term, type, buffer, len);
     }
+}
+
+static bool has_chunk(const struct raft_message *message)
+{
+    return message->type == RAFT_MESSAGE_SNAPSHOT && message->snapshot.bytes > 0;
+}
+
+/* Fails beyond the end of the snapshot, or if a newer one has replaced it. The node will then ask
+ * to send the newer one. */
+static bool prepare(const struct daemon *daemon, struct raft_message message, uint64_t on_disk,
+                    struct queued_message *queued)
+{
+    if (has_chunk(&message)) {
+        if (!daemon->snapshots ||
+            !snapshot_find_part(daemon->snapshots, message.snapshot.index, message.snapshot.offset,
+                                message.snapshot.bytes, &queued->part))
+            return false;
+        message.snapshot.bytes = (uint32_t)queued->part.len;
+        message.snapshot.done = queued->part.done;
+    } else if (on_disk) {
+        queued->first = message.append.prev_index + 1;
+        queued->last = on_disk;
+        if (!(queued->log = wal_copy_for_reading(daemon->wal)))
+            return false;
+    }
+    queued->to = message.to;
+    queued->head_len = codec_encode_message(&message, queued->head);
+    visit_entries(daemon, &message, on_disk, add_entry, &queued->tail);
     return true;
 }
 
-static void send_append(struct daemon *daemon, const struct raft_message *message)
+static bool send_entry(void *context, uint64_t index, uint64_t term, uint32_t type,
+                       const char *data, size_t len)
 {
-    char head[CODEC_PEER_HEADER_BYTES];
-    size_t len = codec_encode_message(message, head);
-    if (!peers_begin(daemon->peers, message->to))
-        return;
-    peers_add(daemon->peers, (struct span){head, len});
-    if (add_entries(daemon, message->append.prev_index + 1, message->append.count))
-        peers_commit(daemon->peers);
-    else
-        peers_cancel(daemon->peers);
+    char head[CODEC_PEER_ENTRY_BYTES];
+    (void)index;
+    peers_add(context, (struct span){head, codec_encode_entry(term, type, (uint32_t)len, head)});
+    peers_add(context, (struct span){data, len});
+    return true;
 }
 
-/* Sends nothing beyond the end of the snapshot, or if a newer one has replaced it. The node will
- * then ask to send the newer one. */
-static void send_chunk(struct daemon *daemon, const struct raft_message *message)
+static void send_now(struct daemon *daemon, const struct raft_message *message)
 {
-    static char chunk[RAFT_CHUNK_BYTES_MAX];
     char head[CODEC_PEER_HEADER_BYTES];
-    struct raft_message filled = *message;
-    size_t len;
-    bool done;
-    if (!daemon->snapshots ||
-        snapshot_read(daemon->snapshots, message->snapshot.index, message->snapshot.offset, chunk,
-                      message->snapshot.bytes, &len, &done) != 0)
+    if (!peers_begin(daemon->peers, message->to))
         return;
-    filled.snapshot.bytes = (uint32_t)len;
-    filled.snapshot.done = done;
-    const struct span parts[] = {{head, codec_encode_message(&filled, head)}, {chunk, len}};
-    peers_send(daemon->peers, message->to, parts, 2);
+    peers_add(daemon->peers, (struct span){head, codec_encode_message(message, head)});
+    visit_entries(daemon, message, 0, send_entry, daemon->peers);
+    peers_commit(daemon->peers);
 }
 
 void loop__send_raft(void *context, const struct raft_message *message)
 {
     struct daemon *daemon = context;
-    char head[CODEC_PEER_HEADER_BYTES];
-    if (message->type == RAFT_MESSAGE_APPEND && message->append.count > 0) {
-        send_append(daemon, message);
-    } else if (message->type == RAFT_MESSAGE_SNAPSHOT && message->snapshot.bytes > 0) {
-        send_chunk(daemon, message);
-    } else {
-        const struct span part = {head, codec_encode_message(message, head)};
-        peers_send(daemon->peers, message->to, &part, 1);
+    struct send_queue *queue = &daemon->send_queue;
+    const uint64_t on_disk = last_on_disk(daemon, message);
+    struct queued_message **end = &queue->first;
+    size_t ahead = 0;
+
+    for (; *end; end = &(*end)->next)
+        ahead += (*end)->to == message->to;
+    if (!ahead && !on_disk && !has_chunk(message)) {
+        send_now(daemon, message);
+        return;
     }
+    if (ahead == QUEUED_MAX || !queue->reader || !peers_is_connected(daemon->peers, message->to))
+        return;
+    struct queued_message *queued = calloc(1, sizeof *queued);
+    if (!queued)
+        return;
+    if (!prepare(daemon, *message, on_disk, queued)) {
+        free_queued(queued);
+        return;
+    }
+    *end = queued;
+    if (queued == queue->first)
+        worker_begin(queue->reader);
 }
 
 void loop__send_ping(void *context, uint64_t to, const struct peer_ping *ping)

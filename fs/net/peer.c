@@ -288,13 +288,6 @@ void peers_commit(struct peers *peers)
     peer->is_unflushed = true;
 }
 
-void peers_cancel(struct peers *peers)
-{
-    assert(peers->building);
-    peers->building->queue.len = peers->building_start;
-    peers->building = NULL;
-}
-
 void peers_send(struct peers *peers, uint64_t to, const struct span *parts, size_t count)
 {
     if (!peers_begin(peers, to))

@@ -16,7 +16,7 @@
  *  1. Call peers_flush() at the end of each turn in which something may have been sent. Nothing
  *     leaves before, so all messages of a turn go to a node together.
  *  2. Handlers may call everything here, except peers_disconnect(), and except between
- *     peers_begin() and peers_commit() or peers_cancel().
+ *     peers_begin() and peers_commit().
  *  3. What a handler receives is valid until it returns.
  */
 #ifndef FS_NET_PEER_H
@@ -115,13 +115,12 @@ int peers_listener(const struct peers *peers);
  * there is no connection. */
 void peers_send(struct peers *peers, uint64_t to, const struct span *parts, size_t count);
 
-/* Sends a message in steps: peers_begin(), peers_add() for each part, and peers_commit(), or
- * peers_cancel() to drop the message. If peers_begin() returns false, there is no connection, and
+/* Sends a message in steps: peers_begin(), peers_add() for each part, and peers_commit().
+ * If peers_begin() returns false, there is no connection, and
  * the others must not be called. */
 bool peers_begin(struct peers *peers, uint64_t to);
 void peers_add(struct peers *peers, struct span part);
 void peers_commit(struct peers *peers);
-void peers_cancel(struct peers *peers);
 
 void peers_flush(struct peers *peers);
 

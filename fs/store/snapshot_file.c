@@ -47,7 +47,6 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
     writer->context = context;
     writer->last = *last;
     writer->retry_ms = SNAPSHOT__RETRY_MS_MIN;
-    writer->sending_file = -1;
     writer->storing = snapshot_file__new_storing(writer);
     if (!writer->directory || !writer->storing) {
         snapshot_writer_close(writer);
@@ -267,7 +266,6 @@ void snapshot_writer_close(struct snapshot_writer *writer)
         writer->finishing->writer = NULL; /* its callback frees it */
     }
     snapshot_file__close_receiving(writer);
-    snapshot_file__close_sending(writer);
     free(writer->directory);
     free(writer);
 }

@@ -110,11 +110,23 @@ uint64_t snapshot_writer_room(const struct snapshot_writer *writer);
 /* Whether the disk had all the room that the reserve last asked for. */
 bool snapshot_writer_room_grows(const struct snapshot_writer *writer);
 
-/* Reads up to `size` bytes of the newest durable snapshot from `offset` on. `ret_done`: they are
- * the last ones. Blocks. Returns 0 or a negative errno; -ESTALE if the newest snapshot is not the
- * one up to `index`. Then send nothing: the node will ask for the newest one. */
-int snapshot_read(struct snapshot_writer *writer, uint64_t index, uint64_t offset, char *buffer,
-                  size_t size, size_t *ret_len, bool *ret_done);
+/* Some bytes of a snapshot on disk. */
+struct snapshot_part {
+    const struct disk *disk;
+    const char *directory; /* the writer's */
+    struct snapshot_info info;
+    uint64_t offset;
+    size_t len;
+    bool done; /* they are the last ones */
+};
+
+/* Finds up to `size` bytes of the newest durable snapshot from `offset` on. Returns false if that
+ * is not the one up to `index`. Then send nothing: the node will ask for the newest one. */
+bool snapshot_find_part(const struct snapshot_writer *writer, uint64_t index, uint64_t offset,
+                        size_t size, struct snapshot_part *ret_part);
+/* Blocks. Any thread may call this while the writer is open. Returns 0 or a negative errno; -ENOENT
+ * if a newer snapshot has replaced this one. */
+int snapshot_read_part(const struct snapshot_part *part, char *buffer);
 
 /* Takes a part of a leader's snapshot. The parts come in order, from offset 0 to the one that is
  * `done`; if offset 0 comes again, a new snapshot begins, and the earlier parts are dropped. After

@@ -177,7 +177,6 @@ struct snapshot_writer {
     uint64_t last_written_bytes; /* wal_written_bytes() when `last` was begun */
     uint64_t last_ms;            /* when it was complete; 0: before the writer was opened */
     uint64_t written_bytes;      /* the latest wal_written_bytes() */
-    int sending_file;            /* descriptor of `last`, or -1 */
 
     enum snapshot_file__stage stage;
     struct snapshot_info current;
@@ -242,10 +241,6 @@ void snapshot_file__store_on_pool(uv_work_t *request);
 int snapshot_file__rename(const struct snapshot_writer *writer, const char *unfinished,
                           const char *path);
 void snapshot_file__finish_on_pool(uv_work_t *request);
-
-/* snapshot_file_send.c: a snapshot for another node. */
-
-void snapshot_file__close_sending(struct snapshot_writer *writer);
 
 /* snapshot_file_reserve.c: the size of the reserve. */
 

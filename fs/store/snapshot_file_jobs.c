@@ -15,7 +15,6 @@
 void snapshot_file__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
                              uint64_t written_bytes)
 {
-    snapshot_file__close_sending(writer);
     writer->last = *info;
     writer->last_ms = snapshot_file__now_ms();
     writer->last_written_bytes = written_bytes;

@@ -95,6 +95,13 @@ typedef bool wal_visitor(void *context, uint64_t index, uint64_t term, uint32_t 
 int wal_read(struct wal *wal, uint64_t first, uint64_t last, wal_visitor *visitor, void *context,
              char *message, size_t message_size);
 
+/* Copies where the entries are now, for wal_read() on another thread while `wal` is open. Nothing
+ * else may be called on the copy. Returns NULL if there is no memory. */
+struct wal *wal_copy_for_reading(const struct wal *wal);
+/* Whether files of the copy have been deleted since, which explains a failed read. */
+bool wal_copy_is_outdated(const struct wal *copy, const struct wal *wal);
+void wal_free_copy(struct wal *copy); /* NULL is allowed */
+
 /* Add a record to the next batch, and copy its bytes. `write` is what `durable` reports, and never
  * decreases. There must be room for the record, see wal_room(). An entry follows the last one, or
  * replaces an earlier one and all after that, but never one at or below the index of a reset or a

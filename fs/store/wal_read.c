@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* Only the first cut after the record matters, because later cuts have higher indexes. */
@@ -108,4 +109,43 @@ int wal_read(struct wal *wal, uint64_t first, uint64_t last, wal_visitor *visito
         return -ENODATA;
     }
     return 0;
+}
+
+static void *duplicate(const void *bytes, size_t len)
+{
+    void *copy = malloc(len + 1);
+    return copy && len ? memcpy(copy, bytes, len) : copy;
+}
+
+struct wal *wal_copy_for_reading(const struct wal *wal)
+{
+    struct wal *copy = malloc(sizeof *copy);
+    if (!copy)
+        return NULL;
+    *copy = (struct wal){
+        .disk = wal->disk,
+        .directory = wal->directory,
+        .segments = duplicate(wal->segments, wal->segments_count * sizeof *wal->segments),
+        .segments_count = wal->segments_count,
+        .cuts = duplicate(wal->cuts, wal->cuts_count * sizeof *wal->cuts),
+        .cuts_count = wal->cuts_count,
+    };
+    if (copy->segments && copy->cuts)
+        return copy;
+    wal_free_copy(copy);
+    return NULL;
+}
+
+bool wal_copy_is_outdated(const struct wal *copy, const struct wal *wal)
+{
+    return wal->dropping->stage != WAL__IDLE || copy->segments[0].number != wal->segments[0].number;
+}
+
+void wal_free_copy(struct wal *copy)
+{
+    if (!copy)
+        return;
+    free(copy->segments);
+    free(copy->cuts);
+    free(copy);
 }

@@ -99,13 +99,10 @@ static void test_one_turn(void)
     tap_ok(rig_until(nodes[2].messages == 100), "a hundred messages of one turn arrive");
     tap_equal(nodes[2].turn_ends, turn_ends + 1, "the hundred messages arrive in one turn");
 
-    tap_ok(peers_begin(nodes[1].peers, 2), "a message is begun");
-    peers_add(nodes[1].peers, (struct span){"not to be sent", 14});
-    peers_cancel(nodes[1].peers);
     rig_send(&nodes[1], 2, 5);
     peers_flush(nodes[1].peers);
     tap_ok(rig_until(nodes[2].messages == 101) && !nodes[2].wrong && !nodes[2].gaps,
-           "nothing of a cancelled message arrives");
+           "a message of the next turn arrives");
     tap_ok(!peers_begin(nodes[1].peers, 9), "no message can be begun to an unknown node");
 
     struct peer_status sent = rig_status(&nodes[1], 0);

@@ -200,6 +200,18 @@ static struct fixture *busy_fixture(void)
     return fixture;
 }
 
+static int snapshot_read(const struct snapshot_writer *writer, uint64_t index, uint64_t offset,
+                         char *buffer, size_t size, size_t *ret_len, bool *ret_done)
+{
+    struct snapshot_part part;
+
+    if (!snapshot_find_part(writer, index, offset, size, &part))
+        return -ESTALE;
+    *ret_len = part.len;
+    *ret_done = part.done;
+    return snapshot_read_part(&part, buffer);
+}
+
 static void make_sent(struct fixture *fixture, struct powerless_disk *disk, struct sent *ret_sent)
 {
     struct server leader = {.node = fixture->node};
@@ -245,7 +257,7 @@ static void test_read(void)
     struct powerless_disk *disk = powerless_disk_new(1);
     struct fixture *fixture = busy_fixture();
     struct server leader = {.node = fixture->node};
-    char buffer[BYTES_MAX], path[100];
+    char buffer[BYTES_MAX];
     uint64_t inode;
     size_t len = 0;
     bool done = false;
@@ -274,19 +286,13 @@ static void test_read(void)
               -ESTALE, "a read past the end is refused");
     tap_equal(snapshot_read(leader.writer, older.index + 1, 0, buffer, 7, &len, &done), -ESTALE,
               "a read of an unknown snapshot gets ESTALE");
-    snprintf(path, sizeof path, DIRECTORY "/snapshot-%016" PRIu64, older.index);
+    struct snapshot_part part;
+    tap_ok(snapshot_find_part(leader.writer, older.index, 5, 50, &part), "a part is found");
     fixture_mkdir(fixture, NODE_ROOT_INODE, "another", &inode);
     snapshot_writer_consider(leader.writer, fixture->node, 9000, false);
-    while (leader.done == 1) {
-        char byte;
-        bool gone = !powerless_disk_peek(disk, path, 0, &byte, 1);
-        if (snapshot_read(leader.writer, older.index, 5, buffer, 50, &len, &done) ||
-            memcmp(buffer, older.bytes + 5, 50) != 0)
-            tap_ok(false, "the older snapshot is readable until the newer one is reported");
-        if (!gone)
-            continue;
-        uv_run(&leader.loop, UV_RUN_ONCE);
-    }
+    run(&leader);
+    tap_equal(snapshot_read_part(&part, buffer), -ENOENT,
+              "a part that was found before its snapshot was replaced cannot be read");
     tap_equal(snapshot_read(leader.writer, older.index, 5, buffer, 50, &len, &done), -ESTALE,
               "a read of the replaced snapshot gets ESTALE");
     tap_equal(snapshot_read(leader.writer, newer.index, 0, buffer, sizeof buffer, &len, &done), 0,
