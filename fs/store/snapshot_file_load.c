@@ -84,6 +84,15 @@ static void note_name(void *context, const char *name)
     }
 }
 
+static bool has_older_snapshot(const struct listing *listing)
+{
+    for (size_t i = 0; i < listing->others_count; i++)
+        if (listing->others[i].kind != OWN_UNFINISHED &&
+            listing->others[i].kind != RECEIVED_UNFINISHED)
+            return true;
+    return false;
+}
+
 /* Removes all but the newest snapshot. An unfinished one of this node was made from the reserve,
  * and becomes the reserve again. */
 static int remove_others(const struct disk *disk, const char *directory,
@@ -155,6 +164,14 @@ int snapshot_load(const struct disk *disk, const char *directory, struct node *n
             snapshot_file__path(directory, listing.newest.index, suffixes[listing.newest.kind]);
         error = restore(disk, path.text, listing.newest.index, node, &info, message, message_size);
         info.received = listing.newest.kind == RECEIVED;
+    }
+    /* A daemon that was killed may have renamed the newest snapshot without syncing the directory.
+     * That name must be durable before an older snapshot goes. */
+    if (!error && has_older_snapshot(&listing)) {
+        error = disk->sync_directory(disk->context, directory);
+        if (error)
+            snprintf(message, message_size, "%s: cannot sync this directory: %s", directory,
+                     strerror(-error));
     }
     if (!error)
         error = remove_others(disk, directory, &listing, message, message_size);
