@@ -102,12 +102,57 @@ static void test_live_restart(uint32_t at)
     nodes_close(nodes);
 }
 
+static bool has_claim(const struct nodes *nodes, uint64_t token)
+{
+    struct claim_view claim;
+    return lock_table_find_token(node_table(nodes_at(nodes, A)->node), token, &claim);
+}
+
+static bool must_pause(struct nodes *nodes, const void *at)
+{
+    return nodes_verdict(nodes, *(const uint32_t *)at, PID) >= FENCE_PAUSE;
+}
+
+/* The backlog of a node whose disk hangs is full, so the node cannot apply the log. */
+static void test_full_backlog(uint32_t at, bool outlasts_away)
+{
+    enum { AWAY_MS = 6 * NODES_TTL_MS };
+    struct command away = {.type = COMMAND_SET_AWAY, .cluster.away_ms = AWAY_MS};
+    struct nodes_file file;
+    uint64_t token = 0;
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_event(nodes, A,
+                &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &away});
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
+    nodes_mkdir(nodes, A, "other");
+    rows_claim(nodes, at, "holder", PID, &file);
+    nodes_token(nodes, &file, &token);
+    nodes_end_loans(nodes);
+    nodes_at(nodes, at)->holds_writes = true;
+    nodes->watched_count = 0;
+    work_elsewhere(nodes, RAFT_INFLIGHT_ENTRIES_MAX + 2, 0);
+    tap_ok(nodes_run_until(nodes, must_pause, &at, NODES_TTL_MS),
+           "the holder on a %s is paused when the backlog is full", role_of(at));
+    nodes_report(nodes, at, PID, FENCE_PAUSED, true);
+    nodes_run(nodes, outlasts_away ? AWAY_MS + 2 * NODES_TTL_MS : AWAY_MS / 2);
+    tap_ok(has_claim(nodes, token) != outlasts_away, "the %s %s the time `away`", role_of(at),
+           outlasts_away ? "loses its claim after" : "keeps its claim within");
+    nodes_at(nodes, at)->holds_writes = false;
+    nodes_persist(nodes, at);
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_equal(nodes_verdict(nodes, at, PID), outlasts_away ? FENCE_KILL : FENCE_RUN,
+              "when the disk works again, the holder %s", outlasts_away ? "is killed" : "resumes");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     for (uint32_t at = B; at <= N; at += N - B) {
         test_lease_goes_on(at);
         test_power_failure(at);
         test_live_restart(at);
+        test_full_backlog(at, false);
+        test_full_backlog(at, true);
     }
     test_needed_disk();
     return tap_done();
