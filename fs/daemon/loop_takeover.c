@@ -101,11 +101,13 @@ void loop__share(struct daemon *daemon)
 
 /* Waits until the node has applied as much as the last server had. A node can apply an entry
  * before its own disk has it, and its successor then needs a leader for that entry. If no
- * leader comes in time, the supervisor gives the mount up. */
+ * leader comes in time and no holder is paused, the supervisor gives the mount up. */
 int loop__take_over(struct daemon *daemon)
 {
-    while (daemon->sharing == SHARING_INHERITED && !daemon->stopping)
+    while (daemon->sharing == SHARING_INHERITED && !daemon->stopping) {
+        supervised_waits_for_leader();
         uv_run(&daemon->loop, UV_RUN_ONCE);
+    }
     if (daemon->stopping)
         return -EIO;
     fuse_edge_resume(daemon->fuse);

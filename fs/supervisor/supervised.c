@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "fs/node.h"
+#include "fs/os/clock.h"
 #include "fs/os/compat.h"
 #include "fs/os/datagram.h"
 #include "fs/os/mounts.h"
@@ -324,6 +325,12 @@ void supervised_waits_for_disk(void)
 {
     if (supervision.record)
         supervision.record->waits_for_disk = 1;
+}
+
+void supervised_waits_for_leader(void)
+{
+    if (supervision.record)
+        supervision.record->waits_for_leader_ms = clock_ms();
 }
 
 struct handover supervised_take_handover(void)

@@ -83,6 +83,8 @@ void supervised_starts_over(void);
 
 /* Keeps the supervisor from killing this server for taking long to leave. */
 void supervised_waits_for_disk(void);
+/* A successor calls this regularly while it waits for entries that its log lacks. */
+void supervised_waits_for_leader(void);
 /* Returns what the last server has passed to supervised_leaves(), or zeros, and erases it. Call
  * this before anything is written to the data directory. */
 struct handover supervised_take_handover(void);

@@ -96,7 +96,9 @@ struct supervision_record {
     /* The server was told to leave, and goes on serving until its writes are durable. */
     _Atomic uint32_t waits_for_disk;
     struct handover handover; /* from a server that has left, until the next one takes it */
-    char reserved[4008];      /* zeros, for later versions */
+    /* When a successor was last alive and waiting for a leader, by clock_ms(). */
+    _Atomic uint64_t waits_for_leader_ms;
+    char reserved[4000]; /* zeros, for later versions */
     _Atomic uint32_t loss_signals_used;
     struct loss_signal loss_signals[]; /* one for each slot of a handle */
 };

@@ -198,16 +198,22 @@ static void on_message(struct supervisor *self)
     self->let_go_at_ms = 0;
 }
 
+static bool has_fenced_holders(const struct supervisor *self)
+{
+    const struct fence_table *fences = self->supervision->fencer.table;
+
+    return fences && fence_table_has_live_claims(fences);
+}
+
 /* Sets the time by which a successor must serve. Until then calls wait, and check_deadlines()
  * signals the holders whose claims end. Jobs that are fenced can outlast their lease. */
 static void start_deadline(struct supervisor *self)
 {
-    const struct fence_table *fences = self->supervision->fencer.table;
     const uint64_t lease_end_ms = self->record->lease_end_ms;
 
     if (!self->let_go_at_ms)
         self->let_go_at_ms = clock_ms() + LIMIT_TAKEOVER_MS;
-    if (lease_end_ms && !(fences && fence_table_has_live_claims(fences)))
+    if (lease_end_ms && !has_fenced_holders(self))
         self->let_go_at_ms =
             MIN(self->let_go_at_ms, MAX(lease_end_ms, self->record->takeover_due_ms));
 }
@@ -347,7 +353,11 @@ static void check_deadlines(struct supervisor *self)
             start_deadline(self);
         }
     }
-    if (self->let_go_at_ms && now_ms >= self->let_go_at_ms) {
+    /* Letting go would kill the paused holders, so they wait out an outage of any length together
+     * with a successor that only lacks a leader. */
+    if (self->let_go_at_ms && now_ms >= self->let_go_at_ms &&
+        !(now_ms < self->record->waits_for_leader_ms + LIMIT_TAKEOVER_MS && !self->stops &&
+          has_fenced_holders(self))) {
         /* The supervisor does not wait for the server's exit, since the server may hang on a
          * disk. */
         signal_server(self, SIGKILL);

@@ -6,6 +6,7 @@ import signal
 import time
 
 import cluster_test as c
+import fenced_test as f
 import lockfs_test as t
 import supervised_test as s
 
@@ -100,6 +101,26 @@ def work_for(agent, node, seconds):
         time.sleep(0.05)
 
 
+def restart_in_outage():
+    """The server dies while its state is ahead of its log, and its successor finds no leader for a long time."""
+    cluster = s.cluster(*c.QUICK, *f.ON, environment=lambda number: dict(
+        t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=hang_flag(number)))
+    leader = cluster.leader().make_unlimited()
+    node = cluster.others(leader)[0]
+    job = f.Job(node, "held")
+    c.touch(hang_flag(node.number))
+    work_for(leader.agent(), leader, 1)
+    node.cat("holders")
+    cluster.isolate(node)
+    s.send(node, node.server(), signal.SIGKILL)
+    os.unlink(hang_flag(node.number))
+    t.ok(f.become("paused", job), "a holder is paused while the successor of its server waits for a leader")
+    time.sleep(32)  # a successor that makes no progress is given up after 30 s
+    t.same((job.state(), s.starts(node)), ("paused", 1), "the paused holder is not killed by a timer")
+    cluster.heal()
+    t.ok(f.become("runs", job), "the paused holder resumes when the successor has caught up")
+
+
 def reload_without_syncs():
     """Every sync of the new server hangs."""
     cluster = s.cluster(*c.QUICK, environment=lambda number: dict(
@@ -116,7 +137,7 @@ def reload_without_syncs():
 
 
 def test():
-    t.separately(slow_files, hung_log, hung_holder, reload_without_syncs)
+    t.separately(restart_in_outage, slow_files, hung_log, hung_holder, reload_without_syncs)
 
 
 t.main(test)
