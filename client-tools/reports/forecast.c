@@ -30,7 +30,7 @@ static const struct {
     {"data", "would stop nobody: the lockfile looks like data, and has no process number"},
     {"manual", "would stop nobody: a lock that is held by hand has no process"},
     {"ended", "would stop nobody: no process of the holder was found"},
-    {"shell", "an interactive shell, tmux and screen are never stopped"},
+    {"shell", "interactive shells and terminal servers, such as tmux, are not stopped"},
     {"system", "lockfsd and process 1 are never stopped"},
     {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
     {"private", "applies; root and the holder's user can see whom it would stop"},

@@ -32,7 +32,7 @@ enum finder_state {
 enum finder_spared {
     SPARED_NOT = 0,
     SPARED_RIGHTS, /* one of the fence's users may not signal it */
-    SPARED_SHELL,  /* an interactive shell, or a server of tmux or screen */
+    SPARED_SHELL,  /* an interactive shell, or a terminal server such as tmux */
     SPARED_SYSTEM, /* lockfsd, or process 1 */
     SPARED_HIDDEN, /* /proc does not show it */
 };

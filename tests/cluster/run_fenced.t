@@ -125,11 +125,10 @@ def outage(cluster, node):
     cluster.heal()
     cluster.wait_ready()
     time.sleep(TTL_S / 4)
-    for run in lasting:
+    for run in (*lasting, shell):
         c.touch(run.path + ".end")
-    for run in (*lasting, early):
+    for run in (*lasting, shell, early):
         run.expect(0, "done")
-    t.same(shell.process.wait(), 70, "an interactive shell, which is never paused, is ended in an outage")
     t.same(late.process.wait(), 124, "--max-time ends a command that was paused")
     signalled.expect(0, "TERM", "done")
     for run in ended:

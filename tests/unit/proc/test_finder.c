@@ -149,12 +149,24 @@ static void becomes(uid_t uid)
     prctl(PR_SET_DUMPABLE, 1);
 }
 
-static void turns_interactive(void)
+static void gets_terminal(void)
 {
     const int terminal = posix_openpt(O_RDWR);
 
     must(setsid() > 0 && unlockpt(terminal) == 0 && open(ptsname(terminal), O_RDWR) >= 0);
+}
+
+static void turns_interactive(void)
+{
+    gets_terminal();
     signal(SIGTSTP, SIG_IGN);
+    signal(SIGTTOU, SIG_IGN);
+    signal(SIGTERM, SIG_IGN);
+}
+
+static void serves_terminal(void)
+{
+    must(setsid() > 0 && posix_openpt(O_RDWR | O_NOCTTY) >= 0);
 }
 
 static void *rest_in_thread(void *unused)
@@ -319,8 +331,8 @@ static void protected_children(void)
         return;
     takes(HOLDER);
     CHILD('i', turns_interactive(); CHILD('j', closes(HOLDER); signal(SIGTSTP, SIG_DFL)));
-    CHILD('t', setsid(); prctl(PR_SET_NAME, "tmux: server");
-          CHILD('u', closes(HOLDER); prctl(PR_SET_NAME, "vi")));
+    CHILD('t', serves_terminal(); CHILD('u', closes(HOLDER)));
+    CHILD('B', setsid(); prctl(PR_SET_NAME, "screen"));
     CHILD('d', prctl(PR_SET_NAME, "lockfsd"));
     rest();
 }
@@ -328,6 +340,37 @@ static void protected_children(void)
 static void command_substitution(void)
 {
     CHILD('i', turns_interactive(); CHILD('A', takes(HOLDER); CHILD('B', stay())));
+}
+
+static void script_with_trap(void)
+{
+    CHILD('A', gets_terminal(); signal(SIGTSTP, SIG_IGN); takes(HOLDER));
+}
+
+static void group_in_substitution(void)
+{
+    CHILD('i', turns_interactive();
+          CHILD('A', signal(SIGTERM, SIG_DFL); setpgid(0, 0); takes(HOLDER)));
+}
+
+static void interactive_command(void)
+{
+    shared->fence.kind = FENCE_COMMAND;
+    opens(HOLDER);
+    CHILD('k', locks(HOLDER));
+    CHILD('A', turns_interactive());
+}
+
+static void locking_terminal_server(void)
+{
+    CHILD('A', serves_terminal(); takes(HOLDER));
+}
+
+static void crowded_terminal_server(void)
+{
+    CHILD('A', takes(HOLDER); CHILD('B', for (int i = 0; i < LIMIT_FINDER_PTY_DESCRIPTORS; i++)
+                                             must(dup(100 + HOLDER) >= 0);
+                                    serves_terminal()));
 }
 
 static void other_users(void)
@@ -541,7 +584,13 @@ static void test_scenes(void)
     tap_ok(is_fenced(reused_number),
            "process 1 and a process that reuses a holder's number are spared");
     tap_ok(is_fenced(protected_children),
-           "the search ends at an interactive shell, tmux and lockfsd");
+           "the search ends at an interactive shell, a terminal server and lockfsd");
+    tap_ok(is_fenced(script_with_trap), "a script that ignores SIGTSTP is no interactive shell");
+    tap_ok(is_fenced(group_in_substitution),
+           "a group leader in a command substitution is no interactive shell");
+    tap_ok(is_fenced(interactive_command), "the command of lockfs run is never taken for a prompt");
+    tap_ok(is_fenced(locking_terminal_server), "a terminal server that has locked is stopped");
+    tap_ok(is_fenced(crowded_terminal_server), "the search for a pty master is bounded");
     tap_ok(is_fenced(command_substitution),
            "a command that inherits an ignored SIGTSTP is no interactive shell");
     tap_ok(is_fenced(other_users), "a job has only what its user may signal");
