@@ -251,6 +251,18 @@ def check_lockfile_break(node, other):
     t.ok("its job was killed" in log, "lockfs log says why those have gone")
 
 
+def check_dispatcher(node, other):
+    """In a background job, $$ is the PID of the main script."""
+    script = "job() { (set -C; echo $$ >$F) && %s; }; job & echo $! >$N.job; exec $WORK"
+    for name, rest in (("stale", "exit"), ("busy", "sleep 600")):
+        main = f.Job(node, "files/%s.lock" % name, script % rest)
+        job = int(t.cat(main.notes + ".job"))
+        t.wait_until(lambda: exists(other, main.name) and other.cat(main.name))
+        t.same((break_lock(other, main.name).returncode, main.state()), (0, "runs"),
+               "the break of a %s job's lockfile spares the main script" % name)
+        t.ok(t.comes_true(lambda: f.state(node, job) == "ended"), "the %s job does not outlive the break" % name)
+
+
 def check_presumed(node, other):
     node.put("fence all\n", ".lockfs", "settings")
     for number, maker in enumerate(PRESUMED):
@@ -303,6 +315,7 @@ def of_lockfiles():
     other = cluster.leader()
     node = cluster.others(other)[0]
     check_lockfile_break(node, other)
+    check_dispatcher(node, other)
     check_presumed(node, other)
     check_silent(cluster, node, other)
     check_lockfile_stop(node, other)

@@ -184,6 +184,44 @@ static void test_directory(const char *maker, bool is_for_script)
     tap_ok(fence()->id && !nodes_fence(nodes, N, SCRIPT)->id, "a signature fences only the signer");
 }
 
+/* SCRIPT is the child of MAIN, and the parent of HOLDER. HOLDER puts a PID into a lockfile. */
+static void test_whose_pid(bool is_subshell, enum node_op op, uint32_t pid, uint32_t fenced)
+{
+    enum { MAIN = SCRIPT - 1, CHILD = HOLDER + 1 };
+    struct lineage lineage = {
+        .count = 3,
+        .number = pid,
+        .may_signal = true,
+        .named = {.process = {pid, 10 * (uint64_t)pid, ""}, .parent = pid - 1}};
+    const char digit = (char)('0' + pid);
+    struct node_request request = {.op = op, .lineage = &lineage};
+    for (uint32_t i = 0; i < lineage.count; i++)
+        lineage.ancestors[i].process =
+            (struct process){HOLDER - i, 10 * (uint64_t)(HOLDER - i), ""};
+    lineage.ancestors[0].is_subshell = is_subshell;
+    begin("fence on");
+    if (op == NODE_OP_WRITE) {
+        create_in(directory, "j.lock");
+        request.inode = file.inode;
+        request.handle = file.handle;
+        request.write.data = (struct span){&digit, 1};
+    } else {
+        request.inode = directory;
+        request.name = span_of("j.lock");
+        request.symlink.target = (struct span){&digit, 1};
+    }
+    nodes_wait(nodes, N, nodes_ask(nodes, N, request, HOLDER), TIMEOUT_MS);
+    bool is_alone = true;
+    for (uint32_t each = MAIN; each <= CHILD; each++)
+        is_alone &= (nodes_fence(nodes, N, each)->id != 0) == (each == fenced);
+    tap_ok(is_alone, "the PID %u in a %s of a %s fences only process %u", pid,
+           op == NODE_OP_WRITE ? "file" : "link", is_subshell ? "subshell" : "program", fenced);
+    nodes_process_ended(nodes, N, fenced == pid ? MAIN : fenced);
+    settle();
+    tap_equal(nodes_unlink(nodes, A, "l", "j.lock", OPERATOR), -EBUSY,
+              "the living process %u protects that lockfile", pid);
+}
+
 static void miss_entries(void)
 {
     nodes_mkdir(nodes, A, "missed");
@@ -479,6 +517,12 @@ static void test_killed_job(const char *text, bool stays)
 int main(void)
 {
     test_who_is_fenced();
+    test_whose_pid(false, NODE_OP_WRITE, HOLDER + 1, HOLDER + 1);
+    test_whose_pid(false, NODE_OP_WRITE, SCRIPT, HOLDER);
+    test_whose_pid(true, NODE_OP_WRITE, SCRIPT, SCRIPT);
+    test_whose_pid(true, NODE_OP_WRITE, SCRIPT - 1, SCRIPT);
+    test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT, SCRIPT);
+    test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT - 1, SCRIPT);
     test_directory("a subshell", true);
     test_directory("a forked worker", false);
     test_directory("mkdir", true);
