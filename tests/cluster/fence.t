@@ -46,7 +46,7 @@ WAITS_AGAIN = HANDS_ON % ("flock(file, fcntl.LOCK_EX)", "_thread.start_new_threa
 INHERITS_OFD = HANDS_ON % ("fcntl(file, fcntl.F_OFD_SETLK, bytes(32))", "time.sleep(600)", "pass")
 
 PRESUMED = ("mkdir $F", "ln $F.tmp $F", "ln -s mine $F", "(set -C; : >$F)", "lockfile $F", "dotlockfile $F",
-            "lockfile-create -l $F")
+            "lockfile-create -l $F", "mkdir $F && echo $$ | tee $F/pid")
 
 
 def tool(node, *args, prefix=()):
@@ -271,7 +271,8 @@ def check_presumed(node, other):
             break_lock(other, job.name)
             t.ok(f.become("ended", job), "with fence all, a break kills the script of `%s`" % maker)
     program = sys.executable + " -Sc 'import os, time; os.mkdir(os.environ[\"F\"]); time.sleep(600)'"
-    for number, holder in enumerate((program, "sh -c 'set -C; echo $$ >$F; sleep 600'", "sh -c 'mkdir $F; sleep 600'")):
+    for number, holder in enumerate((program, "sh -c 'set -C; echo $$ >$F; sleep 600'", "sh -c 'mkdir $F; sleep 600'",
+                                     "(mkdir $F; exit)")):
         caller = f.Job(node, "files/called-%d.lock" % number, holder + " & $WORK; true")
         t.wait_until(lambda: exists(other, caller.name))
         t.same((break_lock(other, caller.name).returncode, caller.state()), (0, "runs"),

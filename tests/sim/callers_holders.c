@@ -107,7 +107,6 @@ static struct relative describe(struct sim *sim, const struct script *script, un
 
     return (struct relative){.process = {pid_of(script, process), number_of(sim, script), "script"},
                              .parent = is_child ? pid_of(script, SCRIPT_SHELL) : 1,
-                             .is_shell = true,
                              .is_subshell = is_child && script->manner == MANNER_SUBSHELL};
 }
 

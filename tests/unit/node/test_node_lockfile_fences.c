@@ -25,8 +25,7 @@ static int call_as(const char *comm, struct node_request request)
     const struct relative script = {.process = {.pid = SCRIPT, .start = 10 * (uint64_t)SCRIPT}};
     const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &request);
     memcpy(holder.process.comm, comm, strlen(comm));
-    holder.is_shell = !strcmp(comm, "a subshell");
-    holder.is_subshell = holder.is_shell || !strcmp(comm, "a forked worker");
+    holder.is_subshell = !strcmp(comm, "a subshell");
     const struct lineage lineage = {.ancestors = {holder, script},
                                     .count = 2,
                                     .named = holder,
@@ -169,14 +168,14 @@ static void test_who_is_fenced(void)
     }
 }
 
-static void test_directory(const char *maker, bool is_for_script)
+static void test_directory(const char *maker)
 {
     begin("fence all");
     call_as(maker,
             (struct node_request){
                 .op = NODE_OP_MKDIR, .inode = directory, .name = span_of("j.lock"), .mode = 0755});
-    tap_ok(fence()->id && (nodes_fence(nodes, N, SCRIPT)->id != 0) == is_for_script,
-           "the caller of %s is %s", maker, is_for_script ? "fenced" : "spared");
+    tap_ok(fence()->processes[0].pid == HOLDER && fence()->processes[1].pid == SCRIPT,
+           "the fence of a directory passes from %s to its parent", maker);
     create_in(file.inode, "info");
     write_text("a\nb\n");
     tap_ok(!fence()->id, "a directory with data has no fence");
@@ -523,10 +522,8 @@ int main(void)
     test_whose_pid(true, NODE_OP_WRITE, SCRIPT - 1, SCRIPT);
     test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT, SCRIPT);
     test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT - 1, SCRIPT);
-    test_directory("a subshell", true);
-    test_directory("a forked worker", false);
-    test_directory("mkdir", true);
-    test_directory("python3", false);
+    test_directory("a subshell");
+    test_directory("any program");
     test_cut(lower_ttl, "a lower TTL");
     test_cut(miss_entries, "a snapshot");
     test_cut(restart, "a restart");
