@@ -325,9 +325,13 @@ static void test_removals(void)
     begin("fence all");
     make("mine");
     nodes_cut(nodes, N);
-    nodes_unlink(nodes, A, "l", "j.lock", OPERATOR);
-    nodes_run(nodes, LIFETIME_MS);
-    tap_ok(verdict() == FENCE_PAUSE && heal() == FENCE_RUN, "rm on another node kills nobody");
+    tap_equal(nodes_unlink(nodes, A, "l", "j.lock", OPERATOR), -EBUSY,
+              "another node cannot remove a fenced lockfile without a PID");
+    heal();
+    nodes_process_ended(nodes, N, HOLDER);
+    settle();
+    tap_equal(nodes_unlink(nodes, A, "l", "j.lock", OPERATOR), 0,
+              "another node can remove it when its holder has ended");
 
     begin_signed();
     nodes_cut(nodes, N);
