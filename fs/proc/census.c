@@ -125,6 +125,7 @@ static struct entry *add(struct finder *finder, uint32_t pid)
     *entry = (struct entry){.next = finder->entries,
                             .next_in_bucket = *bucket,
                             .pid = pid,
+                            .mapped_round = finder->round - 1,
                             .stat.process = {.pid = pid, .start = START_UNKNOWN}};
     /* This tells cheaply who pays for reading the process. */
     proc_path(pid, "", path);

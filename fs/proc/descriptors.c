@@ -36,7 +36,7 @@ size_t finder__first_row(const struct finder *finder, uint64_t inode)
     return low;
 }
 
-static bool is_wanted(const struct finder *finder, uint64_t inode)
+bool finder__is_wanted(const struct finder *finder, uint64_t inode)
 {
     const size_t first = finder__first_row(finder, inode);
 
@@ -77,14 +77,16 @@ static bool collect_rows(struct finder *finder, const struct finder_mount *mount
     qsort(rows, count, sizeof *rows, compare_rows);
     finder->row_count = count;
     for (size_t i = 0; i < mount->file_count; i++)
-        if (mount->files[i].handle && is_wanted(finder, mount->files[i].inode))
-            rows[count++] = (struct row){.file = mount->files[i]};
+        if (mount->files[i].handle && finder__is_wanted(finder, mount->files[i].inode))
+            rows[count++] = (struct row){.file = mount->files[i], .is_open = true};
     qsort(rows, count, sizeof *rows, compare_rows);
     finder->row_count = 0;
     for (size_t i = 0; i < count; i++)
         if (i == 0 || rows[i].file.handle != rows[i - 1].file.handle ||
             rows[i].file.inode != rows[i - 1].file.inode)
             rows[finder->row_count++] = rows[i];
+        else
+            rows[finder->row_count - 1].is_open |= rows[i].is_open;
     return true;
 }
 
@@ -104,13 +106,13 @@ static uint64_t wanted_inode(const struct finder *finder, uint32_t task, uint32_
     const char *flags = strstr(text, "\nflags:");
     const char *inode = sizeof(long) < sizeof(uint64_t) ? NULL : strstr(text, "\nino:");
     if ((flags && (strtoul(flags + strlen("\nflags:"), NULL, 8) & O_PATH)) ||
-        (inode && !is_wanted(finder, strtoull(inode + strlen("\nino:"), NULL, 10))))
+        (inode && !finder__is_wanted(finder, strtoull(inode + strlen("\nino:"), NULL, 10))))
         return 0;
     snprintf(path, sizeof path, "/proc/%u/fd/%u", task, fd);
     if (sys_statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &file) != 0 ||
         makedev(file.stx_dev_major, file.stx_dev_minor) != finder->device)
         return 0;
-    return is_wanted(finder, file.stx_ino) ? file.stx_ino : 0;
+    return finder__is_wanted(finder, file.stx_ino) ? file.stx_ino : 0;
 }
 
 bool finder__is_still_open(const struct finder *finder, const struct descriptor *descriptor)
@@ -209,7 +211,7 @@ static void review(struct finder *finder)
     for (size_t i = 0; i < finder->descriptor_count; i++) {
         const struct descriptor descriptor = finder->descriptors[i];
         if (descriptor.fd == FD_CLOSED || descriptor.entry->is_gone ||
-            !is_wanted(finder, descriptor.inode))
+            !finder__is_wanted(finder, descriptor.inode))
             continue;
         finder__may_work(finder, descriptor.entry->status.real);
         finder->payer->descriptors += is_counted(finder, descriptor.inode);
@@ -232,7 +234,9 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
             continue;
         needed_round = MAX(needed_round, job->first_round);
         wanted_round = MAX(wanted_round, job->verdict_round);
-        if (finder__needs_descriptors(&job->shown.fence))
+        if (job->wide_round)
+            oldest_start = 0;
+        else if (finder__needs_descriptors(&job->shown.fence))
             oldest_start = MIN(oldest_start, job->shown.fence.processes[FENCE_OPENER_AT].start);
     }
     finder__renew_shares(finder);

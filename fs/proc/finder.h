@@ -64,7 +64,8 @@ void finder_free(struct finder *finder);
  * Returns the milliseconds after which the next round is due even if no verdict changes, or -1 if
  * none is. The caller need not handle SIGCHLD, but must not ignore it explicitly, and must not call
  * wait(2) for any child: each round does that, and discards what is not about a paused thread.
- * Pausing uses SIGALRM and ITIMER_REAL, so other threads must block that signal. */
+ * Pausing uses SIGALRM and ITIMER_REAL, so other threads must block that signal. A round may
+ * start a child process, which a later one reaps. */
 int finder_round(struct finder *finder, const struct finder_mount *mount, struct finder_job *jobs,
                  size_t count);
 

@@ -45,6 +45,7 @@ struct entry {
     bool is_opaque;  /* not all of its descriptors can be examined */
     bool has_missed; /* the present search has found that; the last one counts until it is complete
                       */
+    uint64_t mapped_round; /* a search of mappings that began by then need not read it again */
 
     uint32_t pauses; /* the jobs that have it as a member */
     enum hold hold;
@@ -72,6 +73,11 @@ struct job {
     bool was_searched;             /* all processes have been examined for it once */
     struct entry **members;
     size_t member_count;
+    /* Holders are first sought among the processes that can have inherited the file. If there is
+     * none, the search is *wide* from this round on, and covers all descriptors and mappings. */
+    uint64_t wide_round;
+    struct process_id *mappers; /* the processes that have mapped its file, through any handle */
+    size_t mapper_count;
 };
 
 /* An open file of the node, with what holders.c has found out about it in this round. */
@@ -80,12 +86,21 @@ struct row {
     enum fence_verdict verdict;
     uint32_t description;
     bool has_descriptor; /* only in the first row of an inode: a descriptor of it is known */
+    bool is_open;        /* the mount lists it, and not only a fence */
 };
 
 struct share {
     uint32_t uid;
     uint32_t descriptors;
     uint64_t spent_ns;
+};
+
+/* The child process that reads mappings. */
+struct scanner {
+    pid_t pid; /* 0: none runs */
+    int pipe;
+    uint64_t round; /* in which it was started */
+    uint32_t reads; /* the PID that it is busy with */
 };
 
 enum { FINDER_BUCKETS = 8192 };
@@ -108,6 +123,7 @@ struct finder {
     size_t row_count;
     struct descriptor *descriptors; /* by inode and process */
     size_t descriptor_count;
+    struct scanner scanner;
 
     struct share shares[LIMIT_FINDER_USERS + 1];
     size_t share_count;
@@ -149,6 +165,13 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
 bool finder__is_still_open(const struct finder *finder, const struct descriptor *descriptor);
 /* The first row of an inode, or where it would be. */
 size_t finder__first_row(const struct finder *finder, uint64_t inode);
+bool finder__is_wanted(const struct finder *finder, uint64_t inode);
+
+/* mappings.c */
+
+/* Adds to the `mappers` of the jobs whose search is wide, as far as it can without waiting. */
+void finder__search_mappings(struct finder *finder);
+void finder__stop_scanner(struct finder *finder);
 
 /* holders.c */
 
@@ -176,6 +199,8 @@ void finder__reach(struct walk *walk, struct entry *entry);
 /* Adds the holders to the walk. False if the search should be repeated. */
 bool finder__reach_holders(struct finder *finder, const struct job *job, struct matching *matching,
                            struct walk *walk);
+/* Whether the file of a claim is still open, so that some process must hold it. */
+bool finder__is_file_open(const struct finder *finder, const struct fence *fence);
 
 /* tracer.c */
 

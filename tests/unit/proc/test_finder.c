@@ -264,6 +264,40 @@ static void passed_to_older(void)
     pass_descriptor();
 }
 
+/* The locker ends, and leaves its descriptor to an older process. */
+static void left_to_older(void)
+{
+    CHILD('O', receives_descriptor('~'));
+    CHILD('w', takes(OTHER));
+    BRIEFLY(shared->ids['~'] = own_id(); takes(HOLDER); pass_descriptor());
+}
+
+/* Here the older process has received the descriptor of another open file. */
+static void other_file_left_to_older(void)
+{
+    CHILD('o', receives_descriptor('~'));
+    BRIEFLY(takes(HOLDER));
+    BRIEFLY(shared->ids['~'] = own_id(); opens(OTHER); must(dup2(100 + OTHER, 100 + HOLDER) >= 0);
+            pass_descriptor());
+}
+
+static void maps(int row)
+{
+    must(mmap(NULL, 1, PROT_READ, MAP_PRIVATE, 100 + row, 0) != MAP_FAILED);
+    closes(row);
+}
+
+static void mapping_daemon(void)
+{
+    BRIEFLY(takes(HOLDER); maps(HOLDER); CHILD('A', setsid()));
+}
+
+static void mapping_holder_and_reader(void)
+{
+    CHILD('r', opens(OTHER); maps(OTHER); CHILD('x', stay()));
+    CHILD('A', takes(HOLDER); maps(HOLDER));
+}
+
 static void paths(void)
 {
     must(unshare(CLONE_NEWNS) == 0 && mount(path, path, NULL, MS_BIND, NULL) == 0);
@@ -570,6 +604,12 @@ static void test_scenes(void)
            "an open file that the locker has only inherited makes no holders");
     tap_ok(is_fenced(passed_to_older),
            "an older process that has received the descriptor is spared");
+    tap_ok(is_fenced(left_to_older),
+           "an older process is the holder if no other has the descriptor");
+    tap_ok(is_fenced(other_file_left_to_older),
+           "an older process that may have another open file is spared");
+    tap_ok(is_fenced(mapping_daemon), "a mapping makes a holder");
+    tap_ok(is_fenced(mapping_holder_and_reader), "a mapping of another open file makes none");
     tap_ok(is_fenced(paths),
            "a bind mount hides no holder, and O_PATH or another filesystem makes none");
     tap_ok(is_fenced(groups), "a job has the process groups that it leads, and no others");
