@@ -173,8 +173,10 @@ static void find_jobs(const struct lock_path *lock_path, const struct search *se
     if (finder != NULL &&
         sys_statx(AT_FDCWD, lock_path->directory, AT_STATX_DONT_SYNC, 0, &directory) == 0) {
         const struct finder_mount mount = {
-            makedev(directory.stx_dev_major, directory.stx_dev_minor), search->files,
-            search->file_count, search->daemon_is_root && search->daemon_lacks_kill};
+            .device = makedev(directory.stx_dev_major, directory.stx_dev_minor),
+            .files = search->files,
+            .file_count = search->file_count,
+            .signals_only_root = search->daemon_is_root && search->daemon_lacks_kill};
         for (size_t i = 0; i < search->job_count; i++) {
             const struct finder_job *job = &search->jobs[i];
             for (int wait_ms = 0; job->state == FINDER_WORKING && wait_ms >= 0;) {

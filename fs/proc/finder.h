@@ -17,6 +17,7 @@ struct finder_mount {
     const struct fence_open_file *files; /* free rows are allowed */
     size_t file_count;
     bool signals_only_root; /* for a forecast: its daemon is root, but lacks CAP_KILL */
+    bool has_ended;         /* no daemon learns any more who closes a file */
 };
 
 enum finder_state {

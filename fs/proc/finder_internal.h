@@ -109,6 +109,7 @@ struct finder {
     uint64_t round, walks;
     uint64_t device;
     bool signals_only_root;
+    bool has_mount_ended;
     bool has_ptrace, has_kcmp, sees_all;
     struct entry *entries;
     struct entry *buckets[FINDER_BUCKETS];

@@ -49,8 +49,8 @@ enum fence_cause {
 
 enum { FENCE_CAUSES = FENCE_FENCER_DIED + 1 };
 
-/* The places in `processes` of a fence for a claim. The closer is the locker of an fcntl lock that
- * has outlasted its close(2). Only that shows an OFD lock, which belongs to the open file. */
+/* The places in `processes` of a fence for a claim. The closer is the locker, once the lock has
+ * outlasted a close(2) by it. Only that shows an OFD lock, which belongs to the open file. */
 enum { FENCE_OPENER_AT, FENCE_LOCKER_AT, FENCE_CLOSER_AT };
 /* The places in `users`. The owner of a lockfile may break it. */
 enum { FENCE_HOLDER_AT, FENCE_LOCK_OWNER_AT, FENCE_FILE_OWNER_AT, FENCE_USERS };

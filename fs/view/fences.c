@@ -99,20 +99,27 @@ uint32_t view__use_fence(struct requests *requests, const struct fence *wanted)
     return row;
 }
 
-void view__note_closer(struct requests *requests, uint64_t handle, uint32_t pid)
+static void note_closer(struct requests *requests, enum fence_kind kind, uint64_t handle,
+                        uint32_t pid)
 {
     const struct fence like = {
-        .kind = FENCE_LOCKER, .handle = handle, .processes[FENCE_LOCKER_AT].pid = pid};
+        .kind = kind, .handle = handle, .processes[FENCE_LOCKER_AT].pid = pid};
     uint32_t row = index_first(&requests->fences.by_key, key_of(&like));
     for (; row; row = index_next(&requests->fences.by_key, row)) {
         struct fence_record *record = view__fence_at(requests, row);
         struct fence *fence = &record->fence;
-        if (fence->handle != handle || fence->kind != FENCE_LOCKER || locker_of(fence).pid != pid ||
+        if (fence->handle != handle || fence->kind != kind || locker_of(fence).pid != pid ||
             !record->uses || fence->cause)
             continue;
         fence->processes[FENCE_CLOSER_AT] = locker_of(fence);
         publish(requests, row);
     }
+}
+
+void view__note_closer(struct requests *requests, uint64_t handle, uint32_t pid)
+{
+    note_closer(requests, FENCE_OPEN_FILE, handle, pid);
+    note_closer(requests, FENCE_LOCKER, handle, pid);
 }
 
 uint32_t view__lockfile_fence(const struct requests *requests, uint64_t key)

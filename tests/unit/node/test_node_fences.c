@@ -225,7 +225,9 @@ static uint32_t closer_after(struct nodes *nodes, const struct nodes_file *file,
                                        .inode = file->inode,
                                        .handle = file->handle,
                                        .fcntl.owner = 1000 + pid};
-    nodes_answer(nodes, N, nodes_ask(nodes, N, flush, pid));
+    const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &flush);
+    if (needs.closer_pid || needs.slot_for_flush)
+        nodes_answer(nodes, N, nodes_ask(nodes, N, flush, pid));
     return nodes_fence(nodes, N, HOLDER)->processes[FENCE_CLOSER_AT].pid;
 }
 
@@ -237,6 +239,11 @@ static void test_closer(void)
               "a close by another process leaves an fcntl lock to its locker");
     tap_equal(closer_after(nodes, &file, HOLDER), HOLDER,
               "a fence shows that an fcntl lock has outlasted its locker's close");
+    nodes_close(nodes);
+
+    nodes = begin(CLAIM_FLOCK, &file);
+    tap_ok(!closer_after(nodes, &file, WAITER) && closer_after(nodes, &file, HOLDER) == HOLDER,
+           "the fence of a flock shows whether its locker has closed the file");
     nodes_close(nodes);
 }
 

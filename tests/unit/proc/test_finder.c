@@ -296,6 +296,20 @@ static void mapping_holder_and_reader(void)
 {
     CHILD('r', opens(OTHER); maps(OTHER); CHILD('x', stay()));
     CHILD('A', takes(HOLDER); maps(HOLDER));
+    shared->fence.processes[FENCE_CLOSER_AT] = shared->ids['A'];
+}
+
+/* The fence has no closer, as if the descriptor were still open where /proc does not show it. */
+static void invisible_descriptor(void)
+{
+    CHILD('A', takes(HOLDER); closes(HOLDER); CHILD('B', stay()));
+    CHILD('w', takes(OTHER));
+}
+
+static void locker_has_closed(void)
+{
+    CHILD('l', takes(HOLDER); closes(HOLDER));
+    shared->fence.processes[FENCE_CLOSER_AT] = shared->ids['l'];
 }
 
 static void paths(void)
@@ -559,7 +573,8 @@ static void set_scene(void (*scene)(void))
         continue;
     memset(shared, 0, sizeof *shared);
     must(stat(path, &file) == 0 && proc_read_stat(1, &first) == 0);
-    place = (struct finder_mount){file.st_dev, shared->files, ROWS, false};
+    place =
+        (struct finder_mount){.device = file.st_dev, .files = shared->files, .file_count = ROWS};
     shared->ids['1'] = (struct process_id){1, first.process.start};
     shared->fence = (struct fence){.kind = FENCE_OPEN_FILE, .inode = file.st_ino};
     BRIEFLY(CHILD('s', setsid(); scene()));
@@ -732,6 +747,20 @@ static void test_many_locks(void)
     tap_equal(count_paused(many, FENCE_PAUSE), MANY_FILES,
               "a process with more locks than the limit of descriptors is paused for each of them");
     free(many);
+}
+
+static void test_last_resort(void)
+{
+    tap_ok(is_fenced(invisible_descriptor), "the locker is stopped if no descriptor is found");
+    tap_ok(is_fenced(locker_has_closed), "a locker that has closed the file is spared");
+    set_scene(invisible_descriptor);
+    place.has_ended = true;
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && job_is('r'),
+           "the locker is spared if no daemon could have seen it close the file");
+    set_scene(invisible_descriptor);
+    shared->files[HOLDER].handle = 0;
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && job_is('r'),
+           "the locker is spared if the file is no longer open");
 }
 
 static void nested_locks(void)
@@ -1017,6 +1046,7 @@ int main(void)
     test_scenes();
     test_newcomers();
     test_many_locks();
+    test_last_resort();
     test_two_jobs();
     test_changes();
     test_signals();
