@@ -72,8 +72,9 @@ static void add_event(struct text *line, const struct history_event *event)
         text_number(line, head->uid);
     }
     add_word(line, "cause",
-             head->type == EVENT_KILLED ? fence_cause_name(head->cause)
-                                        : event_cause_name(head->cause));
+             head->type == EVENT_KILLED   ? fence_cause_name(head->cause)
+             : head->type == EVENT_SPARED ? fence_spared_name(head->cause)
+                                          : event_cause_name(head->cause));
     add_positive(line, "since", head->since_ms);
     text_string(line, "\n");
 }

@@ -29,15 +29,6 @@ enum finder_state {
     FINDER_KILLED,
 };
 
-/* Why a process is left out of a job. */
-enum finder_spared {
-    SPARED_NOT = 0,
-    SPARED_RIGHTS, /* one of the fence's users may not signal it */
-    SPARED_SHELL,  /* an interactive shell, or a terminal server such as tmux */
-    SPARED_SYSTEM, /* lockfsd, or process 1 */
-    SPARED_HIDDEN, /* /proc does not show it */
-};
-
 struct finder_job {
     /* The caller fills in these two. */
     struct fence fence;
@@ -47,7 +38,7 @@ struct finder_job {
     uint32_t count; /* of the job's processes; the killed ones stay counted */
     uint32_t named; /* the first of them, holders before their descendants */
     struct process processes[LIMIT_FENCE_NAMED];
-    enum finder_spared why_spared;
+    enum fence_spared why_spared;
     struct process spared; /* the first process that was left out */
 };
 

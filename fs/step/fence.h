@@ -105,6 +105,20 @@ enum fence_verdict fence_verdict(const struct fence *fence, const struct fence_t
 const char *fence_cause_name(enum fence_cause cause);
 const char *fence_cause_text(enum fence_cause cause);
 
+/* Why a process is left out of a job. These numbers are stored in the history. */
+enum fence_spared {
+    SPARED_NOT = 0,
+    SPARED_RIGHTS,    /* one of the fence's users may not signal it */
+    SPARED_SHELL,     /* an interactive shell, or a terminal server such as tmux */
+    SPARED_SYSTEM,    /* lockfsd, or process 1 */
+    SPARED_HIDDEN,    /* /proc does not show it */
+    SPARED_NOT_FOUND, /* the job has no process at all */
+};
+
+/* The reason as one word, and as a clause for messages. */
+const char *fence_spared_name(enum fence_spared why);
+const char *fence_spared_text(enum fence_spared why);
+
 enum fence_outcome {
     FENCE_PAUSED = 1, /* no process of the job can run; with a `count` of 0, none was found */
     FENCE_RESUMED,
@@ -120,6 +134,8 @@ struct fence_report {
     /* The first of them, holders before their descendants: at most LIMIT_FENCE_NAMED. */
     uint32_t named;
     struct process processes[LIMIT_FENCE_NAMED];
+    enum fence_spared why_spared;
+    struct process spared; /* the first process that was left out; a pid of 0: none */
 };
 
 #endif

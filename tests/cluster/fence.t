@@ -261,6 +261,8 @@ def check_dispatcher(node, other):
         t.same((break_lock(other, main.name).returncode, main.state()), (0, "runs"),
                "the break of a %s job's lockfile spares the main script" % name)
         t.ok(t.comes_true(lambda: f.state(node, job) == "ended"), "the %s job does not outlive the break" % name)
+    t.ok(t.comes_true(lambda: "stale.lock: stopped nobody: no process of the holder was found" in node.log()),
+         "the log says that no holder was found")
 
 
 def check_presumed(node, other):

@@ -320,6 +320,8 @@ static void choose_family(struct forger *forger, struct target *target, struct c
         command->fenced =
             (struct fenced_command){.is_killed = one_in(forger, 2),
                                     .cause = (uint8_t)near(forger, 3),
+                                    .why_spared = (uint8_t)near(forger, 3),
+                                    .spared_comm = {"\"\377", forger_choose(forger, 3)},
                                     .paused_ms = (uint32_t)near(forger, 0),
                                     .time_ms = (int64_t)near(forger, 0),
                                     .path = {"/a\n", 1 + forger_choose(forger, 4)},

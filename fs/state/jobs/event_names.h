@@ -24,6 +24,7 @@ enum event_type {
     EVENT_FORGOT,
     EVENT_KILLED,
     EVENT_RESUMED,
+    EVENT_SPARED,
     EVENT_TYPES,
 };
 

@@ -58,7 +58,7 @@ struct history_head {
     uint32_t pid;
     uint32_t bytes;  /* of the whole event */
     uint8_t type;    /* enum event_type */
-    uint8_t cause;   /* enum effect_cause; for EVENT_KILLED, enum fence_cause */
+    uint8_t cause;   /* enum effect_cause; of a kill enum fence_cause or enum fence_spared */
     uint8_t mode;    /* enum history_mode */
     uint8_t has_uid; /* `uid` is that of a holder */
 };

@@ -234,7 +234,8 @@ static bool decode(struct span bytes, struct history_event *ret_event)
         head->mode >= HISTORY_MODES)
         return false;
     /* The cause of a kill is whatever its node has reported. */
-    if (head->type != EVENT_KILLED && head->cause && !event_cause_name(head->cause))
+    if (head->type != EVENT_KILLED && head->type != EVENT_SPARED && head->cause &&
+        !event_cause_name(head->cause))
         return false;
     size_t at = sizeof *head;
     while (at + HISTORY_TEXT_HEAD_BYTES <= head->bytes) {

@@ -75,6 +75,32 @@ static void test_kill_during_cut(void)
     nodes_close(nodes);
 }
 
+static void test_spared(void)
+{
+    struct fence_report report;
+    struct nodes *nodes = begin("l", &report);
+    report.why_spared = SPARED_SHELL;
+    report.spared = (struct process){6, 1, "bash"};
+    tell(nodes, &report, FENCE_KILLED);
+    report = (struct fence_report){.fence = report.fence, .why_spared = SPARED_NOT_FOUND};
+    report.fence.id++;
+    tell(nodes, &report, FENCE_PAUSED);
+    tell(nodes, &report, FENCE_KILLED);
+    nodes_run(nodes, 1000);
+    tell(nodes, &report, FENCE_KILLED);
+    nodes_run(nodes, 1000);
+    tap_equal(count_in(nodes, C, "history",
+                       "event=spared path=/l file=x node=2 command=bash pid=6 uid=0 cause=shell"),
+              1, "the history names a process that a kill has spared");
+    tap_equal(
+        count_in(nodes, C, "history", "event=spared path=/l file=x node=2 uid=0 cause=not_found"),
+        1, "the history says once that no holder was found");
+    tap_ok(count_in(nodes, C, "history", "event=killed") == 1 &&
+               count_in(nodes, C, "metrics", "kills_total{cause=\"lost\"} 1\n"),
+           "only the job with processes counts as killed");
+    nodes_close(nodes);
+}
+
 static void test_pauses(void)
 {
     struct fence_report report;
@@ -158,6 +184,7 @@ static void test_drain(void)
 int main(void)
 {
     test_kill_during_cut();
+    test_spared();
     test_pauses();
     test_greedy_user();
     test_long_path();
