@@ -122,6 +122,22 @@ void record_print_json(struct json *json, const struct fields *fields)
     }
 }
 
+const char *record_spared_text(const char *cause)
+{
+    static const char *const texts[][2] = {
+        {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
+        {"shell", "it is an interactive shell or a terminal server"},
+        {"system", "it is lockfsd or process 1"},
+        {"hidden", "/proc hides it from lockfsd (hidepid)"},
+        {"not_found", "no process of the holder was found"}};
+
+    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
+        if (strcmp(cause, texts[i][0]) == 0)
+            return texts[i][1];
+    }
+    return cause;
+}
+
 int record_file_read(const char *mount, const char *name, const char *request, char **ret_text)
 {
     const struct control_path path = control_file_path(mount, name);

@@ -33,6 +33,9 @@ int64_t record_number(const struct fields *fields, const char *key, int64_t abse
 /* Adds all keys but `kind` to an open object, and the name of the user beside each uid. */
 void record_print_json(struct json *json, const struct fields *fields);
 
+/* The `cause` of the event "spared" in words. One that is not known is returned as it is. */
+const char *record_spared_text(const char *cause);
+
 /* Reads `.lockfs/NAME` of a mount, after writing `request` to it unless that is NULL. The caller
  * frees the text. Returns 0 or a negative errno. */
 int record_file_read(const char *mount, const char *name, const char *request, char **ret_text);

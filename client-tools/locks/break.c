@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "break_report.h"
 #include "client-tools/control/lock_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
@@ -50,8 +51,9 @@ const struct syntax break_syntax = {
              "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
              "not notice at once: only a resource that compares tokens is safe from\n"
              "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
-             "Where fencing is on, they are killed first. A lockfile that is not fenced, or a\n"
-             "lock of 'lockfs lock', ends at once, and nobody is told.\n"
+             "Where fencing is on, they are killed first, and this command names them.\n"
+             "A lockfile that is not fenced, or a lock of 'lockfs lock', ends at once, and\n"
+             "nobody is told.\n"
              "A file that nobody holds is removed if it is empty, as after flock; else use rm.\n"
              "If a holder's machine does not answer, the lock is free only after its TTL and\n"
              "delay. This command waits if that is a minute at most, and says how long it is.\n",
@@ -82,6 +84,8 @@ struct breaking {
     int holders;
     uint64_t *tokens; /* in ascending order, as `holders` lists them */
     size_t count;
+    size_t manual_count; /* so many of them have no process */
+    struct break_report report;
     uint64_t lockfile; /* the inode number of a revoked lockfile; 0: none */
     uint64_t ttl_ms;   /* the longest of their TTLs */
     bool is_delayed;
@@ -121,9 +125,14 @@ static int take_away(int argc, char *argv[], bool force)
         lock_path_refuse_many(options.path, &breaking.lock_path, &failure) != 0)
         return failure_print(&failure);
     int error = revoke_claims(&breaking);
+    break_report_revoked(&breaking.report);
     if (error == 0 && options.dead)
         error = end_as_dead(&breaking);
     code = error == 0 ? wait_for_end(&breaking) : print_error(&breaking, error);
+    if (error == 0 && code == 0)
+        break_report_print(&breaking.report,
+                           breaking.count - breaking.manual_count + (breaking.lockfile != 0),
+                           breaking.tokens, breaking.count);
     if (breaking.holders >= 0)
         close(breaking.holders);
     free(breaking.tokens);
@@ -253,6 +262,8 @@ static int revoke_claims(struct breaking *breaking)
     int error = rows_read(&breaking->lock_path, "holders", &rows);
     if (error != 0)
         return error;
+    if (rows.count > 0)
+        break_report_begin(breaking->options->path, &breaking->lock_path, &breaking->report);
     breaking->tokens = calloc(rows.count + 1, sizeof *breaking->tokens);
     if (breaking->tokens == NULL)
         error = -ENOMEM;
@@ -267,6 +278,7 @@ static int revoke_claims(struct breaking *breaking)
         error = revoke_claim(breaking, token);
         if (error == 0) {
             breaking->tokens[breaking->count++] = token;
+            breaking->manual_count += row_is_manual(&rows.rows[i]);
             print_revoked(breaking, &rows.rows[i]);
         } else if (error == -ENODATA) {
             error = 0;

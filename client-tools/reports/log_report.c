@@ -213,11 +213,6 @@ static const char *in_words(const char *value)
         {"untraceable", "the lock was in doubt, and it could not be paused"},
         {"crash", "the lock ended with its daemon"},
         {"fencer", "the lock was in doubt, and the fencer of its daemon died"},
-        {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
-        {"shell", "it is an interactive shell or a terminal server"},
-        {"system", "it is lockfsd or process 1"},
-        {"hidden", "/proc hides it from lockfsd (hidepid)"},
-        {"not_found", "no process of the holder was found"},
         {"invited", "invitation made"},
         {"uninvited", "invitation revoked"},
         {"leaves", "begins to leave"},
@@ -230,7 +225,7 @@ static const char *in_words(const char *value)
         if (strcmp(value, texts[i][0]) == 0)
             return texts[i][1];
     }
-    return value;
+    return record_spared_text(value);
 }
 
 /* The text of a phrase or of a key, which may be in `words`. It is empty if it is not known. */

@@ -102,7 +102,10 @@ def not_stopped(node, other):
         t.same((shown["count"], shown["why"]), (0, why), "status gives the reason '%s' for stopping nobody" % why)
     t.ok("would stop nobody; it spares flock" in tool(node, "status", node.path("rights")),
          "status names the holder that is spared")
-    tool(node, "break", node.path("rights"))
+    t.ok(re.search(r"rights: spared flock\[\d+\] on .*may not signal", tool(other, "break", other.path("rights"))),
+         "lockfs break names a holder that is spared")
+    t.ok(re.search(r"SPARED +rights.*flock.*was not killed", tool(other, "log", other.mount)),
+         "lockfs log names a holder that is spared")
     t.ok(t.comes_true(lambda: re.search(r"rights/x: spared process \d+ \(flock\).*may not signal", node.log())),
          "the log names a holder that runs on without its lock")
 
@@ -126,9 +129,11 @@ def is_stopped_before(job, node):
 def check_break(node, other):
     job = f.Job(node, "broken")
     waiter = other.agent().begin("flock_file", other.path(job.name), t.EXCLUSIVE)
-    other.agent().begin("shell", "%s/lockfs break %s" % (t.BUILD, other.path(job.name)))
+    breaker = other.eye().begin("shell", "%s/lockfs break %s" % (t.BUILD, other.path(job.name)))
     waiter.finish()
     granted = time.monotonic()
+    t.ok(re.search(r"broken: killed flock\[\d+\],python\S*\[%d\] on " % job.pid, breaker.finish().stderr),
+         "lockfs break names the processes that it has killed")
     t.ok(f.become("ended", job) and job.worked_at() < granted, "a break kills the job before the waiter gets the lock")
     t.ok(job.is_reported("killed", "broken"), "the journal names the process, the lock and the break")
 
@@ -258,8 +263,11 @@ def check_dispatcher(node, other):
         main = f.Job(node, "files/%s.lock" % name, script % rest)
         job = int(t.cat(main.notes + ".job"))
         t.wait_until(lambda: exists(other, main.name) and other.cat(main.name))
-        t.same((break_lock(other, main.name).returncode, main.state()), (0, "runs"),
+        result = break_lock(other, main.name)
+        t.same((result.returncode, main.state()), (0, "runs"),
                "the break of a %s job's lockfile spares the main script" % name)
+        t.ok(("killed nobody" if name == "stale" else "[%d]" % job) in result.stderr,
+             "lockfs break says what became of the %s job" % name)
         t.ok(t.comes_true(lambda: f.state(node, job) == "ended"), "the %s job does not outlive the break" % name)
     t.ok(t.comes_true(lambda: "stale.lock: stopped nobody: no process of the holder was found" in node.log()),
          "the log says that no holder was found")

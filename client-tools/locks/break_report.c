@@ -1,0 +1,124 @@
+/* See break_report.h. */
+#include "break_report.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/record_lines.h"
+#include "client-tools/control/settings.h"
+
+/* The end of a killed process can free the lock before its node has logged the kill. A holder that
+ * is not fenced, or that `lockfs run` ends, is never reported, so the wait must be short. */
+enum { WAIT_MS = 1000, PAUSE_MS = 20 };
+
+static const struct record_kind kinds[] = {{"event", {"seq", "event"}}, {0}};
+
+/* Returns the events after the last one that was read, or NULL. The caller frees the text. */
+static char *read_news(const struct break_report *report)
+{
+    char request[32];
+    char *text;
+
+    snprintf(request, sizeof request, "after %" PRIu64 "\n", report->seq);
+    return record_file_read(report->where.mount, "history", request, &text) == 0 ? text : NULL;
+}
+
+static bool next_event(struct break_report *report, struct record_lines *lines,
+                       struct fields *ret_event)
+{
+    return record_lines_next(lines, ret_event) && fields_number(ret_event, "seq", &report->seq);
+}
+
+void break_report_begin(const char *name, const struct lock_path *lock_path,
+                        struct break_report *ret_report)
+{
+    struct failure failure = {.code = 0};
+    struct fields event;
+    char path[PATH_MAX];
+
+    *ret_report = (struct break_report){.name = NULL};
+    if (!setting_may_fence(lock_path) ||
+        !lock_path_join(lock_path, lock_path->file, path, sizeof path) ||
+        mount_path_find(NULL, path, &ret_report->where, &failure) != 0)
+        return;
+    char *text = read_news(ret_report);
+    for (struct record_lines lines = {.rest = text, .kinds = kinds};
+         next_event(ret_report, &lines, &event);)
+        continue;
+    ret_report->name = text != NULL ? name : NULL;
+    ret_report->began_ms = now_ms();
+    free(text);
+}
+
+/* A slow cluster takes about as long to log the report as it has taken to log the revocation. */
+void break_report_revoked(struct break_report *report)
+{
+    report->wait_ms = WAIT_MS + 2 * (now_ms() - report->began_ms);
+}
+
+static bool is_about_path(const struct break_report *report, const struct fields *event)
+{
+    const char *path = fields_text(event, "path", "");
+    char whole[2 * PATH_MAX];
+
+    snprintf(whole, sizeof whole, "%s/%s", path, fields_text(event, "file", ""));
+    return strcmp(report->where.path, path) == 0 || strcmp(report->where.path, whole) == 0;
+}
+
+static bool is_among(uint64_t token, const uint64_t *tokens, size_t count)
+{
+    while (count > 0 && tokens[count - 1] != token)
+        count--;
+    return count > 0;
+}
+
+static void print_event(const struct break_report *report, const struct fields *event)
+{
+    const char *node = fields_text(event, "node", "its node");
+    const char *why = record_spared_text(fields_text(event, "cause", ""));
+    char words[1024];
+
+    if (fields_has(event, "event", "killed"))
+        snprintf(words, sizeof words, "killed %s on %s", fields_text(event, "processes", ""), node);
+    else if (fields_has(event, "cause", "not_found"))
+        snprintf(words, sizeof words, "killed nobody on %s: %s", node, why);
+    else
+        snprintf(words, sizeof words, "spared %s[%s] on %s: %s", fields_text(event, "command", ""),
+                 fields_text(event, "pid", ""), node, why);
+    /* A process chooses its own name, which must not control the terminal. */
+    for (char *c = words; *c != '\0'; c += printable_length(c))
+        if (printable_length(c) == 0)
+            *c = '?';
+    print_message("%s: %s", report->name, words);
+}
+
+void break_report_print(struct break_report *report, size_t holders, const uint64_t *tokens,
+                        size_t token_count)
+{
+    const int64_t end_ms = now_ms() + report->wait_ms;
+    uint64_t last_token = UINT64_MAX;
+    size_t reported = 0;
+    struct fields event;
+
+    for (char *text; report->name != NULL && holders > 0 && (text = read_news(report)) != NULL;) {
+        for (struct record_lines lines = {.rest = text, .kinds = kinds};
+             next_event(report, &lines, &event);) {
+            uint64_t token = 0;
+            fields_number(&event, "token", &token);
+            if (word_position(fields_text(&event, "event", ""), "killed spared") == 0 ||
+                !(is_about_path(report, &event) || is_among(token, tokens, token_count)))
+                continue;
+            print_event(report, &event);
+            reported += token != last_token; /* one kill can have both events */
+            last_token = token;
+        }
+        free(text);
+        if (reported >= holders || now_ms() >= end_ms)
+            return;
+        poll(NULL, 0, PAUSE_MS);
+    }
+}
