@@ -445,7 +445,10 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         .is_standby = options->standby,
         .waits_for_all = options->standby || options->wait_all,
         .manual = options->manual,
-        .grace_ms = options->grace_ms,
+        .grace_ms = options->on_loss == ON_LOSS_STOP && options->grace_ms == GRACE_NOT_GIVEN
+                        ? DEFAULT_GRACE_MS
+                        : options->grace_ms,
+        .on_loss = options->on_loss,
         .ttl_ms = (uint32_t)options->ttl_ms,
     };
     struct timeouts timeouts = timeouts_to_acquire(acquisition);

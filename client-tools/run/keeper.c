@@ -121,6 +121,7 @@ static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request
     struct watch watch = {.socket = 0,
                           .run = parent,
                           .grace_ms = request->grace_ms,
+                          .on_loss = request->on_loss,
                           .kill_ms = INT64_MAX,
                           .note_ms = request->waits_for_all ? 0 : INT64_MAX};
     struct keeper_message grant = {.news = KEEPER_GRANTED};

@@ -8,7 +8,8 @@
  * then: see keeper_lock().
  *
  * Where fencing is on, lockfsd pauses CMD when the lease runs low (rule C30). The keeper does not
- * rely on that, and spares CMD only while /proc shows it paused.
+ * rely on that, and spares CMD only while /proc shows it paused. With `--on-loss stop` the keeper
+ * does not ask for the pause.
  *
  * One keeper holds all the locks of --also. The shortest lease counts, and so does any loss.
  *
@@ -31,10 +32,11 @@ struct keeper {
     size_t pin_count;
 };
 
-/* A --grace of up to 1/KEEPER_GRACE_PARTS of the TTL moves SIGTERM earlier while the lease is not
- * renewed. A failure that lasts a quarter of the TTL then still ends no command. A longer one does
- * not fit into the lease, and changes nothing while the lease is in doubt. */
-#define KEEPER_GRACE_PARTS 3
+/* What happens to CMD when its lease is running out: the option --on-loss. */
+enum on_loss {
+    ON_LOSS_PAUSE, /* lockfsd pauses it; where that fails, the keeper ends it at the last moment */
+    ON_LOSS_STOP,  /* the keeper sends SIGTERM early enough for it to clean up */
+};
 
 struct also_locks {
     const char *paths[KEEPER_ALSO_MAX];
@@ -88,6 +90,7 @@ struct keeper_request {
     bool waits_for_all;  /* the lock is also for those of CMD's processes that leave its group */
     int64_t grace_ms;    /* from SIGTERM to SIGKILL at a loss; negative: the default */
     uint32_t ttl_ms;     /* 0: that of the lock */
+    enum on_loss on_loss;
     const struct lockfs_manual *manual; /* NULL: the claim is for CMD */
 };
 

@@ -17,7 +17,6 @@
 
 #include "client-tools/control/manual.h"
 #include "client-tools/control/settings.h"
-#include "fs/base/text.h"
 #include "keeper_internal.h"
 #include "trust.h"
 
@@ -142,27 +141,6 @@ static int find_lock(struct watch *watch, const struct keeper_request *request,
                     "%s: --slots needs a lock that is a directory of its own%s", request->path,
                     lock_path->file[0] != '\0' ? ", but a file has this name" : "");
     return code != 0 ? code : check_slots(request, lock_path, ret_failure);
-}
-
-/* Returns 0 if the setting cannot be read. */
-static uint64_t ttl_of_lock(const struct lock_path *lock_path)
-{
-    uint64_t ttl_ms;
-    char text[32];
-
-    return setting_read(lock_path, "ttl", text, sizeof text) == 0 &&
-                   text_parse_duration((struct span){text, strlen(text)}, &ttl_ms)
-               ? ttl_ms
-               : 0;
-}
-
-/* If the TTL cannot be read, or is shortened later, term_time_ms() shortens the grace. */
-static bool grace_fits(const struct keeper_request *request, const struct lock_path *lock_path)
-{
-    if (request->grace_ms <= 0)
-        return request->grace_ms == 0;
-    const uint64_t ttl_ms = request->ttl_ms != 0 ? request->ttl_ms : ttl_of_lock(lock_path);
-    return ttl_ms == 0 || request->grace_ms <= (int64_t)ttl_ms / KEEPER_GRACE_PARTS;
 }
 
 static _Noreturn void fail_to_acquire(const struct watch *watch, const char *path, int error)
@@ -592,8 +570,6 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
         (request->manual != NULL && name_manual(watch, request, &message.failure) != 0) ||
         schedule_plan(&watch->schedule, &message.job, &message.failure) != 0)
         message.news = KEEPER_FAILED;
-    else
-        watch->grace_fits = grace_fits(request, &watch->lock_path);
     message.new_lock = watch->new_lock;
     const bool is_named = request->manual != NULL && message.news != KEEPER_FAILED;
     message.lock_path = is_named ? watch->manual_lock_path : watch->lock_path;

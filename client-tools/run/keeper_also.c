@@ -88,7 +88,6 @@ void keeper__find_all(struct watch *watch, const struct keeper_request *request)
             member->request.schedule = request->schedule->has_period ? &beside_job : &no_job;
         }
         keeper__find(member->watch, &member->request);
-        watch->grace_fits = watch->grace_fits && member->watch->grace_fits;
         member->watch->lock = take_file(watch->socket);
     }
 }

@@ -59,8 +59,8 @@ struct watch {
     struct order release;              /* has no type if `run` has died */
     struct lock_path manual_lock_path; /* `lock_path` with the file of the manual claim */
     struct lock_summary new_lock;
+    enum on_loss on_loss;
     bool may_pause;  /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
-    bool grace_fits; /* see KEEPER_GRACE_PARTS; false without --grace */
     bool makes_lock; /* a missing directory is made */
 };
 

@@ -94,6 +94,19 @@ static bool take_max_time(const char *option, const char *value, void *target)
     return parse_at_least(option, value, 1, &options->max_ms);
 }
 
+static bool take_on_loss(const char *option, const char *value, void *target)
+{
+    struct options *options = target;
+
+    if (strcmp(value, "pause") == 0)
+        options->on_loss = ON_LOSS_PAUSE;
+    else if (strcmp(value, "stop") == 0)
+        options->on_loss = ON_LOSS_STOP;
+    else
+        return option_refuse(option, value, "is neither pause nor stop");
+    return true;
+}
+
 static bool take_ttl(const char *option, const char *value, void *target)
 {
     struct options *options = target;
@@ -191,6 +204,8 @@ static const struct option_row option_rows[] = {
      .take = take_max_time, .heading = "Holding it:"},
     {"grace", 0, "TIME", "from SIGTERM to SIGKILL (default 10s; less at a loss)",
      SETS_DURATION(struct options, grace_ms)},
+    {"on-loss", 0, "ACTION", "in an outage: pause (default), or stop with SIGTERM",
+     .take = take_on_loss, .choices = "pause|stop"},
     {"wait-all", 0, NULL, "hold the lock for COMMAND's background processes, too",
      SETS_FLAG(struct options, wait_all)},
     {"ttl", 0, "TIME", "if this machine dies, the lock is free after so long", .take = take_ttl},

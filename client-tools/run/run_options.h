@@ -14,6 +14,8 @@ enum wait_limit {
 };
 
 #define GRACE_NOT_GIVEN (-1)
+/* From SIGTERM to SIGKILL without --grace: while the lock is held, and with `--on-loss stop`. */
+#define DEFAULT_GRACE_MS 10000
 
 struct options {
     const char *lock;
@@ -29,6 +31,7 @@ struct options {
     bool wait_all;
     bool any_owner;
     bool standby;
+    enum on_loss on_loss;
     int64_t retry_ms; /* 0: do not retry */
     int64_t max_ms;   /* 0: the command may run for ever */
     int64_t grace_ms; /* or GRACE_NOT_GIVEN */

@@ -99,6 +99,8 @@ def outage(cluster, node):
         "of a job": "$RUN --slots 1 --record $L -c '$WORK; test $(cat $L/token) = $LOCKFS_TOKEN'",
         "of detached processes": DETACHED,
         "with a long --grace": "$RUN --max-time 1h --grace 10s $L $WORK",
+        "with a short --grace": "$RUN --grace 1 $L $WORK",
+        "with --on-loss pause": "$RUN --on-loss pause --grace 0 $L $WORK",
         "with --check": "$RUN --standby --start-up 0 --check-every 1 --check "
                         "'n=$(wc -l <$NOTES); until [ $(wc -l <$NOTES) -gt $n ]; do sleep 0.1; done' $L $WORK",
         "of an ordinary user": USER + "$RUN $L $WORK",
@@ -106,7 +108,7 @@ def outage(cluster, node):
         "of nested runs": "$RUN $L.outer -- $RUN $L $WORK",
         "under flock": "flock $L.outer $RUN $L $WORK"}.items()]
     ended = [Run(node, "an outage " + name, script) for name, script in {
-        "with --grace": "$RUN --grace 1 $L $WORK 0",
+        "with --on-loss stop": "$RUN --on-loss stop $L $WORK 0",
         "under sudo": SUDO % ("", "sleep %d & $WORK 0" % OUTAGE_S),
         "under strace": "strace -fo /dev/null $RUN $L $WORK 0"}.items()]
     early, signalled = (Run(node, name, "$RUN $L $WORK 0") for name in ("an end in an outage", "a signal in a pause"))
@@ -141,12 +143,26 @@ def cut(cluster, node, other):
             Run(node, "a cut with a long --grace", "$RUN --record --max-time 1h --grace 10s $L $WORK")]
     ending = Run(node, "a cut during a long --grace", "$RUN --max-time 2s --grace 1h $L $WORK")
     t.ok(t.comes_true(lambda: "TERM" in ending.notes()), "--max-time begins a long --grace")
+    cleaning = [Run(node, "a cut with --on-loss stop", "$RUN --on-loss stop $L $WORK 3"),
+                Run(node, "a cut of a standby with --on-loss stop and two locks",
+                    "$RUN --standby --on-loss stop --grace 1h --also $L.also $L $WORK 3")]
+    deaf = Run(node, "a cut with --on-loss stop and no end at SIGTERM", DETACHED.replace("$L", "--on-loss stop --grace 1h $L"))
+    began = time.monotonic()
     cluster.isolate(node)
-    for run in (*runs, ending):
+    everything = (*runs, ending, *cleaning, deaf)
+    for run in everything:
         run.follow(other)
-    for run in (*runs, ending):
+    t.wait_until(lambda: any("TERM" in run.notes() for run in (*cleaning, deaf)))
+    # Renewals that are late on a busy machine make the outage begin earlier, so a tenth is allowed for.
+    t.ok(time.monotonic() - began > TTL_S * 0.4, "--on-loss stop sends no SIGTERM early in an outage")
+    for run in everything:
         run.next.wait()
     cluster.heal()
+    for run in cleaning:
+        run.expect(70, "TERM", "done")
+        run.expect_next()
+    deaf.expect(70, "TERM")
+    deaf.expect_next()
     ending.expect(70, "TERM")
     ending.expect_next()
     for run in runs:

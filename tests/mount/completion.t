@@ -16,9 +16,10 @@ SHELLS = {
 # What is typed, and what the tab key adds.
 CASES = [
     ("lockfs sta", "tus "),
-    ("lockfs run --on", "ce-per "),
+    ("lockfs run --onc", "e-per "),
     ("lockfs run --timeo", "ut "),
     ("lockfs run --once-per w", "eek "),
+    ("lockfs run --on-loss s", "top "),
     ("lockfs run nigh", "tly.lock "),
     ("lockfs run x -- sha256s", "um "),
     ("lockfs create --limit u", "nlimited "),

@@ -613,7 +613,7 @@ def max_time(node):
         result = lockfs("run", *options, "--max-time", "500ms", "--grace", "300ms", lock, "-c", script, **deaf)
         t.same((result.returncode, now() - began >= 0.8, [pid for pid in result.stdout.split() if lives(int(pid))]),
                (124, True, []), "--max-time kills, after --grace, " + name)
-    for option, value in (("--max-time", "0"), ("--max-time", "soon"), ("--grace", "-1")):
+    for option, value in (("--max-time", "0"), ("--max-time", "soon"), ("--grace", "-1"), ("--on-loss", "kill")):
         result = lockfs("run", option, value, lock, "true")
         t.same((result.returncode, option in result.stderr), (64, True),
                "wrong usage exits with 64: %s %s" % (option, value))
@@ -647,9 +647,9 @@ def grace(node):
     long_beats = Beats("long-grace")
     overtime = beater(lock + "-long", long_beats, "TERM", ("--max-time", "2s", "--grace", "1h"))
     t.ok(long_beats.has("TERM") and t.comes_true(lambda: long_beats.last() > long_beats.when("TERM") + TTL_S / 2),
-         "a --grace of more than a third of the TTL applies while the lock is certain")
+         "a long --grace applies while the lock is certain")
     beats = Beats("grace")
-    process = beater(lock, beats, "TERM", ("--grace", "1600ms"))
+    process = beater(lock, beats, "TERM", ("--on-loss", "stop", "--grace", "1h"))
     job = subprocess.Popen([LOCKFS, "run", "--once-per", "3650d", node.path("doubt"), "-c", "echo; read line; true"],
                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     job.stdout.readline()
@@ -662,12 +662,12 @@ def grace(node):
     node.resume()
     t.ok("may run the command again" in said or job.returncode == 70,
          "a job whose success cannot be recorded says so: " + said)
-    t.same(code, 70, "with --grace, a command whose daemon hangs is ended")
-    # Without --grace there are 0.45 seconds between the signals.
-    t.ok(beats.last() - beats.when("TERM") > 0.6, "--grace lets SIGTERM come earlier")
-    t.ok(beats.last() < stopped + TTL_S, "with --grace the command does not outlive the TTL")
+    t.same(code, 70, "with --on-loss stop, a command whose daemon hangs is ended")
+    # Without that option there are 0.45 seconds between the signals.
+    t.ok(beats.last() - beats.when("TERM") > 0.6, "--on-loss stop leaves time to clean up")
+    t.ok(beats.last() < stopped + TTL_S, "with --on-loss stop and a long --grace the command does not outlive the TTL")
     t.ok(t.comes_true(lambda: lockfs("run", "-n", lock, "true").returncode == 0),
-         "the lock is free again after a run with --grace")
+         "the lock is free again after a run with --on-loss stop")
 
 
 def slots(node):
