@@ -58,6 +58,8 @@ enum keeper_news {
     KEEPER_FAILED,     /* `failure`, and `job` if its code is 75: the lock is not acquired */
     KEEPER_ENDLESS,    /* `failure`: the lock is held by a caller of `run`, which waits for it */
     KEEPER_REPLACED,   /* the file was removed or replaced, so its name is not locked */
+    KEEPER_PAUSED,     /* lockfsd has paused CMD */
+    KEEPER_RESUMED,    /* the lease is renewed after a pause, so CMD runs again */
     KEEPER_LOST,       /* `failure`: the lock is lost, and CMD gets SIGTERM */
     KEEPER_KILLED,     /* CMD has been killed */
     KEEPER_UNRECORDED, /* CMD's success may not be recorded */

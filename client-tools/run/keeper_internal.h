@@ -60,8 +60,9 @@ struct watch {
     struct lock_path manual_lock_path; /* `lock_path` with the file of the manual claim */
     struct lock_summary new_lock;
     enum on_loss on_loss;
-    bool may_pause;  /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
-    bool makes_lock; /* a missing directory is made */
+    bool may_pause;         /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
+    bool is_pause_reported; /* the last such message was KEEPER_PAUSED */
+    bool makes_lock;        /* a missing directory is made */
 };
 
 /* The locks that are held during the wait for another one. */

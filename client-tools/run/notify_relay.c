@@ -2,6 +2,7 @@
 #include "notify_relay.h"
 
 #include <stdalign.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -93,8 +94,9 @@ static bool is_trusted(const struct ucred *sender)
     return false;
 }
 
-/* Removes the lines that name a main process. Returns whether there is a line READY=1. */
-static bool filter(char *text)
+/* Notes the status, and removes it if it is hidden. Also removes the lines that name a main
+ * process. Returns whether there is a line READY=1. */
+static bool filter(char *text, struct service_status *status)
 {
     bool is_ready = false;
 
@@ -103,7 +105,11 @@ static bool filter(char *text)
         char *next = text + length + (text[length] == '\n');
         is_ready =
             is_ready || (length == strlen("READY=1") && memcmp(text, "READY=1", length) == 0);
-        if (strncmp(text, "MAINPID", strlen("MAINPID")) == 0)
+        const size_t key = strlen("STATUS=");
+        const bool is_status = strncmp(text, "STATUS=", key) == 0;
+        if (is_status)
+            snprintf(status->text, sizeof status->text, "%.*s", (int)(length - key), text + key);
+        if ((is_status && status->is_hidden) || strncmp(text, "MAINPID", strlen("MAINPID")) == 0)
             memmove(text, next, strlen(next) + 1);
         else
             text = next;
@@ -123,14 +129,14 @@ static void send_on(const struct message *message)
     } while (sent < message->files_count);
 }
 
-bool notify_relay_pass_on(int relay)
+bool notify_relay_pass_on(int relay, struct service_status *status)
 {
     struct message message;
     bool is_ready = false;
 
     for (int i = 0; i < MESSAGES_AT_ONCE && relay >= 0 && receive(relay, &message); i++) {
         if (is_trusted(&message.sender)) {
-            is_ready = filter(message.text) || is_ready;
+            is_ready = filter(message.text, status) || is_ready;
             if (message.text[0] != '\0')
                 send_on(&message);
         }

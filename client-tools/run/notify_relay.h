@@ -9,11 +9,19 @@
 
 #include <stdbool.h>
 
+#include "fs/os/notify.h"
+
+/* The latest STATUS= of a service. */
+struct service_status {
+    char text[DATAGRAM_TEXT_BYTES];
+    bool is_hidden; /* a new one is only noted here, and not passed on */
+};
+
 /* Returns a socket, or -1 if no service manager listens or none can be made. */
 int notify_relay_open(void);
 /* For the process that executes the command: makes NOTIFY_SOCKET name that socket. */
 void notify_relay_export(int relay);
 /* Passes waiting messages on. Returns whether one of them has READY=1. */
-bool notify_relay_pass_on(int relay);
+bool notify_relay_pass_on(int relay, struct service_status *status);
 
 #endif

@@ -8,6 +8,7 @@ import ctypes
 import errno
 import os
 import signal
+import socket
 import struct
 import time
 
@@ -26,6 +27,18 @@ $left = -1;
 $SIG{TERM} = sub { note "TERM"; $left = $ARGV[0] // -1 };
 until (-e "$ENV{NOTES}.end" or $left-- == 0) { note "beat"; select undef, undef, undef, 0.1 }
 note "done";
+"""
+# It reports a status of its own, at its start and again at SIGTERM.
+NOTIFIER = r"""#!/usr/bin/python3
+import os, signal, socket, sys, time
+def report(*_):
+    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"STATUS=serving", "\0" + os.environ["NOTIFY_SOCKET"][1:])
+signal.signal(signal.SIGTERM, report)
+report()
+while not os.path.exists(os.environ["NOTES"] + ".end"):
+    with open(os.environ["NOTES"], "a") as notes:
+        print("beat", file=notes)
+    time.sleep(0.1)
 """
 USER = "setpriv --reuid=65534 --regid=65534 --clear-groups "
 # As under sudo, `lockfs run` may not signal what follows.
@@ -59,6 +72,26 @@ class Run:
         if not t.same((self.process.wait(), set(self.notes()) - {"beat", "next"}), (code, set(notes)),
                       "%s: lockfs run exits with %d, and the command has noted %s" % (self.name, code, list(notes))):
             t.note(t.cat(self.path + ".log"))
+
+
+class Service(Run):
+    """A run with --standby, and the statuses that its service manager gets."""
+
+    def __init__(self, node, name, arguments):
+        path = "%s/%d.socket" % (t.base(), id(self))
+        self.manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        self.manager.bind(path)
+        self.statuses = []
+        super().__init__(node, name, "env NOTIFY_SOCKET=%s $RUN --standby %s" % (path, arguments))
+
+    def last_status(self):
+        while isinstance(message := t.outcome(self.manager.recv, 4096), bytes):
+            self.statuses += [line[len("STATUS="):] for line in message.decode().splitlines() if line.startswith("STATUS=")]
+        return self.statuses[-1]
+
+    def expect_status(self, begin):
+        if not t.ok(t.comes_true(lambda: self.last_status().startswith(begin)), "%s: the status says '%s'" % (self.name, begin)):
+            t.note(str(self.statuses))
 
 
 def lockfs():
@@ -113,6 +146,9 @@ def outage(cluster, node):
         "under strace": "strace -fo /dev/null $RUN $L $WORK 0"}.items()]
     early, signalled = (Run(node, name, "$RUN $L $WORK 0") for name in ("an end in an outage", "a signal in a pause"))
     shell = Run(node, "an outage of an interactive shell", """script -qec "$RUN $L -- bash --norc -ic '$WORK; :'" /dev/null""")
+    plain = Service(node, "an outage of a service", "$L $WORK")
+    notifier = Service(node, "an outage of a service with its own status", "$L $WORK.notifier")
+    stopping = Service(node, "an outage of a service with --on-loss stop", "--on-loss stop $L $WORK.notifier")
     late = Run(node, "--max-time in a pause", "$RUN --max-time %d $L $WORK" % TTL_S)
     for each in cluster:
         cluster.isolate(each)
@@ -124,8 +160,16 @@ def outage(cluster, node):
         c.touch(run.path + ".end")
     time.sleep(OUTAGE_S - TTL_S)
     t.ok([run.notes() for run in (*lasting, signalled)] == before, "no command works after the end of its lease")
+    plain.expect_status("paused")
+    notifier.expect_status("paused")
+    stopping.expect(70)
+    stopping.expect_status("stopping, because")
     cluster.heal()
     cluster.wait_ready()
+    plain.expect_status("active, holds")
+    notifier.expect_status("serving")
+    for run in (plain, notifier):
+        c.touch(run.path + ".end")
     time.sleep(TTL_S / 4)
     for run in (*lasting, shell):
         c.touch(run.path + ".end")
@@ -226,6 +270,7 @@ def without_ptrace(cluster, node):
 def test():
     t.ACTS["forbid_ptrace"] = forbid_ptrace
     t.put(t.base() + "/work", WORK, t.PLAIN)
+    t.put(t.base() + "/work.notifier", NOTIFIER, t.PLAIN)
     cluster = f.cluster("--ttl", str(TTL_S))
     broken(*cluster.followers())
     outage(cluster, cluster.followers()[0])
