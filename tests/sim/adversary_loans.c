@@ -233,6 +233,22 @@ static bool add_learner(struct server *leader)
     return false;
 }
 
+/* L9: a second member goes while the loan of a removed one runs. The leader accepts no second
+ * change before the first is committed, so that member can only go by being replaced with its
+ * clone. */
+static void replace_another(struct server *leader, const struct server *removed)
+{
+    struct sim *sim = leader->sim;
+    const struct raft *raft = sim->kind->get_raft(leader);
+    struct raft_member members[RAFT_MEMBERS_MAX];
+    const size_t count = raft_get_members_at(raft, raft_get_last_index(raft), members);
+    const uint64_t id = members[rng_below(&sim->rng, count)].id;
+
+    if (id != leader->id && id != removed->id)
+        server_post(leader,
+                    (struct item){.type = ITEM_CALL, .call = {.type = CALL_COPIED, .to = id}});
+}
+
 static void strike_borrower(struct server *leader, struct server *borrower)
 {
     struct sim *sim = leader->sim;
@@ -257,6 +273,8 @@ static void strike_borrower(struct server *leader, struct server *borrower)
         break;
     case 5: /* L9 */
         faults_ask_change(leader, RAFT_CHANGE_REMOVE, borrower->id);
+        if (sim->kind == &server_raft)
+            replace_another(leader, borrower);
         break;
     case 6:
         restart_lender(leader, borrower);

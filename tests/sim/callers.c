@@ -30,7 +30,8 @@ void callers_read(struct server *server)
     struct call call = {.type = CALL_READ,
                         .began_us = sim->now_us,
                         .first = ++sim->callers.reads,
-                        .floor = oracle_floor(sim)};
+                        .floor = oracle_floor(sim),
+                        .committed = sim->oracles.commit_max};
 
     server_post(server, (struct item){.type = ITEM_CALL, .call = call});
 }

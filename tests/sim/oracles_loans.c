@@ -4,11 +4,12 @@
  * A server that would answer a read without asking, by the lease or by a loan, waits for every
  * entry that any server has committed. This holds whether or not somebody reads just then. If
  * the loan is keyed, it holds for each key, and for the entries of other servers that change it.
+ * A read that a leader confirms waits for every entry that was committed when the read began.
  *
  * A leader commits what a majority has, unless it waits for a borrower. It does so for no longer
- * than one loan after it has first sent the entry there, or has removed that member. A keyed loan
- * delays only an entry that may change one of its keys. It does so for one loan from when the
- * commit began to wait for it, and for no longer than two after the entry was sent.
+ * than one loan after it has first sent the entry there, or has removed or replaced a member. A
+ * keyed loan delays only an entry that may change one of its keys. It does so for one loan from
+ * when the commit began to wait for it, and for no longer than two after the entry was sent.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -32,6 +33,15 @@ static void check_read_index(const struct server *server)
                  ", but entry %" PRIu64 " is committed",
                  server->id, server_leads(server) ? "its lease" : "a loan", index,
                  sim->oracles.commit_max);
+}
+
+void oracle_read_confirmed(const struct server *server, const struct call *read, uint64_t index)
+{
+    if (index < read->committed && !server->sim->plan.clocks_beyond)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "server %" PRIu64 " confirms a read as of entry %" PRIu64 ", but entry %" PRIu64
+                 " was committed before the read began",
+                 server->id, index, read->committed);
 }
 
 static bool would_read_change(const struct server *server, const struct raft_footprint *footprint)
@@ -126,7 +136,8 @@ static bool has_met(const struct server *leader, const struct raft__peer *peer)
         return true;
     for (uint32_t i = 0; i < footprint->count; i++)
         meets = meets || raft->now_ms < raft__key_lent_until_ms(raft, peer, footprint->keys[i]);
-    if (meets && footprint->known_to != peer->member.id)
+    if (meets &&
+        (footprint->known_to != peer->member.id || footprint->index <= peer->loan.copied_index))
         sim->oracles.sent[to->slot].met_index = footprint->index;
     return sim->oracles.sent[to->slot].met_index == footprint->index;
 }
@@ -172,6 +183,11 @@ static void check_price(struct server *leader)
                  "server %" PRIu64 " does not commit entry %" PRIu64
                  ", although a majority has it, and each borrower has had its time or needs none",
                  leader->id, index);
+}
+
+void oracle_loans_copied(const struct server *server)
+{
+    server->sim->oracles.marks[server->slot].removed_ms = server->now_ms;
 }
 
 void oracle_loans_after_step(struct server *server)

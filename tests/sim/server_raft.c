@@ -285,6 +285,7 @@ static void after_call(struct server *server, const struct call *call, enum raft
         break;
     case CALL_SNAPSHOT:
     case CALL_STOP:
+    case CALL_COPIED:
         break;
     }
 }
@@ -409,6 +410,8 @@ static bool event_of_call(struct server *server, const struct call *call,
         }
         ret_event->type = RAFT_EVENT_READ;
         ret_event->read.id = call->first;
+        /* Borrowers often commit before their leader, whose lease would answer nearly all reads. */
+        ret_event->read.by_round = sim->plan.profile == PROFILE_LOANS && call->first % 8 == 0;
         add_read(own, call);
         own->at_once = true;
         return true;
@@ -426,6 +429,11 @@ static bool event_of_call(struct server *server, const struct call *call,
         return false;
     case CALL_STOP:
         return false;
+    case CALL_COPIED:
+        ret_event->type = RAFT_EVENT_COPIED;
+        ret_event->copied.to = call->to;
+        oracle_loans_copied(server);
+        return true;
     }
     return false;
 }
@@ -913,6 +921,7 @@ static void on_read_ready(struct server *server, uint64_t id, uint64_t index)
         if (own->reads[i].call.first > id || own->reads[i].ready_index != UINT64_MAX)
             continue;
         own->reads[i].ready_index = index;
+        oracle_read_confirmed(server, &own->reads[i].call, index);
         if (own->at_once && own->reads[i].call.first == server->item.call.first)
             server->sim->stats->reads_answered_at_once++;
     }

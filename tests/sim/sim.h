@@ -362,12 +362,14 @@ struct call {
         CALL_CHANGE,
         CALL_TRANSFER,
         CALL_SNAPSHOT,
-        CALL_STOP, /* nodes only */
+        CALL_STOP,   /* nodes only */
+        CALL_COPIED, /* plain Raft servers only: a clone of the server `to` has connected */
     } type;
     uint64_t began_us;
     uint64_t first; /* command of a proposal, id of a read */
     uint32_t count;
-    uint64_t floor; /* the least index that a read must see */
+    uint64_t floor;     /* the least index that a read must see */
+    uint64_t committed; /* the last entry that any server had committed when a read began */
     struct raft_change change;
     uint64_t to;
 };
@@ -1195,6 +1197,9 @@ void oracle_leader_complete(struct server *server, const struct entries *log, ui
 void oracle_send(struct server *server, const struct message *message, const struct entries *log);
 
 /* oracles_loans.c */
+void oracle_read_confirmed(const struct server *server, const struct call *read, uint64_t index);
+/* A clone has taken the place of one of the server's peers. */
+void oracle_loans_copied(const struct server *server);
 void oracle_loans_after_step(struct server *server);
 void oracle_loans_committed(struct sim *sim);
 void oracle_loans_append(struct server *server, const struct raft_message *append);

@@ -59,6 +59,26 @@ static void test_three_voters(void)
     lone_free(lone);
 }
 
+/* The follower that may have committed the entry stays silent, and the other one answers the round
+ * before it has the entry. */
+static void test_read_by_round(void)
+{
+    struct lone *lone = new_leader(3, 3);
+    propose_for(lone, WAITING);
+    lone_persisted(lone);
+    tap_equal(commit_sent(lone, WAITING), 2, "a follower may commit early before a read arrives");
+    lone_step(lone,
+              (struct raft_event){.type = RAFT_EVENT_READ, .read = {.id = 1, .by_round = true}});
+    lone_turn_end(lone);
+    lone_reply(lone, OTHER, 1, lone->raft->round);
+    const struct raft_action *action = lone_action(lone, RAFT_ACTION_READ_READY);
+    tap_ok(action && raft_get_commit(lone->raft) == 1,
+           "a round confirms the read before the leader has committed");
+    tap_equal(action ? action->read_ready.index : 0, 2,
+              "a read that a round confirms waits for the entry that was committed early");
+    lone_free(lone);
+}
+
 static void test_five_voters(void)
 {
     struct lone *lone = new_leader(5, 5);
@@ -111,6 +131,7 @@ static void test_change(void)
 int main(void)
 {
     test_three_voters();
+    test_read_by_round();
     test_five_voters();
     test_learner();
     test_new_term();

@@ -146,6 +146,33 @@ static void test_removal(void)
     lone_free(lone);
 }
 
+/* A member goes by its removal, or because a clone takes its place. */
+static void make_go(struct lone *lone, uint64_t id, bool is_cloned)
+{
+    if (is_cloned)
+        lone_step(lone, (struct raft_event){.type = RAFT_EVENT_COPIED, .copied = {id}});
+    else
+        lone_change(lone, RAFT_CHANGE_REMOVE, id);
+}
+
+/* The first member that goes has a loan, and the second has none. */
+static void test_second_removal(bool is_first_cloned, bool is_second_cloned, const char *what)
+{
+    struct lone *lone = new_leader(2);
+    lend(lone, LEARNER);
+    make_go(lone, LEARNER, is_first_cloned);
+    make_go(lone, LEARNER + 1, is_second_cloned);
+    propose(lone);
+    if (is_first_cloned)
+        acknowledge(lone, LEARNER);
+    pass(lone, LOAN_MS - 1);
+    tap_equal(raft_get_commit(lone->raft), 1,
+              "L9, %s: nothing is committed while the first member's loan runs", what);
+    pass(lone, 1);
+    tap_ok(all_is_committed(lone), "%s: entries are committed when that loan has ended", what);
+    lone_free(lone);
+}
+
 static void test_only_voter(bool learner_answers)
 {
     struct lone *lone = lone_new_of(1, 2);
@@ -354,6 +381,10 @@ int main(void)
     test_transfer();
     test_deposed();
     test_removal();
+    test_second_removal(false, false, "two removals");
+    test_second_removal(false, true, "a removal and a clone");
+    test_second_removal(true, false, "a clone and a removal");
+    test_second_removal(true, true, "two clones");
     test_only_voter(true);
     test_only_voter(false);
     test_count();
