@@ -13,12 +13,12 @@
 #include <time.h>
 
 /* The token of this handle's claim. ESTALE: the claim was lost. ENODATA: this handle never
- * held one, or has released it. */
+ * held one, or has released it. ETIMEDOUT: the lease has run out and the holder is paused, so only
+ * the cluster knows whether the claim is lost. The request has changed nothing; ask again later. */
 #define LOCKFS_IOC_TOKEN _IOR('L', 1, __u64)
 
 /* Milliseconds for which this node still counts the claim of this handle as valid without a message
- * from the cluster. ESTALE and ENODATA as above. Read lockfs_clock_ns() before asking, and count
- * from there. */
+ * from the cluster. Errors as above. Read lockfs_clock_ns() before asking, and count from there. */
 #define LOCKFS_IOC_LEASE _IOR('L', 2, __s64)
 
 /* Send this signal to the calling process when the claim of this handle is lost; 0 cancels. EINVAL:
@@ -29,8 +29,8 @@
 
 /* lockfsd neither pauses nor kills the holders of a handle that has such a signal. With this bit
  * beside the signal, the opener and the locker of the handle only guard a command, and lockfsd does
- * pause and kill the children that the opener has started after the locker. While the claim is in
- * doubt, TOKEN and LEASE fail with EINPROGRESS. EOPNOTSUPP: fencing is off, or cannot pause.
+ * pause and kill the children that the opener has started after the locker.
+ * EOPNOTSUPP: fencing is off, or cannot pause.
  * EINVAL: lockfsd has version 0.9.0. EBUSY instead of ESTALE: the claim is lost, but nobody else
  * gets the lock before this handle is unlocked or the lease that it was promised is over. */
 #define LOCKFS_ON_LOSS_PAUSE 0x100

@@ -8,6 +8,11 @@ import fenced_test as f
 from cluster_test import t
 
 MANNERS = {"flock-%d": f.FLOCK, "signed-%d.lock": f.LOCKFILE, "run-%d": "$LOCKFS run $F -- $WORK"}
+# Only the process that has locked by fcntl is paused. The loop shares its descriptor, and keeps asking for the token.
+MONITORED = """exec 9>$F
+while sleep 0.5; do $LOCKFS token 9 2>>$N.errors; done &
+python3 -c 'import fcntl, os, sys; fcntl.lockf(9, fcntl.LOCK_EX); os.execv(sys.argv[1], sys.argv[1:])' $WORK
+kill $!"""
 
 
 def hold(node):
@@ -26,6 +31,8 @@ def check_outages(cluster):
     first, second = cluster.nodes[:2]
     first.make_unlimited()
     jobs = [f.Job(node, name % node.number, script) for node in cluster for name, script in MANNERS.items()]
+    monitored = f.Job(first, "monitored", MONITORED)
+    jobs.append(monitored)
     agents, tokens = zip(*map(hold, cluster))
     before = [read() for read in tokens]
     for outage_s in 12, 70:
@@ -46,6 +53,7 @@ def check_outages(cluster):
         t.ok(t.outcome(agents[1].finish) != "EINTR", "%d s: the pause interrupts no call on the mount" % outage_s)
         t.same([read() for read in tokens], before, "%d s: the tokens stay" % outage_s)
         cluster.wait_ready()
+    t.ok("no majority" in t.cat(monitored.notes + ".errors"), "a monitor is told that the cluster does not answer")
     t.ok(jobs[0].is_reported("resumed"), "the journal names the resumed process and its lock")
     return [job for job in jobs if ".lock" in job.name]
 

@@ -229,11 +229,8 @@ static void ask_lease(struct server *server, struct worker *worker)
 
     trace_say(sim, server, "worker %llu is promised %llu ms, error %llu", worker->process.pid,
               reply.number, (uint64_t)-callers_error(&reply));
-    if (reply.type != NODE_REPLY_NUMBER) {
-        if (worker->manner != WORKS_GUARDED)
-            oracle_may_kill(server, request.handle);
+    if (reply.type != NODE_REPLY_NUMBER)
         return;
-    }
     sim->stats->leases_promised++;
     if (reply.number > 1) /* the node's clock is rounded down */
         worker->promised_us = sim->now_us + (reply.number - 1) * 1000000000 / sim->plan.rate_max;

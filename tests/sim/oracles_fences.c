@@ -12,7 +12,6 @@
  * The causes are an expiry, a break, the end of the daemon or its fencer, and a job that cannot be
  * paused or whose pause is not reported. A node also gives up a claim in doubt that nobody else may
  * want, and so kills its job, in these cases:
- *  - A caller asks whether the claim is held, and is told ESTALE.
  *  - A snapshot hides whether it has expired or was replaced by a request in flight.
  *  - It shares its handle with a lost claim, or a cancelled conversion may have moved it to one.
  */
@@ -81,13 +80,21 @@ void oracle_works_alone(struct server *server, const struct worker *worker)
 
 /* Causes */
 
-/* A worker whose CREATE is not answered yet is known only by its fence. */
 void oracle_may_kill(struct server *server, uint64_t handle)
 {
     for (unsigned i = 0; i < WORKERS; i++) {
         struct worker *worker = &fencer_of(server)->workers[i];
-        worker->may_be_killed |= handle == 0 || worker_has_handle(worker, handle) ||
-                                 (worker->manner == WORKS_BY_EXCL && worker->step == WORKER_OPENS);
+        worker->may_be_killed |= handle == 0 || worker_has_handle(worker, handle);
+    }
+}
+
+/* A worker whose CREATE is not answered yet does not know its handle, so it is found by its PID. */
+static void may_kill_holders(struct server *server, uint64_t handle, uint32_t pid)
+{
+    oracle_may_kill(server, handle);
+    for (unsigned i = 0; i < WORKERS; i++) {
+        struct worker *worker = &fencer_of(server)->workers[i];
+        worker->may_be_killed |= worker->manner == WORKS_BY_EXCL && worker->process.pid == pid;
     }
 }
 
@@ -131,7 +138,7 @@ void oracle_fences_effect(struct sim *sim, const struct effect *effect)
     if (effect->type == EFFECT_REVOKED ||
         (effect->type == EFFECT_ENDED && effect->cause == CAUSE_EXPIRED &&
          !sim->plan.has_only_outages))
-        oracle_may_kill(server, effect->handle);
+        may_kill_holders(server, effect->handle, effect->process.pid);
     for (unsigned i = 0;
          i < WORKERS && effect->type == EFFECT_ENDED && effect->cause >= CAUSE_FORCED; i++) {
         struct worker *worker = &fencer_of(server)->workers[i];
@@ -185,7 +192,7 @@ static void check_grace(struct server *server, struct fencer_row *row, const str
         row->waited_ms += gap_ms < LIMIT_FENCE_REPORT_MS / 3 ? gap_ms : LIMIT_FENCE_REPORT_MS / 3;
         if ((server->sim->options.takeovers ? now_ms - row->doubted_ms : row->waited_ms) >=
             LIMIT_FENCE_REPORT_MS)
-            oracle_may_kill(server, row->fence.handle);
+            may_kill_holders(server, row->fence.handle, worker->process.pid);
         if (row->waited_ms >= 2 * (uint64_t)LIMIT_FENCE_REPORT_MS &&
             worker->reach == REACH_HIDDEN && row->fence.cause == 0)
             fail(server, worker, "has grace without being paused");

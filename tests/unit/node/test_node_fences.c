@@ -5,7 +5,7 @@
 #include "fs/lockfs.h"
 #include "interleavings.h"
 
-enum { HOLDER = 7, WAITER = 8, OPERATOR = 9, SIGNAL = 10 };
+enum { HOLDER = 7, WAITER = 8, OPERATOR = 9, SIGNAL = 10, SHARER = 11 };
 
 static const char *const kinds[] = {
     [CLAIM_CREATE] = "O_EXCL", [CLAIM_FLOCK] = "flock", [CLAIM_FCNTL] = "fcntl"};
@@ -148,22 +148,81 @@ static void test_next_holder(enum claim_kind kind, bool by_snapshot)
 
 static void test_no_grace(void)
 {
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_FLOCK, &file);
+    cut_from(nodes, N);
+    pause_job(nodes, false);
+    nodes_run(nodes, NODES_TTL_MS / 7);
+    tap_ok(rows_is_lost(nodes, &file) && nodes_at(nodes, N)->losses == 1 &&
+               verdict(nodes) == FENCE_KILL,
+           "a claim in doubt is lost if nobody was paused");
+    nodes_close(nodes);
+}
+
+static uint32_t ask_as_sharer(struct nodes *nodes, const struct nodes_file *file,
+                              struct node_request request)
+{
+    request.inode = file->inode;
+    request.handle = file->handle;
+    return nodes_ask(nodes, N, request, SHARER);
+}
+
+static bool polls_as_lost(struct nodes *nodes, const struct nodes_file *file)
+{
+    const uint32_t slot = ask_as_sharer(nodes, file, (struct node_request){.op = NODE_OP_POLL});
+    return nodes_reply(nodes, N, slot)->number != 0;
+}
+
+/* The calls come from a process that shares the holder's descriptor, but is not paused. */
+static void test_calls_in_doubt(enum claim_kind kind)
+{
     static const struct {
-        const char *why;
-        bool is_found;
-        bool asks;
-    } rows[] = {{"nobody was paused", false, false}, {"a caller asks for its token", true, true}};
-    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        struct nodes_file file;
-        struct nodes *nodes = begin(CLAIM_FLOCK, &file);
-        cut_from(nodes, N);
-        pause_job(nodes, rows[i].is_found);
-        nodes_run(nodes, NODES_TTL_MS / 7);
-        tap_ok((!rows[i].asks || rows_is_lost(nodes, &file)) && nodes_at(nodes, N)->losses == 1 &&
-                   verdict(nodes) == FENCE_KILL,
-               "a claim in doubt is lost if %s", rows[i].why);
-        nodes_close(nodes);
+        const char *name;
+        struct node_request request;
+    } questions[] = {{"TOKEN", {.op = NODE_OP_IOC_TOKEN}},
+                     {"LEASE", {.op = NODE_OP_IOC_LEASE}},
+                     {"SLOT", {.op = NODE_OP_IOC_SLOT}},
+                     {"ON_LOSS", {.op = NODE_OP_IOC_ON_LOSS, .signal.number = SIGNAL}},
+                     {"read", {.op = NODE_OP_READ, .read.size = 1}}};
+    struct nodes_file file;
+    struct nodes *nodes = begin(kind, &file);
+    const uint64_t token = nodes_fence(nodes, N, HOLDER)->token;
+    uint64_t after = 0;
+    cut_from(nodes, A);
+    pause_job(nodes, true);
+    nodes_run(nodes, NODES_TTL_MS);
+    for (size_t i = 0; i < sizeof questions / sizeof *questions; i++)
+        tap_equal(nodes_answer(nodes, N, ask_as_sharer(nodes, &file, questions[i].request)),
+                  -ETIMEDOUT, "%s: %s does not confirm a claim in doubt", kinds[kind],
+                  questions[i].name);
+    tap_ok(!polls_as_lost(nodes, &file), "%s: poll reports no loss", kinds[kind]);
+
+    const struct node_request write = {.op = NODE_OP_WRITE, .write.data = {"x", 1}};
+    uint32_t slot = ask_as_sharer(nodes, &file, write);
+    tap_equal(nodes_wait(nodes, N, slot, 60000), -ETIMEDOUT, "%s: a write times out", kinds[kind]);
+    if (kind != CLAIM_CREATE) {
+        slot = kind == CLAIM_FLOCK
+                   ? nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, SHARER)
+                   : nodes_ask_fcntl(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, HOLDER, SHARER);
+        tap_equal(nodes_wait(nodes, N, slot, 60000), -ETIMEDOUT, "%s: locking again times out",
+                  kinds[kind]);
     }
+    tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &after) && after == token,
+           "%s: the job goes on with its token after all these calls", kinds[kind]);
+    nodes_close(nodes);
+}
+
+static void test_answer_after_doubt(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_FLOCK, &file);
+    cut_from(nodes, N);
+    pause_job(nodes, true);
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_equal(rows_token(nodes, &file), -ETIMEDOUT, "a node that is cut off knows of no expiry");
+    tap_ok(heal(nodes) == FENCE_KILL && rows_is_lost(nodes, &file) && polls_as_lost(nodes, &file),
+           "the calls report the loss once the cluster has answered");
+    nodes_close(nodes);
 }
 
 static void test_stall_before_report(void)
@@ -329,7 +388,7 @@ static void test_guard(void)
     cut_from(nodes, A);
     pause_job(nodes, true);
     nodes_run(nodes, NODES_TTL_MS);
-    tap_ok(rows_token(nodes, &file) == -EINPROGRESS && heal(nodes) == FENCE_RUN &&
+    tap_ok(rows_token(nodes, &file) == -ETIMEDOUT && heal(nodes) == FENCE_RUN &&
                !rows_token(nodes, &file),
            "a guard may ask about a claim in doubt");
     take_away(nodes, FENCE_LOCK_BROKEN);
@@ -348,12 +407,14 @@ int main(void)
         test_outage(kind, 40000);
         test_next_holder(kind, false);
         test_next_holder(kind, true);
+        test_calls_in_doubt(kind);
         test_given_back(kind);
         test_kill_first(kind, FENCE_LOCK_BROKEN);
         test_kill_first(kind, FENCE_DAEMON_STOPS);
     }
     test_long_outage();
     test_no_grace();
+    test_answer_after_doubt();
     test_stall_before_report();
     test_many_fences();
     test_closer();

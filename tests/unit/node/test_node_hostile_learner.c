@@ -553,7 +553,7 @@ static void test_false_leader(void)
         nodes_free(taken);
         nodes_run(scene.nodes, 100);
     }
-    tap_equal(nodes_token(scene.nodes, &scene.held[0], &token), -ESTALE,
+    tap_equal(nodes_token(scene.nodes, &scene.held[0], &token), -ETIMEDOUT,
               "a learner cannot renew the lease of a voter");
     scene_close(&scene);
 }
