@@ -135,10 +135,13 @@ void loop__on_leave(uv_signal_t *handle, int number)
     }
 }
 
-static bool is_renaming(const struct daemon *daemon)
+/* Whether a thread other than the log's is at the disk. If it hung there, the process could not
+ * exit, and no successor would start. */
+static bool uses_disk(const struct daemon *daemon)
 {
     return membership_is_storing(daemon->membership) ||
-           snapshot_writer_is_renaming(daemon->snapshots);
+           snapshot_writer_is_renaming(daemon->snapshots) ||
+           side_writer_is_busy(daemon->side_writer) || daemon->send_queue.first;
 }
 
 /* No lease is renewed between two servers, so the successor must not have to wait for the disk.
@@ -149,11 +152,11 @@ static struct handover finish_writing(struct daemon *daemon)
 {
     supervised_waits_for_disk();
     membership_end_periodic_stores(daemon->membership);
-    while (!daemon->stopping && is_renaming(daemon))
+    while (!daemon->stopping && uses_disk(daemon))
         uv_run(&daemon->loop, UV_RUN_ONCE);
     wal_settle(daemon->wal);
     wal_halt(daemon->wal);
-    while (!daemon->stopping && (is_renaming(daemon) || !wal_is_idle(daemon->wal)))
+    while (!daemon->stopping && (uses_disk(daemon) || !wal_is_idle(daemon->wal)))
         uv_run(&daemon->loop, UV_RUN_ONCE);
     if (daemon->stopping || !membership_is_stored(daemon->membership))
         return (struct handover){.is_durable = false};

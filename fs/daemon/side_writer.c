@@ -148,6 +148,11 @@ void side_writer_add(struct side_writer *self, const struct node_action *action)
     begin(self);
 }
 
+bool side_writer_is_busy(const struct side_writer *self)
+{
+    return self && self->is_writing;
+}
+
 void side_writer_close(struct side_writer *self)
 {
     if (!self)

@@ -24,6 +24,8 @@ int side_writer_open(uv_loop_t *loop, int directory, const char *data,
 /* Queues NODE_ACTION_PROMISE, NODE_ACTION_NOTE_REMOVAL, or one of the two that forget them. */
 void side_writer_add(struct side_writer *self, const struct node_action *action);
 
+bool side_writer_is_busy(const struct side_writer *self); /* NULL is allowed */
+
 /* Writes what is still queued, and waits for that. NULL is allowed. */
 void side_writer_close(struct side_writer *self);
 

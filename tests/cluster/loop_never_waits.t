@@ -94,10 +94,33 @@ def stalled_promises(node):
     t.ok(not os.path.exists(node.data + "/promises"), "a promise that a server has left unwritten protects all claims")
 
 
+def reload_beside_stall(node):
+    """A thread that hangs on a real disk would keep the old server from exiting, and the new one from starting."""
+    agent, fd = hold(node, "reloaded")
+    before = s.starts(node)
+    with stalled(node, "promises"):
+        agent.begin("lease_of", fd)
+        agent.ready(0.5)
+        s.send(node, node.server(), signal.SIGUSR2)
+        t.ok(not agent.ready(1.5) and is_free(node, "free") and s.starts(node) == before,
+             "a server that is told to leave goes on serving while the file of promises hangs")
+    t.ok(t.comes_true(lambda: s.starts(node) > before) and agent.finish() > 0, "the reload completes afterwards")
+
+
+def run_after_stall(node):
+    agent = node.agent()
+    with stalled(node, "promises"):
+        agent.begin("code_and_output", [LOCKFS, "run", "--ttl", "5", "--on-loss", "stop", node.path("late-run"), "sleep", "0.5"])
+        agent.ready(4.5)
+    t.same(agent.finish(), (0, ""), "lockfs run keeps a lock whose promise has taken most of a TTL to write")
+
+
 def stalls():
     node = s.Lone(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=t.base() + "/stall.flag")).start()
     stalled_process(node)
     stalled_promises(node)
+    reload_beside_stall(node)
+    run_after_stall(node)
     t.ok("has hung" not in node.log(), "no server has hung")
 
 
