@@ -206,13 +206,22 @@ bool members_connect(const struct server *one, const struct server *other)
     return true;
 }
 
+/* The voters must accept the new member even before they have heard of its join. It may become the
+ * leader, from which alone a voter that lags can learn of that. */
 static void welcome(struct sim *sim, uint64_t id)
 {
     const struct machine *newest = &sim->oracles.newest;
 
-    for (uint32_t i = 0; i < newest->members_count; i++)
-        if (newest->members[i].voter)
-            store_address(sim, id, server_by_id(sim, newest->members[i].id));
+    for (uint32_t i = 0; i < newest->members_count; i++) {
+        const struct server *voter = server_by_id(sim, newest->members[i].id);
+        if (!newest->members[i].voter || voter == NULL)
+            continue;
+        store_address(sim, id, voter);
+        if (voter->state == SERVER_UP && node_kind_of(voter)->node != NULL &&
+            !node_accepts_stranger(node_kind_of(voter)->node, id))
+            sim_fail(sim, SIM_LIVENESS, "server %" PRIu64 " would refuse the new member %" PRIu64,
+                     voter->id, id);
+    }
 }
 
 /* Records */
