@@ -133,8 +133,7 @@ int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock
         return fail(ret_failure, EXIT_USAGE, "the names of user and node are long: use --holder");
     error = resume_holder(claim, lock_path, name, machine.tags);
     if (error != 0)
-        return fail(ret_failure, exit_code_of(error), "%s: %s", lock_path->directory,
-                    explain(error));
+        return fail_by_errno(ret_failure, lock_path->directory, error);
     return 0;
 }
 

@@ -180,7 +180,7 @@ static int read_lock(const struct lock_path *lock_path, struct lock *lock,
     if (error == 0)
         rows_find_ended(lock_path, &lock->holders);
     if (error != 0)
-        return fail(ret_failure, exit_code_of(-error), "%s: %s", lock->path, explain(-error));
+        return fail_by_errno(ret_failure, lock->path, -error);
     lock->presence = lock_path_presence(lock_path);
     if (is_own_lock && lock->holders.count == 0 && setting_keeps_files(lock_path))
         lock->advice = lock_path_advice(lock_path, true);

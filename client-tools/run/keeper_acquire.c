@@ -87,7 +87,7 @@ static int make_absolute(const char *path, char *ret_path, size_t size, struct f
     char directory[PATH_MAX] = "";
 
     if (path[0] != '/' && getcwd(directory, sizeof directory) == NULL)
-        return fail(ret_failure, exit_code_of(errno), "%s: %s", path, explain(errno));
+        return fail_by_errno(ret_failure, path, errno);
     if (snprintf(ret_path, size, "%s%s%s", directory, path[0] != '/' ? "/" : "", path) >= (int)size)
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", path, explain(ENAMETOOLONG));
     return 0;

@@ -30,11 +30,6 @@ struct walk {
     uid_t administrator;
 };
 
-static int fail_at(const char *path, int error, struct failure *ret_failure)
-{
-    return fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
-}
-
 static bool is_trusted(const struct walk *walk, uid_t owner)
 {
     return owner == 0 || owner == geteuid() || owner == walk->administrator;
@@ -81,7 +76,7 @@ static int step(struct walk *walk, struct failure *ret_failure)
     struct stat status;
 
     if (used + 1 + length >= sizeof walk->done)
-        return fail_at(walk->done, ENAMETOOLONG, ret_failure);
+        return fail_by_errno(ret_failure, walk->done, ENAMETOOLONG);
     if (!is_dots)
         snprintf(walk->done + used, sizeof walk->done - used, "/%.*s", (int)length, name);
     else if (length == 2 && used > 0)
@@ -91,7 +86,7 @@ static int step(struct walk *walk, struct failure *ret_failure)
         return 0;
     const bool is_root = walk->root != NULL && strcmp(walk->done, walk->root) == 0;
     if ((is_root ? stat_by_lookup(AT_FDCWD, walk->done, &status) : lstat(walk->done, &status)) != 0)
-        return fail_at(walk->done, errno, ret_failure);
+        return fail_by_errno(ret_failure, walk->done, errno);
     const bool is_inside = status.st_dev == walk->device;
     if (is_inside && !walk->has_entered)
         walk->administrator = status.st_uid;
@@ -100,7 +95,7 @@ static int step(struct walk *walk, struct failure *ret_failure)
         check_owner(walk, walk->done, status.st_uid, ret_failure) != 0)
         return ret_failure->code;
     const int error = S_ISLNK(status.st_mode) ? follow_link(walk) : 0;
-    return error != 0 ? fail_at(walk->done, error, ret_failure) : 0;
+    return error != 0 ? fail_by_errno(ret_failure, walk->done, error) : 0;
 }
 
 /* Checks the way to the lock's directory, or to the directory of its file. */
@@ -111,12 +106,12 @@ static int check_way(struct walk *walk, const char *path, const struct lock_path
     struct stat lock;
 
     if (stat("/", &root) != 0 || stat_by_lookup(AT_FDCWD, lock_path->directory, &lock) != 0)
-        return fail_at(path, errno, ret_failure);
+        return fail_by_errno(ret_failure, path, errno);
     *walk =
         (struct walk){.trust = walk->trust, .device = lock.st_dev, .administrator = root.st_uid};
     walk->root = lock_path->is_in_root ? lock_path->directory : NULL;
     if (snprintf(walk->rest, sizeof walk->rest, "%s", path) >= (int)sizeof walk->rest)
-        return fail_at(path, ENAMETOOLONG, ret_failure);
+        return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     if (lock_path->file[0] != '\0')
         *strrchr(walk->rest, '/') = '\0';
     while (walk->rest[0] != '\0')
@@ -157,7 +152,7 @@ static int check_file(const struct walk *walk, const char *file, const struct lo
             return 0;
     }
     if (stat_file(file, lock_path, held, &status) != 0)
-        return held < 0 && errno == ENOENT ? 0 : fail_at(file, errno, ret_failure);
+        return held < 0 && errno == ENOENT ? 0 : fail_by_errno(ret_failure, file, errno);
     if (is_trusted(walk, status.st_uid))
         return 0;
     /* Another user's lockfile merely holds the name, and is never locked by `run`. */
@@ -191,12 +186,12 @@ static int check_single_slot(const struct walk *walk, const struct lock_path *lo
     if (lock_path->unlimited)
         return 0;
     if (stat(lock_path->directory, &status) != 0)
-        return fail_at(lock_path->directory, errno, ret_failure);
+        return fail_by_errno(ret_failure, lock_path->directory, errno);
     if (is_trusted(walk, status.st_uid))
         return 0;
     const int error = -setting_read(lock_path, "limit", limit, sizeof limit);
     if (error != 0)
-        return fail_at(lock_path->directory, error, ret_failure);
+        return fail_by_errno(ret_failure, lock_path->directory, error);
     if (strcmp(limit, "1") == 0)
         return 0;
     return fail(ret_failure, EXIT_NO_PERMISSION,
@@ -216,7 +211,7 @@ int trust_check(enum trust trust, const char *path, const struct lock_path *lock
          check_way_in_whole(&walk, path, lock_path, ret_failure) != 0))
         return ret_failure->code;
     if (!lock_path_join(lock_path, lock_path->file, locked, sizeof locked))
-        return fail_at(path, ENAMETOOLONG, ret_failure);
+        return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     /* The way that was checked must be the one that led to the lock. */
     const size_t length = (size_t)(strrchr(locked, '/') - locked);
     if (held >= 0 && (strlen(walk.done) != length || memcmp(walk.done, locked, length) != 0))

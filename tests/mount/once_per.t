@@ -3,6 +3,7 @@
 
 import calendar
 import errno
+import itertools
 import os
 import re
 import signal
@@ -337,6 +338,33 @@ def outages(_):
     t.same((finish(first)[0], len(ends(node, "outage"))), (0, 2), "a run that a stopping daemon has ended is repeated")
 
 
+def outage_at_each_call(node):
+    """The daemon may end between any two calls of a start. Here strace makes one call fail as if it had."""
+    node_path = node.path("files", "interrupted")
+    paths = [word for path in (node.path(), node.path("files"), node_path) for word in ("-P", path)]
+    calls, wrong = 0, []
+    for call in ("newfstatat", "statx", "statfs", "openat", "read", "ioctl", "flock"):
+        for number in itertools.count(1):
+            trace = t.base() + "/trace"
+            start = subprocess.Popen(
+                ["strace", "-f", "-o", trace, *paths, "-e", "inject=?%s:error=ENOTCONN:when=%d" % (call, number),
+                 LOCKFS, "run", "--verbose", *DAY, node_path, "true"],
+                env=dict(os.environ, ASAN_OPTIONS="detect_leaks=0"), text=True, stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT, start_new_session=True)
+            said = next((line for line in start.stdout if "not running" in line), "")
+            if said:
+                os.killpg(start.pid, signal.SIGKILL)
+            finish(start)
+            t.run([LOCKFS, "jobs", "--forget", node_path])
+            if not said and "INJECTED" not in t.cat(trace):
+                break
+            calls += 1
+            # With 70, the call came after the grant, and each attempt has lost its lock.
+            if "tried again" not in said and start.returncode not in (0, 70):
+                wrong.append((call, number, start.returncode, said))
+    t.same((calls > 4, wrong), (True, []), "a start goes on whichever of its calls finds the daemon gone")
+
+
 def record(node):
     machine = Machine()
     job = ("--record", node.path("recorded"))
@@ -471,7 +499,8 @@ def usage(node):
 def test():
     node = t.Node().start()
     for part in (once, expression, names, unreadable_record, early, attempts, pauses, no_repeat, operators,
-                 other_holders, outages, record, zones, zone_of_cron, periods_end, wrong_dates, idle, usage):
+                 other_holders, outages, outage_at_each_call, record, zones, zone_of_cron, periods_end, wrong_dates, idle,
+                 usage):
         t.note(part.__name__)
         part(node)
 
