@@ -2,8 +2,6 @@
  * What each member does in a change of the key: it stores an offered key, and later adopts it.
  * rekey.c describes the protocol.
  */
-#include <string.h>
-
 #include "membership_internal.h"
 
 struct peer_key membership__offer_for(const struct membership *membership, const struct member *to)
@@ -11,7 +9,7 @@ struct peer_key membership__offer_for(const struct membership *membership, const
     const struct peer_key none = {.number = 0};
     struct peer_key offer = membership->rekey.key;
     struct member_view record;
-    if (!offer.number)
+    if (!offer.number || membership->rekey.stage == REKEY_STORES_KEY)
         return none;
     if (to->stored->learner)
         return membership->edge->derive_learner_key(&membership->rekey.key, to->id, &offer) ? offer
@@ -52,61 +50,51 @@ bool membership__has_room_for_key(const struct membership *membership)
     return membership->cluster.keys.count < PEER_KEYS_MAX || spare_offer(membership);
 }
 
-bool membership__take_offer(struct membership *membership, const struct peer_key *key)
+void membership__take_offer(struct membership *membership, const struct peer_key *key)
 {
-    struct peer_keys *keys = &membership->cluster.keys;
-    const struct peer_keys before = *keys;
-    if (key->number <= peer_keys_newest(keys))
-        return false;
+    if (key->number <= peer_keys_newest(&membership->cluster.keys) || membership->next_offer.number)
+        return;
     if (!membership__has_room_for_key(membership)) {
         membership__report(membership, MEMBERSHIP_FREQUENT_WARNING,
                            "there is no room for a new key, since " KEYS_ARE_OPEN);
-        return false;
+        return;
     }
+    membership->next_offer = *key;
+    membership->spare_offer = spare_offer(membership);
+    membership__store_later(membership);
+}
+
+/* The keys have not moved if they are still as many as there can be. */
+void membership__add_next_offer(const struct membership *membership, struct peer_keys *keys)
+{
     if (keys->count == PEER_KEYS_MAX)
-        peer_keys_drop(keys, spare_offer(membership));
-    peer_keys_offer(keys, key);
-    const int error = membership__store(membership);
-    if (error) {
-        membership__report(membership, MEMBERSHIP_WARNING,
-                           "a new key cannot be written to %s/cluster: %s", membership->config.data,
-                           strerror(-error));
-        *keys = before;
-    } else if (!membership->first_offer) {
-        membership->first_offer = key->number;
-    }
-    return !error;
+        peer_keys_drop(keys, membership->spare_offer);
+    peer_keys_offer(keys, &membership->next_offer);
 }
 
-static void use_new_key(const struct membership *membership)
+void membership__offer_stored(struct membership *membership, int error)
 {
-    membership__report(membership, MEMBERSHIP_INFO, "the cluster has a new key");
-    if (membership->peers)
-        membership->edge->key_changed(membership->peers);
-}
-
-bool membership__switch_key(struct membership *membership, uint64_t number)
-{
-    struct peer_keys *keys = &membership->cluster.keys;
-    const struct peer_keys before = *keys;
-    /* Another voter's later key may have replaced this one. */
-    if (!peer_keys_adopt(keys, number))
-        return true;
-    if (membership__store(membership) != 0) {
-        *keys = before;
-        /* A write that has failed may have changed the file all the same. */
-        membership__store_later(membership);
-        return false;
+    if (!error) {
+        membership__add_next_offer(membership, &membership->cluster.keys);
+        if (!membership->first_offer)
+            membership->first_offer = membership->next_offer.number;
     }
-    use_new_key(membership);
-    return true;
+    membership->next_offer = (struct peer_key){.number = 0};
+    if (is_stopping(membership))
+        return;
+    if (membership->rekey.stage == REKEY_STORES_KEY)
+        membership__own_key_stored(membership, error);
+    /* The pings confirm the key, or offer it. */
+    if (!error)
+        membership__ping_all(membership);
 }
 
 void membership__adopt_key(struct membership *membership, uint64_t number)
 {
     if (!peer_keys_adopt(&membership->cluster.keys, number))
         return;
-    if (membership__store(membership) != 0)
-        membership__store_later(membership);
-    use_new_key(membership);
+    membership__store_later(membership);
+    membership__report(membership, MEMBERSHIP_INFO, "the cluster has a new key");
+    if (membership->peers)
+        membership->edge->key_changed(membership->peers);
 }

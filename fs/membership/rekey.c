@@ -37,19 +37,10 @@ static uint64_t newest_key(const struct membership *membership)
     return newest;
 }
 
-static bool store_new_key(struct membership *membership, struct peer_key *ret_key)
-{
-    struct peer_key random;
-    if (membership->edge->random(membership->context, &random, sizeof random) != 0)
-        return false;
-    *ret_key = peer_key_after(newest_key(membership), random);
-    return membership__take_offer(membership, ret_key);
-}
-
 /* Returns NULL if this node can offer a key to all members that are up. */
 static const char *why_not_now(const struct membership *membership)
 {
-    if (membership->rekey.key.number)
+    if (membership->rekey.stage != REKEY_IDLE || membership->next_offer.number)
         return "a new key is being handed out already";
     /* A node that is cut off may not know who votes. */
     const char *problem = node_log_problem(membership->node);
@@ -65,16 +56,36 @@ static const char *why_not_now(const struct membership *membership)
 
 void membership__begin_rekey(struct membership *membership, uint64_t handle)
 {
-    static const struct command withdraw_invitations = {.type = COMMAND_INVITE};
-    struct rekey rekey = {.handle = handle};
+    struct peer_key random;
     membership__follow_all(membership);
     const char *problem = why_not_now(membership);
     if (!problem && !membership__has_room_for_key(membership))
         problem = KEYS_ARE_OPEN;
-    if (!problem && !store_new_key(membership, &rekey.key))
-        problem = "a new key cannot be written to the data directory";
+    if (!problem && membership->edge->random(membership->context, &random, sizeof random) != 0)
+        problem = "there are no random numbers for a new key";
     if (problem) {
         answer_task(membership, handle, true, problem);
+        return;
+    }
+    membership->rekey = (struct rekey){.stage = REKEY_STORES_KEY,
+                                       .key = peer_key_after(newest_key(membership), random),
+                                       .handle = handle};
+    membership__take_offer(membership, &membership->rekey.key);
+}
+
+static void end_rekey(struct membership *membership, bool failed, const char *text)
+{
+    const uint64_t handle = membership->rekey.handle;
+    membership->rekey = (struct rekey){.stage = REKEY_IDLE};
+    if (!is_stopping(membership))
+        answer_task(membership, handle, failed, text);
+}
+
+void membership__own_key_stored(struct membership *membership, int error)
+{
+    static const struct command withdraw_invitations = {.type = COMMAND_INVITE};
+    if (error) {
+        end_rekey(membership, true, "a new key cannot be written to the data directory");
         return;
     }
     /* The new key voids all invitations, which must not keep their slots. They are withdrawn now:
@@ -82,10 +93,8 @@ void membership__begin_rekey(struct membership *membership, uint64_t handle)
      * key. */
     step_node(membership, (struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
                                               .member_command = &withdraw_invitations});
-    rekey.end_ms = read_clock_ms(membership) + CONFIRM_MS;
-    membership->rekey = rekey;
-    membership__ping_all(membership);
-    membership__advance_rekey(membership);
+    membership->rekey.stage = REKEY_OFFERS_KEY;
+    membership->rekey.end_ms = read_clock_ms(membership) + CONFIRM_MS;
 }
 
 static bool has_confirmed(const struct membership *membership, const struct member *member)
@@ -94,9 +103,9 @@ static bool has_confirmed(const struct membership *membership, const struct memb
            member->newest_key == membership->rekey.key.number;
 }
 
-/* Silence before the offer does not count. This node may have caused it, by waiting for its disk,
- * and a member that misses the key is locked out for good. A learner that answers without
- * confirming delays the change by one ping interval at most. */
+/* A member that misses the key is locked out for good. So silence does not count before the offer
+ * or after the deadline, since all members seem silent to a daemon that was paused. A learner that
+ * answers without confirming delays the change by one ping interval at most. */
 static bool is_away(const struct membership *membership, const struct member *member,
                     uint64_t now_ms)
 {
@@ -104,7 +113,7 @@ static bool is_away(const struct membership *membership, const struct member *me
     uint64_t heard_ms = MAX(member->peer->heard_ms, offered_ms);
     if (member->stored->learner)
         heard_ms = MIN(heard_ms, offered_ms + LIMIT_PING_MS);
-    return now_ms >= heard_ms + LIMIT_SILENT_MS;
+    return now_ms >= heard_ms + LIMIT_SILENT_MS && now_ms < membership->rekey.end_ms;
 }
 
 static bool is_confirmed(const struct membership *membership, uint64_t now_ms)
@@ -126,7 +135,6 @@ static void finish(struct membership *membership, bool failed)
     char buffer[LIMIT_CONTROL_LINE_BYTES - sizeof "error \n"];
     size_t unnamed = 0;
     struct text answer = {.data = buffer, .size = sizeof buffer - 1};
-    const struct rekey rekey = membership->rekey;
     if (failed)
         text_string(&answer,
                     "the key stays as it is, because these members have not confirmed a new one:");
@@ -151,23 +159,34 @@ static void finish(struct membership *membership, bool failed)
         text_string(&answer, " more");
     }
     buffer[answer.len] = '\0';
-    membership->rekey = (struct rekey){.handle = 0};
-    if (failed || membership__switch_key(membership, rekey.key.number))
-        answer_task(membership, rekey.handle, failed, buffer);
-    else
-        answer_task(membership, rekey.handle, true,
-                    "the key stays as it is, because the data directory cannot be written");
+    end_rekey(membership, failed, buffer);
+}
+
+void membership__switch_stored(struct membership *membership, int error)
+{
+    if (error) {
+        /* A write that has failed may have changed the file all the same. */
+        membership__store_later(membership);
+        end_rekey(membership, true,
+                  "the key stays as it is, because the data directory cannot be written");
+        return;
+    }
+    /* This does nothing if another voter's later key has replaced this one. */
+    membership__adopt_key(membership, membership->rekey.key.number);
+    finish(membership, false);
 }
 
 void membership__advance_rekey(struct membership *membership)
 {
-    if (!membership->rekey.key.number)
+    if (membership->rekey.stage != REKEY_OFFERS_KEY || is_stopping(membership))
         return;
     const uint64_t now_ms = read_clock_ms(membership);
-    /* The deadline is checked first, because all members seem silent to a daemon that was
-     * paused. */
-    if (now_ms >= membership->rekey.end_ms)
-        finish(membership, true);
-    else if (is_confirmed(membership, now_ms))
-        finish(membership, false);
+    if (!is_confirmed(membership, now_ms)) {
+        if (now_ms >= membership->rekey.end_ms)
+            finish(membership, true);
+    } else if (!membership_is_storing(membership)) {
+        /* Otherwise this is decided anew when the present write has ended. */
+        membership->rekey.stage = REKEY_STORES_SWITCH;
+        membership__store_later(membership);
+    }
 }

@@ -607,9 +607,11 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
         data_dir->has_old_data = data_dir->has_log = false;
     }
     error = store_identity(data_dir->directory, data_dir->identity);
-    if (!error)
-        data_dir_mark_original(data_dir);
-    return error;
+    if (error)
+        return error;
+    data_dir->is_copy = data_dir->is_of_other_machine = data_dir->is_rolled_back = false;
+    data_dir_store_original(data_dir);
+    return 0;
 }
 
 static int set_mark(int directory, const char *name, bool is_set)
@@ -736,14 +738,13 @@ static bool describe_machine(char *text, size_t size)
            filesystem.f_type != OVERLAYFS_SUPER_MAGIC;
 }
 
-void data_dir_mark_original(struct data_dir *data_dir)
+void data_dir_store_original(const struct data_dir *data_dir)
 {
     char text[BIRTH_BYTES];
     size_t len = describe_birth(data_dir, text, sizeof text);
     if (describe_machine(text + len, sizeof text - len))
         len = strlen(text);
     disk_replace_file(data_dir->directory, "original", "identity.new", text, len);
-    data_dir->is_copy = data_dir->is_of_other_machine = data_dir->is_rolled_back = false;
 }
 
 static const char rolled_back[] = "rolled back\n";
@@ -773,7 +774,7 @@ static void check_is_original(struct data_dir *data_dir)
         data_dir->made ? -1
                        : openat(data_dir->directory, "original", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (file < 0) {
-        data_dir_mark_original(data_dir);
+        data_dir_store_original(data_dir);
         return;
     }
     const size_t len = describe_birth(data_dir, expected, sizeof expected);
@@ -786,6 +787,6 @@ static void check_is_original(struct data_dir *data_dir)
         !was_read || strncmp(found, expected, len) != 0 || data_dir->is_of_other_machine;
     data_dir->is_rolled_back = strcmp(found, rolled_back) == 0;
     if (!data_dir->is_copy && !machine && id_lasts)
-        data_dir_mark_original(data_dir);
+        data_dir_store_original(data_dir);
     close(file);
 }

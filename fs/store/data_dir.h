@@ -89,11 +89,11 @@ int data_dir_set_unserved(const struct data_dir *data_dir, bool is_unserved);
 bool data_dir_is_invited(int directory);
 int data_dir_set_invited(int directory, bool is_invited);
 
-/* From now on the directory does not count as a copy. If that cannot be written, the next start
- * finds it a copy again. */
-void data_dir_mark_original(struct data_dir *data_dir);
+/* The next start will not take the directory for a copy, unless this cannot be written. It changes
+ * no field, so any thread may call it. */
+void data_dir_store_original(const struct data_dir *data_dir);
 
-/* Until data_dir_mark_original(), each start finds the directory rolled back. Returns 0 or a
+/* Until data_dir_store_original(), each start finds the directory rolled back. Returns 0 or a
  * negative errno. */
 int data_dir_mark_rolled_back(struct data_dir *data_dir);
 /* Deletes the log and the snapshots. Returns 0 or a negative errno. */

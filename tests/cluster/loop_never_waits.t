@@ -115,12 +115,24 @@ def run_after_stall(node):
     t.same(agent.finish(), (0, ""), "lockfs run keeps a lock whose promise has taken most of a TTL to write")
 
 
+def stalled_cluster_file(node):
+    """Only the file `cluster` hangs, which has the keys and the port."""
+    for words in (["add", "--address", "127.0.0.1:7101"], ["rekey"]):
+        operator = node.agent()
+        with stalled(node, "cluster.new"):
+            operator.begin("code_and_output", [LOCKFS, "member", "--mount", node.path(), *words])
+            t.ok(not operator.ready(0.5) and is_free(node, "free"),
+                 "locks are granted while 'lockfs member %s' waits for the disk" % words[0])
+        t.same(operator.finish()[0], 0, "'lockfs member %s' succeeds when the disk answers" % words[0])
+
+
 def stalls():
     node = s.Lone(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=t.base() + "/stall.flag")).start()
     stalled_process(node)
     stalled_promises(node)
     reload_beside_stall(node)
     run_after_stall(node)
+    stalled_cluster_file(node)
     t.ok("has hung" not in node.log(), "no server has hung")
 
 
@@ -188,6 +200,7 @@ setpriv --reuid $USER --regid $USER --clear-groups flock users true
 $LOCKFS run run.lock -- true
 $LOCKFS run --once-per day job-$(basename $MOUNT) -- true
 $LOCKFS run broken.lock -- $LOCKFS break broken.lock || true
+$LOCKFS member --mount . add >/dev/null && $LOCKFS member --mount . rekey >/dev/null
 $LOCKFS lock --reason test manual.lock && $LOCKFS unlock manual.lock
 for file in .lockfs/*; do [ $file = .lockfs/events ] || cat $file >/dev/null; done
 rm -r lock files/* *.lock

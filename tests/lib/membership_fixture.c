@@ -447,7 +447,12 @@ bool machine_stepped(const struct machine *machine, enum node_event_type type)
 void machine_end_turn(struct machine *machine)
 {
     membership_end_turn(machine->run.membership, now_ms(machine));
-    while (machine->run.storing) {
+    machine_finish_writes(machine);
+}
+
+void machine_finish_writes(struct machine *machine)
+{
+    while (machine->run.storing && !machine->disk_hangs) {
         const struct cluster *cluster = machine->run.storing;
         machine->run.storing = NULL;
         membership_stored(machine->run.membership,
@@ -458,6 +463,7 @@ void machine_end_turn(struct machine *machine)
 void machine_act(struct machine *machine, struct node_action action)
 {
     membership_act(machine->run.membership, &action, now_ms(machine));
+    machine_finish_writes(machine);
 }
 
 bool machine_sends(struct machine *machine, uint64_t to, enum raft_message_type type)
@@ -475,6 +481,7 @@ void machine_do_task(struct machine *machine, struct node_member_task task)
     machine_act(machine,
                 (struct node_action){.type = NODE_ACTION_MEMBER_TASK, .member_task = task});
     membership_do_task(machine->run.membership);
+    machine_finish_writes(machine);
 }
 
 /* Connections */
@@ -485,7 +492,13 @@ static struct peer_answer greet(struct machine *machine, const struct peer_hello
     char host[32];
     snprintf(host, sizeof host, "10.0.0.%u", (unsigned)hello->from);
     membership_hello(machine->run.membership, host, hello, &answer);
+    const bool was_storing = machine->run.storing != NULL;
     machine_end_turn(machine);
+    /* A node that was refused because of a write tries again. */
+    if (was_storing && answer.refusal == PEER_REFUSED_CLUSTER) {
+        membership_hello(machine->run.membership, host, hello, &answer);
+        machine_end_turn(machine);
+    }
     return answer;
 }
 
@@ -494,6 +507,15 @@ static void establish(struct machine *machine, uint64_t peer)
     machine->run.peers.is_connected[peer] = true;
     membership_connected(machine->run.membership, peer);
     machine_end_turn(machine);
+}
+
+static bool take_welcome(struct machine *machine, uint64_t from, const struct peer_welcome *welcome)
+{
+    const bool is_accepted = membership_welcomed(machine->run.membership, from, welcome);
+    if (is_accepted || !machine->run.storing)
+        return is_accepted;
+    machine_finish_writes(machine);
+    return !machine->run.has_stopped && membership_welcomed(machine->run.membership, from, welcome);
 }
 
 enum peer_refusal machine_dial(struct machine *from, struct machine *to)
@@ -509,9 +531,10 @@ enum peer_refusal machine_dial(struct machine *from, struct machine *to)
         answer = greet(to, &hello);
     if (answer.refusal != PEER_WELCOME) {
         membership_refused(from->run.membership, to->id, answer.refusal, answer.reason);
+        machine_finish_writes(from);
         return answer.refusal;
     }
-    if (!membership_welcomed(from->run.membership, to->id, &answer.welcome))
+    if (!take_welcome(from, to->id, &answer.welcome))
         return PEER_REFUSED_CLUSTER;
     if (hello.learner)
         establish(to, from->id);
@@ -557,7 +580,7 @@ void machine_hear_welcome(struct machine *machine, const struct cluster *speaker
 {
     const struct peer_welcome welcome = {.from = speaker->id,
                                          .carried = describe(speaker, view, machine->id)};
-    if (membership_welcomed(machine->run.membership, speaker->id, &welcome))
+    if (take_welcome(machine, speaker->id, &welcome))
         establish(machine, speaker->id);
 }
 

@@ -60,6 +60,7 @@ struct machine {
     /* The data directory. */
     struct membership_data data;
     int load_error;
+    bool disk_hangs; /* no write in the background ends */
     int store_error;
     int change_error;
     unsigned stores;
@@ -104,14 +105,17 @@ struct member_view *machine_record(const struct machine *machine, uint64_t id);
 const struct node_edge_peer *machine_peer(const struct machine *machine, uint64_t id);
 bool machine_said(const struct machine *machine, const char *words);
 bool machine_stepped(const struct machine *machine, enum node_event_type type);
-/* Completes a write in the background, and ends the turn. */
+/* Completes the writes in the background, unless the disk hangs. The functions below all do that.
+ */
+void machine_finish_writes(struct machine *machine);
 void machine_end_turn(struct machine *machine);
 void machine_act(struct machine *machine, struct node_action action);
 /* Raft wants to send this message. Returns whether it has left. */
 bool machine_sends(struct machine *machine, uint64_t to, enum raft_message_type type);
 void machine_do_task(struct machine *machine, struct node_member_task task);
 
-/* One attempt to connect, with the handshake, the hello and its answer. A welcome that `from` does
+/* One attempt to connect, with the handshake, the hello and its answer, and a second one if a write
+ * was in the way. A welcome that `from` does
  * not accept counts as PEER_REFUSED_CLUSTER. */
 enum peer_refusal machine_dial(struct machine *from, struct machine *to);
 /* Ends all its connections, at both ends. */

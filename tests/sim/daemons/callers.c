@@ -244,6 +244,20 @@ static void write_order(struct host *host)
                               .write.data = span_of(run->order)});
 }
 
+static bool awaits_answer(struct host *host)
+{
+    const struct process_state *run = &host->run;
+
+    if (run->replies[SLOT_OPERATOR].type == NODE_REPLY_ERROR)
+        return false;
+    const struct node_reply *answer =
+        ask_at_once(host, (struct node_request){.op = NODE_OP_READ,
+                                                .inode = run->order_inode,
+                                                .handle = run->order_handle,
+                                                .read.size = 1});
+    return answer->type == NODE_REPLY_ERROR && answer->error == -EAGAIN;
+}
+
 static void finish_order(struct host *host)
 {
     struct process_state *run = &host->run;
@@ -269,7 +283,7 @@ void callers_continue(struct host *host)
 
     if (run->order[0] && run->order_handle == 0)
         write_order(host);
-    if (run->has_reply[SLOT_OPERATOR])
+    if (run->has_reply[SLOT_OPERATOR] && !awaits_answer(host))
         finish_order(host);
     if (run->caller.due_ms <= host_now_ms(host)) {
         if (run->caller.state == CALLER_HOLDS)

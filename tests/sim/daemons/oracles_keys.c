@@ -105,11 +105,14 @@ void oracle_keys_stored(struct host *host, const struct cluster *cluster)
                 "drops key %" PRIu64 ", which is in use elsewhere", before->items[i].number);
 }
 
-static void check_switch(struct host *host, const struct known_key *key)
+/* The switch to a key is decided when the first write with it begins. */
+void oracle_switch_begins(struct host *host, const struct cluster *cluster)
 {
     const struct observations *observed = &host->run.observed;
-    const struct cluster *cluster = host_cluster(host);
+    const struct known_key *key = find(host->sim->site, cluster->keys.items[0].number);
 
+    if (key == NULL || key->is_adopted || host->run.is_dying || host->sim->site->is_over)
+        return;
     require(host, key->key.number == observed->offered_key,
             "is the first to use a key that it does not offer");
     require(host,
@@ -140,7 +143,8 @@ void oracle_key_in_use(struct host *host)
     require(host, key != NULL && number > observed->key, "uses an earlier or unknown key");
     assert(key != NULL);
     if (!key->is_adopted) {
-        check_switch(host, key);
+        require(host, host->data.file.keys.items[0].number == number,
+                "is the first to use a key, and has not stored that");
         host->sim->stats->keys_changed++;
     }
     key->is_adopted = true;

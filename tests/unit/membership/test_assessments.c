@@ -118,6 +118,7 @@ static void test_learner(void)
            "a learner that rolls back does not give its data directory up");
     machine_start(learner);
     membership_refused(learner->run.membership, 1, PEER_REFUSED_COPY, "still runs");
+    machine_finish_writes(learner);
     tap_ok(learner->file.outdated && machine_said(learner, "is a clone"),
            "a rolled-back learner whose original runs stops for good, and calls itself a clone");
     learner->file.outdated = false;
@@ -134,6 +135,7 @@ static void test_only_voter(void)
     machine_start(m[1]);
     machine_sends(m[1], 2, RAFT_MESSAGE_APPEND);
     membership_refused(m[1]->run.membership, 2, PEER_REFUSED_OUTDATED, "older");
+    machine_finish_writes(m[1]);
     tap_ok(m[1]->file.outdated && !m[1]->data.is_rolled_back,
            "sending to a spare does not let the only voter ignore that spare's refusal");
 
@@ -215,6 +217,7 @@ static uint64_t key_after_hello(struct machine *machine, const struct machine *s
                                      .carried = describe(speaker, machine->id)};
     struct peer_answer answer = {.refusal = PEER_WELCOME};
     membership_hello(machine->run.membership, "10.0.0.8", &hello, &answer);
+    machine_finish_writes(machine);
     return machine->file.keys.items[0].number;
 }
 

@@ -271,9 +271,13 @@ static void test_generation_of_stranger(void)
     membership_make_hello(m[3]->run.membership, &hello);
     membership_stranger(m[1]->run.membership, "10.0.0.3", &hello, &answer);
     membership_hello(m[1]->run.membership, "10.0.0.3", &hello, &answer);
+    const enum peer_refusal first = answer.refusal;
+    machine_finish_writes(m[1]);
     const struct cluster_member *stored = cluster_member(&m[1]->file, 3);
-    tap_ok(answer.refusal == PEER_WELCOME && stored && stored->generation == 5,
-           "the generation of a member that was unknown is stored before its hello is answered");
+    membership_hello(m[1]->run.membership, "10.0.0.3", &hello, &answer);
+    tap_ok(first == PEER_REFUSED_CLUSTER && stored && stored->generation == 5 &&
+               answer.refusal == PEER_WELCOME,
+           "the generation of a member that was unknown is stored before its hello is accepted");
     site_close(site);
 }
 

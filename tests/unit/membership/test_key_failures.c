@@ -20,6 +20,7 @@ static void offer(struct machine *machine, uint64_t from, uint64_t number)
                     &(struct peer_ping){.key = SITE_FIRST_KEY,
                                         .newest_key = number ? number : SITE_FIRST_KEY,
                                         .offer.number = number});
+    machine_finish_writes(machine);
 }
 
 static bool has_key(const struct machine *machine, uint64_t number)
@@ -85,8 +86,9 @@ static void test_offers(void)
 
     machine->store_error = -ENOSPC;
     membership_ping(machine->run.membership, 2, &(struct peer_ping){.key = 15, .newest_key = 15});
-    machine->store_error = 0;
     machine_end_turn(machine);
+    machine->store_error = 0;
+    machine_hear(machine, &site->machines[2]->file, (struct cluster_view){.voters = 3});
     tap_ok(!has_key(machine, SITE_FIRST_KEY), "the switch to a key is stored at a second attempt");
 
     machine = site->machines[2];

@@ -101,6 +101,7 @@ static void test_member_with_old_key(bool is_copy)
     machine_dial(learner, site->machines[3]);
     membership_ping(membership, 1,
                     &(struct peer_ping){.key = SITE_FIRST_KEY, .offer.number = NEW_KEY});
+    machine_finish_writes(learner);
     membership_ping(membership, 1, &(struct peer_ping){.key = NEW_KEY, .applied = 100});
     membership_ping(membership, 3, &(struct peer_ping){.key = SITE_FIRST_KEY});
     learner->run.peers.is_connected[1] = true;

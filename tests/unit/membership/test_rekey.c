@@ -31,6 +31,7 @@ static void offer(struct machine *machine, uint64_t from, uint64_t number)
                                    .newest_key = number ? number : SITE_FIRST_KEY,
                                    .offer.number = number};
     membership_ping(machine->run.membership, from, &ping);
+    machine_finish_writes(machine);
 }
 
 /* A new key must be newer than all that members have, but a learner must not use the numbers up. */
@@ -219,6 +220,7 @@ static void test_room_for_offers(void)
            "a voter without room begins no change, and says why");
     membership_ping(m[5]->run.membership, 1,
                     &(struct peer_ping){.key = 11, .newest_key = 20, .offer.number = 20});
+    machine_finish_writes(m[5]);
     tap_ok(key_of(m[5]) == 11 && newest_of(m[5]) == 20,
            "a ping may end one change and begin the next");
     site_close(site);

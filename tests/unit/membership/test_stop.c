@@ -51,8 +51,8 @@ static void test_outdated(void)
     machine = site->machines[3];
     machine->store_error = -ENOSPC;
     act(machine, NODE_ACTION_OUTDATED);
-    tap_ok(machine->run.exit_code == EXIT_FAILED && machine_said(machine, "cannot be written"),
-           "an outdated voter fails loudly if it cannot mark its data");
+    tap_ok(machine->run.has_stopped && machine_said(machine, "cannot be written"),
+           "an outdated voter stops, and says so if it cannot mark its data");
     site_close(site);
 }
 
