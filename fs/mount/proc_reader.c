@@ -129,6 +129,14 @@ static bool run(uint32_t pid, void (*function)(void *data), void *data, size_t s
 
 void proc_reader_enable(void)
 {
+    /* A child has none of its parent's threads. */
+    while (own_pid != (uint32_t)getpid() && readers_count > 0)
+        free(readers[--readers_count]);
     own_pid = (uint32_t)getpid();
     proc_set_runner(run);
+}
+
+void proc_reader_disable(void)
+{
+    proc_set_runner(NULL);
 }

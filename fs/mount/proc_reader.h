@@ -1,5 +1,5 @@
 /*
- * Keeps the server from hanging in a read of /proc.
+ * Keeps the server and the supervisor from hanging in a read of /proc.
  *
  * On some kernels /proc/PID/stat, /proc/PID/syscall and the links below /proc/PID wait while that
  * process is in execve(2). There it closes files, so it may itself be waiting for a filesystem,
@@ -14,7 +14,8 @@
 #define FS_MOUNT_PROC_READER_H
 
 /* Applies this to the calling thread's calls of proc_run_read(). Only one thread of a process may
- * call it. */
+ * call it, and must disable it before it forks a child that reads /proc. */
 void proc_reader_enable(void);
+void proc_reader_disable(void);
 
 #endif

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/mount/proc_reader.h"
 #include "fs/mount/process.h"
 #include "fs/node.h"
 #include "fs/os/child.h"
@@ -190,6 +191,7 @@ void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms)
 {
     struct supervision_record *record = supervision->record;
 
+    proc_reader_enable(); /* a holder may be waiting for the mount, which has no server */
     for (uint32_t i = 0; i < record->loss_signals_used; i++) {
         struct loss_signal *wanted = &record->loss_signals[i];
         int32_t number = wanted->number;
@@ -200,6 +202,7 @@ void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms)
             atomic_compare_exchange_strong(&wanted->number, &number, LOSS_SIGNAL_SENT))
             process_signal(&holder, number, sender);
     }
+    proc_reader_disable();
 }
 
 void supervision_give_up_mount(struct supervision *supervision)

@@ -131,8 +131,12 @@ def successor_without_supervisor(cluster, node):
 
 
 def crash_loop():
-    node = s.Lone().start().make_unlimited()
+    """Some kernels make /proc/PID/stat wait for a process in execve(2), which may be waiting for this mount."""
+    flag = t.base() + "/stalled-stat.flag"
+    node = s.Lone(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=flag)).start().make_unlimited()
+    stalled, _ = hold(node, t.UNLIMITED, "stalled")
     agent, fd = hold(node, t.UNLIMITED, "held")
+    t.put(flag, "/proc/%d/stat" % stalled.pid, t.PLAIN)
     while s.starts(node) < 60 and node.lives():
         before = s.starts(node)
         for _ in range(2):  # by the second answer, the supervisor knows of the first
