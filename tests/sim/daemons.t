@@ -31,4 +31,6 @@ ok(digest(first) == digest(first), "the same seed gives the same digest for daem
 result = simulate("--seed", "101", "--runs", "12", "--jobs", "2")
 ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) for counter in COUNTERS),
    "daemons meet copies, liars and overlapping changes of the key, and recover", result.stdout)
+result = simulate("--seed", "318")
+ok(result.returncode == 0, "a daemon that stops accepts no copy while it hears the original", result.stdout)
 done()
