@@ -17,15 +17,55 @@ static const size_t in_list = offsetof(struct request, in_list);
 
 #define STILL_WAITS UINT64_MAX
 
-/* A claim in doubt that is gone may have expired before a command of this node would have replaced
- * it. A snapshot does not show which came first, so its job must not go on. Returns whether fcntl
- * claims in doubt are left. */
+static bool is_missing(const struct requests *requests, uint64_t token)
+{
+    struct claim_view view;
+    return token && !lock_table_find_token(requests->table, token, &view);
+}
+
+/* Whether the snapshot includes a command of this node that the node has not applied. */
+static bool is_skipped(const struct requests *requests, uint64_t seq)
+{
+    struct command_result result;
+    return seq > session_applied_seq(requests->session) &&
+           lock_table_get_result(requests->table, requests->step->config.id, seq, &result);
+}
+
+/* Whether only commands of this node can have changed what the owner of an fcntl claim holds. */
+static bool has_kept(const struct requests *requests, const struct fcntl_record *record)
+{
+    const struct kernel_inode *inode = tree_at(&requests->tree, record->inode);
+    const struct copied_name copy = tree_name(&requests->tree, inode);
+    return lock_table_has_kept(requests->table, requests->step->config.id, record->owner,
+                               inode->lock, span_of_name(&copy), record->token);
+}
+
+/* Whether a claim of the handle is gone, although its caller has neither converted it nor given it
+ * back. */
+static bool has_lost_claim(const struct requests *requests, const struct handle *handle)
+{
+    const struct fcntl_record *record;
+    for (uint32_t at = handle->fcntl.head; at; at = record->in_handle.next) {
+        record = slab_at(&requests->fcntl_records, at);
+        const bool is_unlocked = !record->fence && is_skipped(requests, record->unlock_seq);
+        if (is_missing(requests, record->token) && !is_unlocked && !has_kept(requests, record))
+            return true;
+    }
+    return is_missing(requests, handle->create_token) ||
+           (is_missing(requests, handle->flock_token) &&
+            !is_skipped(requests, handle->give_back_seq));
+}
+
+/* A claim in doubt may have expired before a command of this node locked the same bytes again. That
+ * must not be taken for a conversion, so such losses are found before the results are taken.
+ * Returns whether fcntl claims in doubt are left. */
 static bool lose_missing_in_doubt(struct requests *requests)
 {
     bool is_any_left = false;
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = view__handle_at(requests, slot);
-        if (view__losses_of(requests, handle).ended && view__is_in_doubt(requests, handle))
+        if (view__losses_of(requests, handle).ended && view__is_in_doubt(requests, handle) &&
+            has_lost_claim(requests, handle))
             pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
         is_any_left |= handle->fcntl.head && view__is_in_doubt(requests, handle);
     }
@@ -38,7 +78,8 @@ static void lose_if_shrunk(struct requests *requests, uint64_t asking_handle, ui
     for (uint32_t slot = 0; (slot = view__next_fcntl(requests, inode, owner, slot));) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         struct handle *handle = view__handle(requests, record->handle);
-        if (view__is_in_doubt(requests, handle) && !view__holds_all_bytes(requests, record)) {
+        if (view__is_in_doubt(requests, handle) && !has_kept(requests, record) &&
+            !is_missing(requests, record->token) && !view__holds_all_bytes(requests, record)) {
             pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
             slot = 0;
         }

@@ -652,6 +652,11 @@ bool lock_table_next_held(const struct lock_table *table, uint64_t node, uint64_
                           uint64_t lock, struct span name, uint64_t start, uint64_t end,
                           struct claim_view *ret_view, uint64_t *ret_last);
 
+/* Whether an fcntl owner of a node has held something on a file ever since `token` was granted, and
+ * none of its claims there has expired or been broken in that time. */
+bool lock_table_has_kept(const struct lock_table *table, uint64_t node, uint64_t owner,
+                         uint64_t lock, struct span name, uint64_t token);
+
 /* A request by fcntl. */
 struct fcntl_request {
     uint64_t node;

@@ -141,7 +141,6 @@ bool oracle_is_working(const struct sim *sim, const struct worker *worker);
 void oracle_may_kill(struct server *server, uint64_t handle);
 void oracle_may_kill_signer(struct sim *sim, uint64_t inode);
 void oracle_fences_effect(struct sim *sim, const struct effect *effect);
-void oracle_fences_restored(struct server *server);
 void oracle_killed(struct server *server, const struct worker *worker, enum fence_cause cause);
 /* Checks the rows after a step. If it `is_followed`, unused fences may still be among them. */
 void oracle_fences(struct server *server, bool is_followed);

@@ -152,18 +152,6 @@ void oracle_fences_effect(struct sim *sim, const struct effect *effect)
     }
 }
 
-/* A snapshot does not show whether a claim in doubt has expired, or was ended by a request. Nor
- * does it always show what a cancelled conversion has replaced. */
-void oracle_fences_restored(struct server *server)
-{
-    for (unsigned i = 0; i < WORKERS; i++) {
-        const struct worker *worker = &fencer_of(server)->workers[i];
-        if (worker->state == WORKER_PAUSED ? worker->slot != 0 || worker->is_ahead
-                                           : worker->is_unsure && worker->manner == WORKS_BY_FCNTL)
-            may_kill_sharers(server, worker);
-    }
-}
-
 void oracle_killed(struct server *server, const struct worker *worker, enum fence_cause cause)
 {
     struct sim *sim = server->sim;
@@ -242,9 +230,6 @@ void oracle_fences(struct server *server, bool is_followed)
             fail(server, worker, "holds nothing, and has a fence");
         if (worker->reach == REACH_EXEMPT)
             fail(server, worker, "has asked for a signal, and has a fence");
-        /* A conversion that was given up may move the bytes to a handle that is lost by then. */
-        if (worker->state == WORKER_PAUSED && worker->handles[1] != 0 && worker->is_unsure)
-            may_kill_sharers(server, worker);
         if (row->fence.kind == FENCE_LOCKFILE)
             continue;
         check_new_fence(server, row, worker);

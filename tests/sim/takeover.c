@@ -115,10 +115,6 @@ void takeover_done(struct server *server)
     trace_say(server->sim, server, "takes over, with %llu things to tell", takeover->held_count, 0,
               0);
     server->sim->stats->takeovers++;
-    /* The last server has died between storing a leader's snapshot and acting on it. */
-    if (own->snapshot != NULL &&
-        own->snapshot->index > mirror_peek(takeover->inherited, "node", "index"))
-        oracle_fences_restored(server);
     for (size_t i = 0; i < takeover->held_count; i++) {
         own->actions = sim_grow(own->actions, &own->actions_capacity, own->actions_count + 1,
                                 sizeof(*own->actions));

@@ -38,6 +38,7 @@ uint32_t lock_table__enter_holding(struct lock_table *table, const struct claim 
         struct holding *holding = holding_at(table, slot);
         holding->owner = claim->owner;
         holding->since = since;
+        holding->lost_at = 0;
         holding->session = claim->session;
         holding->file = claim->file;
         index_add(&table->holdings_by_owner,

@@ -361,12 +361,15 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
     uint64_t since = message->since ? message->since : claim.order;
     if (claim.order > lock_at(table, file->lock)->last_token || since > claim.order ||
         (holding && holding_at(table, holding)->since != since) ||
+        (holding && holding_at(table, holding)->lost_at != message->lost_at) ||
         (!has_bytes(limit) && (holding || message->pieces || !is_whole(claim.start, claim.end))) ||
         (claim.kind == CLAIM_CREATE && claim.mode != CLAIM_EXCLUSIVE) ||
         (claim.kind != CLAIM_FCNTL && message->pieces) ||
         (message->created && (claim.kind != CLAIM_CREATE || creator)))
         return false;
     uint32_t slot = lock_table__put_claim(table, &claim, since);
+    if (claim.kind == CLAIM_FCNTL)
+        holding_at(table, claim_at(table, slot)->holding)->lost_at = message->lost_at;
     if (!message->created)
         file->create_claim = creator;
     restoring->pieces = message->pieces;

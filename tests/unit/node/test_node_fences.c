@@ -146,6 +146,80 @@ static void test_next_holder(enum claim_kind kind, bool by_snapshot)
     nodes_close(nodes);
 }
 
+static uint32_t ask_bytes(struct nodes *nodes, const struct nodes_file *file, enum node_flock how,
+                          uint64_t start, uint64_t end)
+{
+    const struct node_request request = {
+        .op = NODE_OP_SETLK,
+        .inode = file->inode,
+        .handle = file->handle,
+        .fcntl = {.how = how, .start = start, .end = end, .owner = HOLDER}};
+    return nodes_ask(nodes, N, request, HOLDER);
+}
+
+/* The leader gets the request that N has just made, but N does not learn the result. */
+static void hide_result(struct nodes *nodes)
+{
+    nodes_run(nodes, 100);
+    cut_from(nodes, N);
+    nodes_let_go_all(nodes);
+    pause_job(nodes, true);
+    nodes_run(nodes, 2 * NODES_TTL_MS);
+}
+
+static enum fence_verdict heal_by_snapshot(struct nodes *nodes)
+{
+    for (uint32_t at = A; at <= C; at++)
+        nodes_make_snapshot(nodes, at);
+    return heal(nodes);
+}
+
+/* Claims on an ordinary file expire only if somebody wants them. */
+static struct nodes *begin_ordinary(struct nodes_file *ret_file)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
+    nodes_set(nodes, A, "l", ".release", "never");
+    nodes_run(nodes, 300);
+    nodes_open_file(nodes, N, "l", "data", HOLDER, ret_file);
+    return nodes;
+}
+
+/* The holder of bytes 0 to 9 converts those from `first` on. */
+static void test_conversion_in_snapshot(uint64_t first, bool is_wanted)
+{
+    struct nodes_file file, next;
+    struct nodes *nodes = begin_ordinary(&file);
+    nodes_wait(nodes, N, ask_bytes(nodes, &file, NODE_FLOCK_SHARED, 0, 9), NODES_TTL_MS);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    ask_bytes(nodes, &file, NODE_FLOCK_EXCLUSIVE, first, 9);
+    hide_result(nodes);
+    if (is_wanted) {
+        nodes_open_file(nodes, C, "l", "data", WAITER, &next);
+        const uint32_t slot =
+            nodes_ask_fcntl(nodes, &next, NODE_FLOCK_SHARED, true, WAITER, WAITER);
+        nodes_wait(nodes, C, slot, NODES_TTL_MS);
+        nodes_release(nodes, &next);
+    }
+    tap_equal(heal_by_snapshot(nodes), is_wanted ? FENCE_KILL : FENCE_RUN,
+              "a snapshot shows that bytes from %d on were converted, and %s", (int)first,
+              is_wanted ? "have expired" : "are still held");
+    nodes_close(nodes);
+}
+
+static void test_upgrade_in_snapshot(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin_ordinary(&file);
+    nodes_flock(nodes, &file, NODE_FLOCK_SHARED, false, HOLDER);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, HOLDER);
+    hide_result(nodes);
+    tap_equal(heal_by_snapshot(nodes), FENCE_RUN,
+              "a shared flock that an upgrade has ended does not count as lost");
+    nodes_close(nodes);
+}
+
 static void test_no_grace(void)
 {
     struct nodes_file file;
@@ -413,6 +487,11 @@ int main(void)
         test_kill_first(kind, FENCE_DAEMON_STOPS);
     }
     test_long_outage();
+    for (uint64_t first = 0; first < 10; first += 5) {
+        test_conversion_in_snapshot(first, false);
+        test_conversion_in_snapshot(first, true);
+    }
+    test_upgrade_in_snapshot();
     test_no_grace();
     test_answer_after_doubt();
     test_stall_before_report();
