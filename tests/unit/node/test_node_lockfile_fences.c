@@ -183,6 +183,23 @@ static void test_directory(const char *maker)
     tap_ok(fence()->id && !nodes_fence(nodes, N, SCRIPT)->id, "a signature fences only the signer");
 }
 
+static void test_copy(const char *deed, struct node_request request, bool is_copy)
+{
+    begin("fence all");
+    call_as("any program",
+            (struct node_request){
+                .op = NODE_OP_MKDIR, .inode = directory, .name = span_of("j.lock"), .mode = 0755});
+    request.inode = file.inode;
+    tap_ok(!call_as("any program", request) && fence()->id &&
+               !nodes_fence(nodes, N, SCRIPT)->id == is_copy,
+           "the parent of a creator that %s is %s", deed, is_copy ? "spared" : "fenced");
+    nodes_make_snapshot(nodes, N);
+    nodes_take_over(nodes, N, 0);
+    nodes_run(nodes, 1000);
+    tap_ok(fence()->id && !nodes_fence(nodes, N, SCRIPT)->id == is_copy,
+           "a takeover from a snapshot does not change that");
+}
+
 /* SCRIPT is the child of MAIN, and the parent of HOLDER. HOLDER puts a PID into a lockfile. */
 static void test_whose_pid(bool is_subshell, enum node_op op, uint32_t pid, uint32_t fenced)
 {
@@ -528,6 +545,17 @@ int main(void)
     test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT - 1, SCRIPT);
     test_directory("a subshell");
     test_directory("any program");
+    test_copy("fills its directory",
+              (struct node_request){.op = NODE_OP_CREATE, .name = span_of("file"), .mode = 0644},
+              true);
+    test_copy("chooses an mtime",
+              (struct node_request){.op = NODE_OP_SETATTR,
+                                    .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME},
+              true);
+    test_copy("touches its directory",
+              (struct node_request){.op = NODE_OP_SETATTR,
+                                    .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME_NOW},
+              false);
     test_cut(lower_ttl, "a lower TTL");
     test_cut(miss_entries, "a snapshot");
     test_cut(restart, "a restart");
