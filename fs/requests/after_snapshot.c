@@ -72,6 +72,16 @@ static bool lose_missing_in_doubt(struct requests *requests)
     return is_any_left;
 }
 
+/* The claims of a session that has ended are lost, except those that were given back before. */
+static void leave_fences_of_upgraded(struct requests *requests)
+{
+    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+        struct handle *handle = view__handle_at(requests, slot);
+        if (handle->type == HANDLE_FILE && is_skipped(requests, handle->give_back_seq))
+            view__leave_fence(requests, &handle->flock_fence);
+    }
+}
+
 static void lose_if_shrunk(struct requests *requests, uint64_t asking_handle, uint64_t owner)
 {
     const uint32_t inode = view__handle(requests, asking_handle)->inode;
@@ -337,8 +347,10 @@ bool requests_reconcile(struct requests *requests)
         step_fail_outdated(requests->step);
         return true;
     }
-    if (session.ended)
+    if (session.ended) {
+        leave_fences_of_upgraded(requests);
         return false;
+    }
     if (lose_missing_in_doubt(requests))
         lose_shrunk_in_doubt(requests);
     pending__keep_conversions(requests);

@@ -10,10 +10,10 @@
  * fence is left.
  *
  * The causes are an expiry, a break, the end of the daemon or its fencer, and a job that cannot be
- * paused or whose pause is not reported. A node also gives up a claim in doubt that nobody else may
- * want, and so kills its job, in these cases:
- *  - A snapshot hides whether it has expired or was replaced by a request in flight.
- *  - It shares its handle with a lost claim, or a cancelled conversion may have moved it to one.
+ * paused or whose pause is not reported. A handle loses all its claims together, so a process that
+ * shares one with the holder of a lost claim is killed too, although its own claim had not ended.
+ * So is a process that locks one file through two handles, if a cancelled conversion may have moved
+ * its bytes to a lost one.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -110,16 +110,14 @@ void oracle_may_kill_signer(struct sim *sim, uint64_t inode)
     for (unsigned slot = 0; slot < sim->plan.servers; slot++)
         for (unsigned i = 0; i < WORKERS; i++) {
             struct worker *worker = &fencer_of(&sim->servers[slot])->workers[i];
-            worker->may_be_killed |=
-                worker->inode == (inode | TREE_ORDINARY) ||
-                (worker->manner == WORKS_BY_LOCKFILE && worker->step == WORKER_OPENS);
+            worker->may_be_killed |= worker->inode == (inode | TREE_ORDINARY);
         }
 }
 
 static bool has_lockfile_expired(struct sim *sim, const struct worker *worker)
 {
-    return worker->manner == WORKS_BY_LOCKFILE && !sim->plan.has_only_outages &&
-           has_lost(sim, worker);
+    return worker->manner == WORKS_BY_LOCKFILE && worker->step != WORKER_OPENS &&
+           !sim->plan.has_only_outages && has_lost(sim, worker);
 }
 
 static bool relies_on_all(const struct worker *worker)
@@ -230,6 +228,9 @@ void oracle_fences(struct server *server, bool is_followed)
             fail(server, worker, "holds nothing, and has a fence");
         if (worker->reach == REACH_EXEMPT)
             fail(server, worker, "has asked for a signal, and has a fence");
+        /* A conversion that was given up may move the bytes to a handle that is lost by then. */
+        if (worker->state == WORKER_PAUSED && worker->handles[1] != 0 && worker->is_unsure)
+            may_kill_sharers(server, worker);
         if (row->fence.kind == FENCE_LOCKFILE)
             continue;
         check_new_fence(server, row, worker);

@@ -111,6 +111,8 @@ def test_fences():
            " ".join(["two jobs never run under one lock", *takeovers]), result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "3533")
     ok(result.returncode == 0, "a cancelled conversion gives no fence to a process that has unlocked", result.stdout)
+    result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "185")
+    ok(result.returncode == 0, "a job that has upgraded its flock is not killed when its session ends", result.stdout)
     for seed in "7462", "8058":
         result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", seed)
         ok(result.returncode == 0, "no job goes on after a snapshot has hidden the expiry of some of its bytes", result.stdout)
