@@ -145,6 +145,7 @@ def crash_loop():
         t.wait_until(lambda: s.starts(node) > before or not node.lives())
     t.ok(not node.lives() and s.starts(node) >= 20 and t.comes_true(agent.signals_seen),
          "servers that answer and then crash are not started for ever")
+    t.ok(t.comes_true(stalled.signals_seen), "a holder whose /proc/PID/stat hangs gets its signal")
 
 
 def wrong_options_and_no_server():
