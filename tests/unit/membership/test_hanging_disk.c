@@ -23,6 +23,19 @@ static void test_start(void)
     site_close(site);
 }
 
+static void test_stop_during_start(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine *machine = site->machines[1];
+    machine->disk_hangs = true;
+    machine_sends(machine, 2, RAFT_MESSAGE_VOTE);
+    membership_note_stop(machine->run.membership);
+    let_disk_go(machine);
+    tap_ok(!machine_sends(machine, 2, RAFT_MESSAGE_VOTE),
+           "a daemon that stops sends no vote to a member that does not know of its start");
+    site_close(site);
+}
+
 static void test_generation(void)
 {
     struct site *site = site_open_running(3, 0, 0);
@@ -93,6 +106,7 @@ static void test_invitation(void)
 int main(void)
 {
     test_start();
+    test_stop_during_start();
     test_generation();
     test_keys();
     test_invitation();
