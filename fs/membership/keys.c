@@ -64,31 +64,6 @@ void membership__take_offer(struct membership *membership, const struct peer_key
     membership__store_later(membership);
 }
 
-/* The keys have not moved if they are still as many as there can be. */
-void membership__add_next_offer(const struct membership *membership, struct peer_keys *keys)
-{
-    if (keys->count == PEER_KEYS_MAX)
-        peer_keys_drop(keys, membership->spare_offer);
-    peer_keys_offer(keys, &membership->next_offer);
-}
-
-void membership__offer_stored(struct membership *membership, int error)
-{
-    if (!error) {
-        membership__add_next_offer(membership, &membership->cluster.keys);
-        if (!membership->first_offer)
-            membership->first_offer = membership->next_offer.number;
-    }
-    membership->next_offer = (struct peer_key){.number = 0};
-    if (is_stopping(membership))
-        return;
-    if (membership->rekey.stage == REKEY_STORES_KEY)
-        membership__own_key_stored(membership, error);
-    /* The pings confirm the key, or offer it. */
-    if (!error)
-        membership__ping_all(membership);
-}
-
 void membership__adopt_key(struct membership *membership, uint64_t number)
 {
     if (!peer_keys_adopt(&membership->cluster.keys, number))
