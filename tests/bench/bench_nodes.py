@@ -76,7 +76,9 @@ class Cluster:
     def invite(self, request):
         with open(self.path(self.voters[0], ".lockfs", "members"), "r+b", buffering=0) as file:
             file.write(request.encode())
-            return file.read(4096).decode().split()[1]
+            while (answer := file.read(4096)) is None:  # EAGAIN until the invitation is on the disk
+                time.sleep(0.01)
+            return answer.decode().split()[1]
 
     def begin(self):
         first, *others = self.voters
