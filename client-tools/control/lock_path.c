@@ -180,6 +180,10 @@ static int split(const char *path, struct lock_path *lock_path, struct failure *
     lock_path->was_looked_up = error == 0 || error == ENOENT;
     if (error == ENOTCONN || error == ECONNABORTED)
         return fail_by_errno(ret_failure, path, error);
+    /* With fs.protected_symlinks the kernel refuses to follow another user's link in a sticky
+     * directory, even for root. After a final slash, even the first lookup follows the link. */
+    if (error == EACCES && (is_link || path[strlen(path) - 1] == '/'))
+        return fail(ret_failure, EXIT_NO_PERMISSION, "%s: %s", path, strerror(error));
     if (error == 0 && S_ISDIR(status.st_mode))
         return realpath(path, lock_path->directory) != NULL
                    ? 0

@@ -62,7 +62,12 @@ def links_and_files(node, user):
         os.symlink(os.path.relpath(node.path("target"), os.path.dirname(link)), link)
         runs("run follows root's symbolic link " + link, run(link + "/"))
         os.lchown(link, NOBODY, NOBODY)
-        refused("a user's symbolic link to root's lock: " + link, run(link + "/"), link)
+        result = run(link + "/")
+        if t.outcome(os.stat, link) == "EACCES":
+            t.same((result.returncode, result.stdout, "Permission denied" in result.stderr), (77, "", True),
+                   "run says that fs.protected_symlinks forbids a user's symbolic link: " + link)
+        else:
+            refused("a user's symbolic link to root's lock: " + link, result, link)
         refused("a file behind a user's symbolic link: " + link, run(link + "/x"), link)
     os.symlink(node.path("nightly.lock"), t.base() + "/roots-link")
     refused("root's symbolic link to a user's lock", run(t.base() + "/roots-link"), node.path("nightly.lock"))
