@@ -66,6 +66,18 @@ def locks(node, old, program):
         other.kill()
 
 
+def sendfile(node, program):
+    """Some kernels would read from their cache, and then the call is refused: see tests/cluster/splice.t."""
+    path = node.path("files", "text")
+    t.put(path, "content", t.PLAIN)
+    with open(path) as source, open(t.base() + "/copy", "w") as copy:
+        is_refused = t.outcome(os.sendfile, copy.fileno(), source.fileno(), 0, 100) == "EINVAL"
+    with open(t.base() + "/copy", "w") as copy:
+        result = subprocess.run([program, "send", path], stdout=copy, stderr=subprocess.PIPE, text=True)
+    t.same(("Invalid argument" in result.stderr, t.cat(copy.name)), (is_refused, "" if is_refused else "content"),
+           "sendfile %s, as for a 64-bit program" % ("is refused" if is_refused else "copies the file"))
+
+
 def test():
     if platform.machine() != "x86_64":
         t.skip("only x86_64 is sure to run 32-bit programs")
@@ -78,10 +90,7 @@ def test():
     node = t.Node("--fence", "on").start().make_unlimited()
     trees(node, old)
     locks(node, old, program)
-    t.put(node.path("files", "text"), "content", t.PLAIN)
-    with open(t.base() + "/copy", "w") as copy:
-        result = subprocess.run([program, "send", node.path("files", "text")], stdout=copy, stderr=subprocess.PIPE, text=True)
-    t.ok("Invalid argument" in result.stderr, "sendfile is refused, since the kernel's cache may be out of date")
+    sendfile(node, program)
 
 
 t.main(test, old=33)
