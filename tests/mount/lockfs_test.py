@@ -193,7 +193,7 @@ def comes_true(condition, timeout_s=30):
         _refuse_errno_name(value)
         if value or time.monotonic() > end:
             return value
-        time.sleep(0.01)
+        time.sleep(0.01 * SLOW)
 
 
 def wait_until(condition, timeout_s=30):

@@ -9,6 +9,7 @@ import re
 import struct
 import subprocess
 import time
+import urllib.error
 import urllib.request
 
 import lockfs_test as t
@@ -200,14 +201,24 @@ def metrics(node):
          "a private job has its id in the place of its path")
 
 
+def scrape(address):
+    """Returns None if the event loop has not answered within a second, as on a slow machine."""
+    try:
+        with urllib.request.urlopen("http://%s/metrics" % address) as answer:
+            return answer.read().decode()
+    except urllib.error.HTTPError as error:
+        if error.code != 503:
+            raise
+        return None
+
+
 def too_many_for_metrics():
     address = "%s:7102" % t.own_address()
     node = t.Node("--metrics-listen", address).start()
     run(node.path("oldest"))
     with concurrent.futures.ThreadPoolExecutor(32) as pool:
         list(pool.map(run, [node.path("%04d" % number + "\\" * 250) for number in range(METRICS_JOBS + 1)]))
-    with urllib.request.urlopen("http://%s/metrics" % address) as answer:
-        texts = {"/metrics": answer.read().decode(), ".lockfs/metrics": node.cat(".lockfs", "metrics")}
+    texts = {"/metrics": t.wait_until(lambda: scrape(address)), ".lockfs/metrics": node.cat(".lockfs", "metrics")}
     for name, text in texts.items():
         samples = job_samples(text)
         t.same((len(samples), {len(one) for one in samples.values()}, "/oldest" in samples,

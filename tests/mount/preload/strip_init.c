@@ -21,18 +21,20 @@ static ssize_t strip(ssize_t got, void *buffer)
     /* An old linux/fuse.h lacks `flags2`. */
     struct {
         uint32_t major, minor, max_readahead, flags, flags2;
-    } init;
-    const size_t needed = sizeof init;
-    if (!mask || got < (ssize_t)(sizeof(header) + needed))
+    } init = {0};
+    if (!mask || got < (ssize_t)sizeof(header))
         return got;
     memcpy(&header, buffer, sizeof(header));
     if (header.opcode != FUSE_INIT || header.len != (size_t)got)
         return got;
     char *body = (char *)buffer + sizeof(header);
-    memcpy(&init, body, needed);
+    /* Before Linux 5.17 the request ends after `flags`. */
+    const size_t sent = (size_t)got - sizeof(header);
+    const size_t size = sent < sizeof init ? sent : sizeof init;
+    memcpy(&init, body, size);
     init.flags &= ~(uint32_t)strtoull(mask, NULL, 0);
     init.flags2 &= ~(uint32_t)(strtoull(mask, NULL, 0) >> 32);
-    memcpy(body, &init, needed);
+    memcpy(body, &init, size);
     return got;
 }
 
