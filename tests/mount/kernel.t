@@ -37,8 +37,9 @@ def overlay():
         for path in (above, other):
             os.makedirs(path, exist_ok=True)
         before = len(node.log())
-        result = t.run(["unshare", "-m", "mount", "-t", "overlay", "overlay",
-                        "-o", "lowerdir=%s:%s" % (node.mount, other), above])
+        t.put(node.path("job.lock"), "", t.PLAIN)
+        script = 'mount -t overlay overlay -o lowerdir="$0" "$1" && test -e "$1/job.lock"'
+        result = t.run(["unshare", "-m", "sh", "-c", script, node.mount + ":" + other, above])
         t.note((result.returncode, result.stderr))
         if mask:
             t.same(result.returncode, 0, "a kernel before Linux 6.9 mounts an overlay filesystem")
