@@ -132,6 +132,17 @@ void oracle_switch_begins(struct host *host, const struct cluster *cluster)
     }
 }
 
+/* The daemon before this one may have ended just after it had stored the switch to this key. That
+ * switch was checked when its write began. */
+void oracle_starts_with_key(struct host *host, uint64_t number)
+{
+    struct known_key *key = find(host->sim->site, number);
+
+    host->run.observed.key = number;
+    if (key != NULL)
+        key->is_adopted = true;
+}
+
 void oracle_key_in_use(struct host *host)
 {
     struct observations *observed = &host->run.observed;
