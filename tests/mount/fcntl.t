@@ -516,7 +516,8 @@ def get(node):
 def rare_forms(node):
     """Calls that few programs make get the answers of a local disk."""
     last = (1 << 63) - 1
-    mandatory = 32  # LOCK_MAND
+    # Linux ignores LOCK_MAND since 5.16. Before that a disk accepts it, and lockfs refuses it.
+    mandatory = 32 if [int(number) for number in os.uname().release.replace("-", ".").split(".")[:2]] >= [5, 16] else t.SHARED | t.EXCLUSIVE
 
     def answers(path):
         own, other = t.plain(path), t.plain(path)
