@@ -37,7 +37,7 @@ def test():
         t.ok("has hung" not in node.log(), "the supervisor has found no server hung")
 
     t.same(bystander.poll(), None, "another user's holder lives")
-    t.same(t.run(["flock", "-n", node.path("other"), "true"]).returncode, 1, "that holder still has its lock")
+    t.same(t.run(["flock", "-n", node.path("other"), "true"]).returncode, 1, "another user's holder still has its lock")
     bystander.communicate()
 
 
