@@ -318,11 +318,20 @@ static void remove_run(struct lock_table *table, uint32_t slot)
     slab_give(&table->runs, slot);
 }
 
+/* Only its run shows that a period was broken, so that run stays while the period has a tally. */
+static uint32_t run_to_drop(const struct lock_table *table, struct job *job)
+{
+    uint32_t slot = job->ended_runs.head;
+    while (slot && run_at(table, slot)->is_broken && tally_of(job, run_at(table, slot)))
+        slot = run_at(table, slot)->in_ended.next;
+    return slot ? slot : job->ended_runs.head;
+}
+
 /* Drops the oldest runs that have ended, until no more than `most` runs are left. */
-static void trim_runs(struct lock_table *table, const struct job *job, uint32_t most)
+static void trim_runs(struct lock_table *table, struct job *job, uint32_t most)
 {
     while (job->kept_count > most && job->ended_runs.head)
-        remove_run(table, job->ended_runs.head);
+        remove_run(table, run_to_drop(table, job));
 }
 
 void lock_table__put_run(struct lock_table *table, const struct run *from)

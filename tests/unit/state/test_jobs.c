@@ -224,6 +224,11 @@ static void test_operators(void)
            "runs by hand that fail leave all attempts to the others");
     tap_equal(run_with("b", with_flags(RUN_BY_HAND), 0), 0,
               "a run by hand begins although the attempts are used up");
+
+    run_until_broken("c", on_day(TODAY));
+    for (int i = 0; i < LIMIT_JOB_RUNS; i++)
+        run_with("c", (struct run_begin){.due_s = on_day(TODAY).due_s, .flags = RUN_MAY_WRITE}, 0);
+    tap_equal(run("c", TODAY, 0), -ECANCELED, "a break is remembered after many later runs");
 }
 
 static void test_operators_in_oldest_format(void)
