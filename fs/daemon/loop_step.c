@@ -280,12 +280,20 @@ static void consider_snapshot(struct daemon *daemon)
                              wal_is_short_of_room(daemon->wal));
 }
 
+/* A snapshot frees what it does not need of the reserve, and then makes the reserve again. On a
+ * full disk, the log must not take that room in between. */
+static bool may_log_grow(const struct daemon *daemon)
+{
+    return !wal_is_short_of_room(daemon->wal) || !daemon->snapshots ||
+           snapshot_writer_is_idle(daemon->snapshots);
+}
+
 void loop__step(struct daemon *daemon, struct node_event *event)
 {
     loop__step_once(daemon, event);
     while (daemon->replay_first && !daemon->stopping)
         replay(daemon);
-    if (daemon->wal)
+    if (daemon->wal && may_log_grow(daemon))
         wal_want_room(daemon->wal, node_log_reserve(daemon->node) + LOG_AHEAD_BYTES);
     if (daemon->snapshots && !daemon->stopping)
         consider_snapshot(daemon);

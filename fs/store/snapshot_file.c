@@ -125,6 +125,11 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
     }
 }
 
+bool snapshot_writer_is_idle(const struct snapshot_writer *writer)
+{
+    return writer->stage == SNAPSHOT__IDLE;
+}
+
 uint64_t snapshot_writer_room(const struct snapshot_writer *writer)
 {
     return writer->reserve_bytes;

@@ -102,6 +102,8 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
 void snapshot_writer_consider(struct snapshot_writer *writer, const struct node *node,
                               uint64_t written_bytes, bool short_of_room);
 
+/* False while this node makes a snapshot, or the reserve for the next one. */
+bool snapshot_writer_is_idle(const struct snapshot_writer *writer);
 /* Whether a snapshot is getting its final name, which is not durable yet. */
 bool snapshot_writer_is_renaming(const struct snapshot_writer *writer);
 

@@ -7,6 +7,7 @@ succeed, and nothing is damaged.
 import os
 import re
 import subprocess
+import time
 
 import lockfs_test as t
 
@@ -57,21 +58,39 @@ def files(node, pattern):
     return sorted(name for name in os.listdir(node.data) if re.fullmatch(pattern, name))
 
 
-def churn(node):
-    result = t.run([t.helper("churn"), node.path("busy"), "8", "3000"], 200)
+def churn(node, cycles=3000):
+    result = t.run([t.helper("churn"), node.path("busy"), "8", str(cycles)], 200)
     if result.returncode != 0:
         t.note(result.stderr)
     return result.returncode == 0
 
 
+def delay_snapshot(node, flag):
+    """A snapshot uses up the reserve, which is made again afterwards. The log must not take that room in between."""
+    while status_number(node, "log_room_bytes") > 4 << 20 and churn(node, 100):
+        pass  # from now on the log asks for another file, once a second
+    with open(flag, "w"):
+        pass
+    while "reserve" in os.listdir(node.data) and churn(node, 100):
+        pass
+    for _ in range(15):
+        time.sleep(0.1)
+        churn(node, 1)
+    os.unlink(flag)
+
+
 def cycles(disk):
     """The log is cut off on a full disk, by snapshots that have their room, as often as need be."""
-    node = t.Node(data=disk.path + "/data").start().make_unlimited()
+    flag = t.base() + "/fsync-hangs"
+    node = t.Node(data=disk.path + "/data", environment=dict(t.preload("block_fsync"), LOCKFS_TEST_FLAG=flag))
+    node.start().make_unlimited()
     os.mkdir(node.path("busy"))
     kept = t.Agent()
     number = kept.token_of(kept.acquire(node.unlimited("kept")))
+    t.wait_until(lambda: len(files(node, r"log-\d+")) == 2)
     disk.fill()
-    firsts, rounds = set(), 0
+    firsts, rounds = {files(node, r"log-\d+")[0]}, 0
+    delay_snapshot(node, flag)
     while rounds < 60 and len(firsts) < 3 and churn(node):
         firsts.add(files(node, r"log-\d+")[0])
         rounds += 1
@@ -92,8 +111,12 @@ def cycles(disk):
     disk.free()
 
 
+def status_number(node, name):
+    return int(re.search(r"^%s (\d+)$" % name, t.cat(node.path(".lockfs", "status")), re.MULTILINE)[1])
+
+
 def number_of_last(node):
-    return int(re.search(r"^token (\d+)$", t.cat(node.path(".lockfs", "status")), re.MULTILINE)[1])
+    return status_number(node, "token")
 
 
 def holders_of(node):
