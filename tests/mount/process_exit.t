@@ -159,6 +159,8 @@ def ends_and_closes():
 
 
 def claim_many(prefix, count):
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))  # a login has a soft limit of 1,024
     for i in range(count):
         t.acquire("%s%d" % (prefix, i))
     return count
