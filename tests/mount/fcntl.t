@@ -517,7 +517,7 @@ def rare_forms(node):
     """Calls that few programs make get the answers of a local disk."""
     last = (1 << 63) - 1
     # Linux ignores LOCK_MAND since 5.16. Before that a disk accepts it, and lockfs refuses it.
-    mandatory = 32 if [int(number) for number in os.uname().release.replace("-", ".").split(".")[:2]] >= [5, 16] else t.SHARED | t.EXCLUSIVE
+    mandatory = 32 if t.has_linux(5, 16) else t.SHARED | t.EXCLUSIVE
 
     def answers(path):
         own, other = t.plain(path), t.plain(path)

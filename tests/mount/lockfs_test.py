@@ -126,6 +126,11 @@ def ok(condition, name):
     return bool(condition)
 
 
+def has_linux(major, minor):
+    """Whether the kernel has at least this version."""
+    return [int(number) for number in os.uname().release.replace("-", ".").split(".")[:2]] >= [major, minor]
+
+
 def skip(reason):
     """One test point that could not be checked. It counts as a failure where CI=true."""
     global _count

@@ -173,7 +173,9 @@ def row_21_killed_with_many_claims(node):
     holder, other = t.Agent(), t.Agent()
     t.same(holder.claim_many(node.path("many", ""), CLAIMS), CLAIMS, "a process takes thousands of claims")
     # While the daemon stands still, all that the kernel has for it queues up.
-    node.pause()
+    # Before Linux 5.16 each close waits for the daemon, so the process could not end then.
+    if t.has_linux(5, 16):
+        node.pause()
     holder.kill()
     other.begin("acquire", node.path("many", str(CLAIMS - 1)))
     other.ready(0.3)

@@ -104,7 +104,7 @@ def dead(node):
                (70, True, False), "token of a descriptor whose daemon %s: 70" % when)
         if when == "has died":
             node.start()
-    os.close(fd)
+    t.outcome(os.close, fd)  # before Linux 5.16, each close asks the daemon, and so fails here
     node.kill()
     for args in (("status", node.mount), ("status", node.path("x")), ("check", node.mount, "1"),
                  ("release", "--force", node.path("x")), ("create", node.path("x")),
