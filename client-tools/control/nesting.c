@@ -5,10 +5,12 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "fs/base/limits.h"
@@ -49,18 +51,49 @@ static bool add_children(struct children *children, uint32_t pid)
     return true;
 }
 
-static bool sleeps_in(uint32_t pid, const char *function)
+enum sleep { SLEEP_OTHER, SLEEP_FOR_CHILDREN, SLEEP_ON_PIPE, SLEEP_FOR_TIME };
+
+/* Reading the system call needs the right to trace the process, which Yama may deny. */
+static enum sleep sleep_by_system_call(uint32_t pid)
 {
-    char text[128];
+    char text[256];
+    char path[PROC_PATH_BYTES];
+    char *arguments;
     size_t length;
 
-    return proc_read(pid, "wchan", text, sizeof text, &length) == 0 &&
-           strstr(text, function) != NULL;
+    if (proc_read(pid, "syscall", text, sizeof text, &length) != 0)
+        return SLEEP_OTHER;
+    const long number = strtol(text, &arguments, 10);
+    if (number == SYS_wait4 || number == SYS_waitid || number == SYS_rt_sigsuspend)
+        return SLEEP_FOR_CHILDREN;
+    if (number == SYS_nanosleep || number == SYS_clock_nanosleep)
+        return SLEEP_FOR_TIME;
+    snprintf(path, sizeof path, "/proc/%u/fd/%lu", pid, strtoul(arguments, NULL, 16));
+    const bool reads_pipe = number == SYS_read && arguments != text &&
+                            readlink(path, text, sizeof text) > 0 &&
+                            strncmp(text, "pipe:", strlen("pipe:")) == 0;
+    return reads_pipe ? SLEEP_ON_PIPE : SLEEP_OTHER;
+}
+
+/* Some kernels, such as Linux 5.10 of Debian 11, show "0" in wchan for every process. */
+static enum sleep sleep_of(uint32_t pid)
+{
+    char function[128];
+    size_t length;
+
+    if (proc_read(pid, "wchan", function, sizeof function, &length) != 0 ||
+        strcmp(function, "0") == 0)
+        return sleep_by_system_call(pid);
+    if (strstr(function, "do_wait") != NULL || strstr(function, "sigsuspend") != NULL)
+        return SLEEP_FOR_CHILDREN;
+    if (strstr(function, "nanosleep") != NULL)
+        return SLEEP_FOR_TIME;
+    return strstr(function, "pipe_read") != NULL ? SLEEP_ON_PIPE : SLEEP_OTHER;
 }
 
 static bool waits_for_children(uint32_t pid)
 {
-    return sleeps_in(pid, "do_wait") || sleeps_in(pid, "sigsuspend");
+    return sleep_of(pid) == SLEEP_FOR_CHILDREN;
 }
 
 /* Whether `file`, such as "fd/0", is a pipe that the process has not inherited from its parent. */
@@ -100,7 +133,7 @@ static bool are_siblings_idle(const struct proc_stat *child, struct inquiry *inq
         if (pid == child->process.pid || proc_read_stat(pid, &other) != 0 || proc_has_ended(&other))
             continue;
         const bool is_idle = waits_for_children(pid) ||
-                             (sleeps_in(pid, "pipe_read") && has_own_pipe(&other, "fd/0")) ||
+                             (sleep_of(pid) == SLEEP_ON_PIPE && has_own_pipe(&other, "fd/0")) ||
                              (inquiry->is_repeated && ignores_keyboard(&other) &&
                               strcmp(other.process.comm, "lockfs") == 0);
         inquiry->idle_sum += pid;
@@ -131,7 +164,7 @@ static bool find_command(uint32_t pid, struct proc_stat *ret_command)
 static bool goes_on_by_itself(const struct proc_stat *process)
 {
     return process->threads == 1 && (process->state == 'R' || process->state == 'D' ||
-                                     sleeps_in(process->process.pid, "nanosleep"));
+                                     sleep_of(process->process.pid) == SLEEP_FOR_TIME);
 }
 
 static bool is_awaited(const struct proc_stat *child, const struct proc_stat *parent,
@@ -151,7 +184,7 @@ static bool is_awaited(const struct proc_stat *child, const struct proc_stat *pa
         return true;
     if (parent->state != 'S' || !are_siblings_idle(child, inquiry))
         return false;
-    if (sleeps_in(pid, "pipe_read"))
+    if (sleep_of(pid) == SLEEP_ON_PIPE)
         return has_own_pipe(child, "fd/1");
     return waits_for_children(pid) || (ignores_keyboard(parent) && !proc_is_interactive(parent));
 }
@@ -237,7 +270,7 @@ static bool does_nothing_but_wait(const struct proc_stat *process)
     const uint32_t pid = process->process.pid;
 
     return process->threads == 1 && process->state == 'S' &&
-           (waits_for_children(pid) || sleeps_in(pid, "pipe_read") || hides_its_sleep(pid));
+           (waits_for_children(pid) || sleep_of(pid) == SLEEP_ON_PIPE || hides_its_sleep(pid));
 }
 
 /* Whether the claim that is in the way may end before the waiting process does. A run keeps its
