@@ -29,7 +29,7 @@
 
 /* lockfsd neither pauses nor kills the holders of a handle that has such a signal. With this bit
  * beside the signal, the opener and the locker of the handle only guard a command, and lockfsd does
- * pause and kill the children that the opener has started after the locker.
+ * pause and kill the children of the locker, or after its death the younger ones of the opener.
  * EOPNOTSUPP: fencing is off, or cannot pause.
  * EINVAL: lockfsd has version 0.9.0. EBUSY instead of ESTALE: the claim is lost, but nobody else
  * gets the lock before this handle is unlocked or the lease that it was promised is over. */

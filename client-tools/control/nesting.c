@@ -143,19 +143,21 @@ static bool are_siblings_idle(const struct proc_stat *child, struct inquiry *inq
     return true;
 }
 
-/* If `pid` is a `lockfs run`, finds its command: the first leader of a group after the keeper. */
-static bool find_command(uint32_t pid, struct proc_stat *ret_command)
+static bool is_keeper(const struct proc_stat *process)
+{
+    return strcmp(process->process.comm, "lockfs-keeper") == 0;
+}
+
+/* Whether `pid` is a `lockfs run` that has started its command. */
+static bool has_keeper(uint32_t pid)
 {
     struct children children = {.count = 0};
-    bool has_keeper = false;
+    struct proc_stat child;
 
     add_children(&children, pid);
     for (size_t i = 0; i < children.count; i++) {
-        if (proc_read_stat(children.pids[i], ret_command) != 0)
-            continue;
-        if (has_keeper && ret_command->group == children.pids[i])
+        if (proc_read_stat(children.pids[i], &child) == 0 && is_keeper(&child))
             return true;
-        has_keeper = has_keeper || strcmp(ret_command->process.comm, "lockfs-keeper") == 0;
     }
     return false;
 }
@@ -171,11 +173,16 @@ static bool is_awaited(const struct proc_stat *child, const struct proc_stat *pa
                        struct inquiry *inquiry)
 {
     const uint32_t pid = parent->process.pid;
+    struct children children = {.count = 0};
     struct proc_stat command;
 
-    /* A run adopts orphans. It outlasts its command only by --wait-all. */
-    if (strncmp(parent->process.comm, "lockfs", strlen("lockfs")) == 0 &&
-        find_command(pid, &command))
+    if (is_keeper(child))
+        return true;
+    /* The first child of a keeper is the command, and the others are orphans. The run outlasts its
+     * command only by --wait-all. */
+    if (is_keeper(parent))
+        add_children(&children, pid);
+    if (children.count > 0 && proc_read_stat(children.pids[0], &command) == 0)
         return command.process.pid == child->process.pid ||
                (inquiry->is_repeated && proc_has_ended(&command));
     if (inquiry->is_repeated && goes_on_by_itself(parent))
@@ -279,12 +286,11 @@ static bool does_nothing_but_wait(const struct proc_stat *process)
 static bool may_claim_end(const struct nesting *nesting, uint32_t generations)
 {
     struct proc_stat caller = {.parent = (uint32_t)nesting->process};
-    struct proc_stat command;
 
     for (uint32_t count = nesting->process != getpid();
          count <= generations && proc_read_stat(caller.parent, &caller) == 0; count++) {
         if (is_kept_out(nesting, count, 0))
-            return !find_command(caller.process.pid, &command) &&
+            return !has_keeper(caller.process.pid) &&
                    (!does_nothing_but_wait(&caller) ||
                     !may_have_file_beside(caller.process.pid, nesting->fd));
     }

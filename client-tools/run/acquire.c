@@ -36,7 +36,6 @@ static const char busy[] = "not reached in time: lockfsd answers, but other call
 /* How often a job that was started early checks whether its period has begun. */
 #define EARLY_POLL_MS 50
 
-static void stop_keeper(struct acquisition *acquisition);
 static void stop_reporter(struct acquisition *acquisition);
 
 static int warn_of_doubt(const struct acquisition *acquisition)
@@ -54,15 +53,15 @@ static void remove_new_lock(struct acquisition *acquisition)
 {
     if (acquisition->new_lock.text[0] == '\0')
         return;
-    const struct keeper child = {.pid = fork(), .socket = -1};
-    if (child.pid == 0) {
+    const pid_t child = fork();
+    if (child == 0) {
         close_from(0);
         const char *path = acquisition->options.lock;
         _exit(strcmp(lock_summarize(path).text, acquisition->new_lock.text) != 0 ||
               rmdir(path) != 0);
     }
-    if (child.pid > 0 && !keeper_ended(&child, now_ms() + ANSWER_MS_MIN))
-        kill(child.pid, SIGKILL);
+    if (child > 0 && !await_exit(child, now_ms() + ANSWER_MS_MIN))
+        kill(child, SIGKILL);
     acquisition->new_lock.text[0] = '\0';
 }
 
@@ -70,11 +69,9 @@ static void obey_signals(struct acquisition *acquisition)
 {
     int number;
 
-    while ((number = signals_take(acquisition->signals)) != 0) {
-        if (number == SIGTSTP)
-            stop_ourselves();
+    while ((number = signals_take(acquisition->signals, NULL)) != 0) {
         if (signal_ends(number) && !(acquisition->options.standby && signal_reloads(number))) {
-            stop_keeper(acquisition);
+            keeper_stop(&acquisition->keeper);
             if (acquisition->may_hold)
                 warn_of_doubt(acquisition);
             remove_new_lock(acquisition);
@@ -233,7 +230,7 @@ static int acquire_for_job(struct acquisition *acquisition)
         const int code = acquire(acquisition, &failure);
         if (code < 0)
             return code;
-        stop_keeper(acquisition);
+        keeper_stop(&acquisition->keeper);
         if (acquisition->miss == MISS_ENDLESS) {
             failure_print(&failure);
             return code == EXIT_NOT_ACQUIRED ? EXIT_NOT_DONE : code;
@@ -296,7 +293,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
             stop_reporter(acquisition);
             return code;
         }
-        stop_keeper(acquisition);
+        keeper_stop(&acquisition->keeper);
         if (acquisition->miss == MISS_OUTDATED)
             continue;
         /* The same holder may have got the lock since the keeper's last check. */
@@ -443,7 +440,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         .command = options->label.command,
         .any_owner = options->any_owner,
         .is_standby = options->standby,
-        .waits_for_all = options->standby || options->wait_all,
+        .launch = acquisition->launch,
         .manual = options->manual,
         .grace_ms = options->on_loss == ON_LOSS_STOP && options->grace_ms == GRACE_NOT_GIVEN
                         ? DEFAULT_GRACE_MS
@@ -503,8 +500,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
                         ? next_answer(acquisition, &timeouts, &message, ret_failure) == 0
                         : next_message(acquisition, acquisition->end_ms, &message);
         stop_reporter(acquisition);
-        acquisition->report_ms =
-            INT64_MAX; /* a later reporter would count as a process of COMMAND */
+        acquisition->report_ms = INT64_MAX;
         if (!came)
             return ret_failure->code;
     }
@@ -682,18 +678,6 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
         return failure_print(failure);
     const int code = print_who(acquisition, options->verbose ? WHO_ALL : WHO_LASTING);
     return code == EXIT_NOT_ACQUIRED ? options->held_code : code;
-}
-
-/* Kills the keeper, which cancels its request or releases its lock. */
-static void stop_keeper(struct acquisition *acquisition)
-{
-    if (acquisition->keeper.pid == 0)
-        return;
-    keeper_unpin(&acquisition->keeper);
-    kill(acquisition->keeper.pid, SIGKILL);
-    keeper_ended(&acquisition->keeper, now_ms() + 1000); /* it may hang in the mount */
-    close(acquisition->keeper.socket);
-    acquisition->keeper.pid = 0;
 }
 
 static void stop_reporter(struct acquisition *acquisition)

@@ -25,11 +25,12 @@ struct also_claims {
     uint64_t tokens[KEEPER_ALSO_MAX];
 };
 
-/* The caller fills in the first three members. */
+/* The caller fills in the first four members. */
 struct acquisition {
     struct options options;
     const struct signals *signals;
-    struct job_start *job; /* NULL without a period */
+    const struct launch *launch; /* NULL for `lockfs lock` */
+    struct job_start *job;       /* NULL without a period */
 
     struct keeper keeper;
     struct lock_path lock_path;

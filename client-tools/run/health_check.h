@@ -2,9 +2,8 @@
  * `lockfs run --check`: a process of its own, the checker, runs a shell command again and again,
  * and exits when that has failed HEALTH_FAILURES times in a row.
  *
- * The checker is started after the command, so a fencer pauses both together (rule C30). The
- * checker notices that by its clock, and does not count a failure during a pause. It adopts and
- * kills what a check leaves behind, and the functions of leftover_processes.h pass over it.
+ * It adopts and kills what a check leaves behind. There is no checker while the command is paused,
+ * since all checks would fail.
  */
 #ifndef HEALTH_CHECK_H
 #define HEALTH_CHECK_H
@@ -26,11 +25,12 @@ struct health_request {
 };
 
 enum health_state {
-    HEALTH_UNCHECKED,
     HEALTH_CHECKED,
+    HEALTH_STOPPED,
     HEALTH_SICK,
 };
 
+/* The caller fills in `request`. */
 struct health_check {
     const struct health_request *request;
     enum health_state state;
@@ -38,10 +38,9 @@ struct health_check {
     int status;    /* for HEALTH_SICK: that of the last check, or EXIT_OVERTIME */
 };
 
-/* SIGCHLD must be blocked from now on. */
-struct health_check health_check_begin(const struct health_request *request);
-/* Call this after each SIGCHLD. It also replaces a checker that somebody has killed. */
-bool health_check_finds_sick(struct health_check *check);
+/* Call this after each SIGCHLD, which must be blocked, and when `is_paused` changes. It starts a
+ * checker if none runs. */
+bool health_check_finds_sick(struct health_check *check, bool is_paused);
 /* Ends the checks without waiting, since a command that is being ended would fail them. */
 void health_check_stop(struct health_check *check);
 /* Ends the checks, and waits until their processes are gone. */

@@ -16,27 +16,53 @@
 #include "signals.h"
 
 static bool order(const struct keeper *keeper, struct order data, int fd);
-static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request *request);
+static _Noreturn void keep(int socket, int launcher, pid_t parent,
+                           const struct keeper_request *request);
 
 int keeper_start(struct keeper *ret_keeper, const struct keeper_request *request)
 {
-    int sockets[2];
-    pid_t parent = getpid();
+    int sockets[2] = {-1, -1};
+    int launcher[2] = {-1, -1};
+    const pid_t parent = getpid();
+    const pid_t pid = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) == 0 &&
+                              socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, launcher) == 0
+                          ? fork()
+                          : -1;
+    int error = pid < 0 ? -errno : 0;
 
-    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0)
-        return -errno;
-    pid_t pid = fork();
-    if (pid < 0) {
-        int error = -errno;
+    if (pid == 0) {
         close(sockets[0]);
-        close(sockets[1]);
-        return error;
+        close(launcher[0]);
+        keep(sockets[1], launcher[1], parent, request);
     }
-    if (pid == 0)
-        keep(sockets[1], parent, request);
     close(sockets[1]);
-    *ret_keeper = (struct keeper){.pid = pid, .socket = sockets[0]};
-    return 0;
+    close(launcher[1]);
+    *ret_keeper = (struct keeper){.pid = pid, .socket = sockets[0], .launcher = launcher[0]};
+    if (error == 0 && request->launch != NULL &&
+        read(launcher[0], &ret_keeper->command, sizeof(pid_t)) <= 0)
+        error = -EAGAIN;
+    if (error != 0)
+        keeper_stop(ret_keeper);
+    return error;
+}
+
+/* The launcher dies with the keeper, and `run` adopts it. Either may hang in the mount. */
+void keeper_stop(struct keeper *keeper)
+{
+    const int64_t end_ms = now_ms() + 1000;
+
+    if (keeper->pid == 0)
+        return;
+    keeper_unpin(keeper);
+    close(keeper->launcher);
+    if (keeper->pid > 0 && waitpid(keeper->pid, NULL, WNOHANG) == 0) {
+        kill(keeper->pid, SIGKILL);
+        await_exit(keeper->pid, end_ms);
+    }
+    if (keeper->command != 0)
+        await_exit(keeper->command, end_ms);
+    close(keeper->socket);
+    keeper->pid = 0;
 }
 
 int keeper_receive(const struct keeper *keeper, struct keeper_message *ret_message)
@@ -70,25 +96,21 @@ bool keeper_begin(const struct keeper *keeper)
     return order(keeper, (struct order){.type = ORDER_BEGIN}, -1);
 }
 
-bool keeper_watch(const struct keeper *keeper, pid_t group)
+void keeper_start_command(const struct keeper *keeper, const char *override)
 {
-    return order(keeper, (struct order){.type = ORDER_WATCH, .group = group}, -1);
+    if (order(keeper, (struct order){.type = ORDER_START}, -1))
+        launcher_start(keeper->launcher, override);
+}
+
+void keeper_signal(const struct keeper *keeper, struct keeper_signal signal)
+{
+    order(keeper, (struct order){.type = ORDER_SIGNAL, .signal = signal}, -1);
 }
 
 void keeper_release(struct keeper *keeper, uint32_t end)
 {
     keeper_unpin(keeper);
     order(keeper, (struct order){.type = ORDER_RELEASE, .end = end}, -1);
-}
-
-bool keeper_ended(const struct keeper *keeper, int64_t end_ms)
-{
-    while (waitpid(keeper->pid, NULL, WNOHANG) == 0) {
-        if (now_ms() >= end_ms)
-            return false;
-        await_child(end_ms);
-    }
-    return true;
 }
 
 static bool order(const struct keeper *keeper, struct order data, int fd)
@@ -116,16 +138,35 @@ static bool order(const struct keeper *keeper, struct order data, int fd)
 
 static void take_over(int socket, pid_t parent);
 
-static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request *request)
+static pid_t fork_launcher(const struct launch *launch, int socket, int launcher)
+{
+    const pid_t keeper = getpid();
+
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    const pid_t pid = fork();
+    if (pid < 0)
+        _exit(EXIT_SYSTEM);
+    if (pid == 0) {
+        close(socket);
+        launcher_main(launch, launcher, keeper);
+    }
+    send(launcher, &pid, sizeof pid, MSG_NOSIGNAL);
+    return pid;
+}
+
+static _Noreturn void keep(int socket, int launcher, pid_t parent,
+                           const struct keeper_request *request)
 {
     struct watch watch = {.socket = 0,
                           .run = parent,
                           .grace_ms = request->grace_ms,
                           .on_loss = request->on_loss,
                           .kill_ms = INT64_MAX,
-                          .note_ms = request->waits_for_all ? 0 : INT64_MAX};
+                          .caller_group = getpgrp()};
     struct keeper_message grant = {.news = KEEPER_GRANTED};
 
+    if (request->launch != NULL)
+        watch.child = fork_launcher(request->launch, socket, launcher);
     take_over(socket, parent);
     keeper__find_all(&watch, request);
     if (chdir("/") != 0)
@@ -133,6 +174,7 @@ static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request
     if (request->manual != NULL)
         keeper__acquire_manual(&watch, request);
     keeper__lock_all(&grant);
+    keeper__pass_if_suspended(&watch);
     grant.slot = keeper__slot_of_claim(&watch, request);
     keeper__begin_run(&watch);
     keeper__name_all();
@@ -148,7 +190,7 @@ static volatile pid_t run_pid;
 static void pass_on(int number)
 {
     if (getppid() == run_pid)
-        kill(run_pid, number);
+        signal_relay(run_pid, number);
 }
 
 /*
@@ -161,7 +203,7 @@ static void take_over(int socket, pid_t parent)
     static const int passed_on[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
     const struct sigaction passing = {.sa_handler = pass_on, .sa_flags = SA_RESTART};
     struct sigaction before;
-    sigset_t none;
+    sigset_t blocked;
 
     setsid();
     /* Until it has the lock, the keeper dies with its parent. */
@@ -176,8 +218,9 @@ static void take_over(int socket, pid_t parent)
         if (before.sa_handler != SIG_IGN)
             sigaction(passed_on[i], &passing, NULL);
     }
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
+    sigemptyset(&blocked);
+    sigaddset(&blocked, SIGCHLD);
+    sigprocmask(SIG_SETMASK, &blocked, NULL);
 
     /* The socket becomes descriptor 0; 1 and 2 lead nowhere. */
     int nowhere = open("/dev/null", O_RDWR | O_CLOEXEC);

@@ -3,9 +3,12 @@
  *
  * Any call on a mount can hang for as long as the daemon hangs, even close(2) and exit(2). So
  * `lockfs run` itself has no descriptor there while the command (CMD) runs, and the keeper queries
- * the lease in a separate thread. If `run` dies, the keeper kills CMD's process group, and holds
- * the lock until the group is gone. If the keeper dies, `run` kills CMD, and the lock lasts until
- * then: see keeper_lock().
+ * the lease in a separate thread.
+ *
+ * The keeper is the parent of CMD and adopts its orphans, so it knows all processes of CMD, and no
+ * others. It has a session of its own, which Ctrl-Z and signals for a process group do not reach.
+ * If `run` dies, the keeper kills those processes, and holds the lock until they are gone. If the
+ * keeper dies, `run` adopts and kills them, and the lock lasts until then: see keeper_lock().
  *
  * Where fencing is on, lockfsd pauses CMD when the lease runs low (rule C30). The keeper does not
  * rely on that, and spares CMD only while /proc shows it paused. With `--on-loss stop` the keeper
@@ -20,6 +23,7 @@
 
 #include "client-tools/control/new_lock.h"
 #include "fs/lockfs.h"
+#include "launcher.h"
 #include "schedule.h"
 
 /* How many locks a run may hold beside its first. */
@@ -27,7 +31,9 @@
 
 struct keeper {
     pid_t pid;
-    int socket; /* carries its messages; end of file means that it has exited */
+    int socket;    /* carries its messages; end of file means that it has exited */
+    pid_t command; /* the launcher, which becomes CMD; 0: there is none */
+    int launcher;  /* a socket to that process */
     void *pins[KEEPER_ALSO_MAX + 1]; /* see keeper_lock() */
     size_t pin_count;
 };
@@ -36,6 +42,20 @@ struct keeper {
 enum on_loss {
     ON_LOSS_PAUSE, /* lockfsd pauses it; where that fails, the keeper ends it at the last moment */
     ON_LOSS_STOP,  /* the keeper sends SIGTERM early enough for it to clean up */
+};
+
+enum progress {
+    COMMAND_RUNS,  /* or its launcher does */
+    COMMAND_ENDED, /* but processes that it has started may still run */
+    COMMAND_GONE,
+};
+
+/* A signal for the processes of CMD. */
+struct keeper_signal {
+    int number;               /* SIGKILL is repeated until all are gone */
+    bool was_for_group;       /* those in the process group of `run` have got it already */
+    bool is_for_main_process; /* and not for its descendants */
+    bool continues;           /* SIGCONT follows, since a stopped process handles no signal */
 };
 
 struct also_locks {
@@ -49,22 +69,24 @@ struct also_locks {
  * KEEPER_DONE, USED_UP, FAILED, ENDLESS, REPLACED, RENEWED and UNSURE are the last before the
  * keeper exits. */
 enum keeper_news {
-    KEEPER_FOUND = 1,  /* `lock_path`, `job`: now call keeper_lock(); once for each lock */
-    KEEPER_WAITS,      /* `lock`, and any `failure` to print: the keeper requests it */
-    KEEPER_HOLDS,      /* `job`, for a recorded run or a manual claim: now call keeper_begin() */
-    KEEPER_GRANTED,    /* tokens, `lease_ms`: now start CMD, and call keeper_watch() */
-    KEEPER_DONE,       /* `job`: the period is done */
-    KEEPER_USED_UP,    /* `job`: the period has no attempt left */
-    KEEPER_FAILED,     /* `failure`, and `job` if its code is 75: the lock is not acquired */
-    KEEPER_ENDLESS,    /* `failure`: the lock is held by a caller of `run`, which waits for it */
-    KEEPER_REPLACED,   /* the file was removed or replaced, so its name is not locked */
-    KEEPER_PAUSED,     /* lockfsd has paused CMD */
-    KEEPER_RESUMED,    /* the lease is renewed after a pause, so CMD runs again */
-    KEEPER_LOST,       /* `failure`: the lock is lost, and CMD gets SIGTERM */
-    KEEPER_KILLED,     /* CMD has been killed */
-    KEEPER_UNRECORDED, /* CMD's success may not be recorded */
-    KEEPER_RENEWED,    /* `token`: the holder had a manual claim already */
-    KEEPER_UNSURE,     /* `failure`: it is not known whether there is a manual claim */
+    KEEPER_FOUND = 1,     /* `lock_path`, `job`: now call keeper_lock(); once for each lock */
+    KEEPER_WAITS,         /* `lock`, and any `failure` to print: the keeper requests it */
+    KEEPER_HOLDS,         /* `job`, for a recorded run or a manual claim: now call keeper_begin() */
+    KEEPER_GRANTED,       /* tokens, `lease_ms`: now call keeper_start_command() */
+    KEEPER_DONE,          /* `job`: the period is done */
+    KEEPER_USED_UP,       /* `job`: the period has no attempt left */
+    KEEPER_FAILED,        /* `failure`, and `job` if its code is 75: the lock is not acquired */
+    KEEPER_ENDLESS,       /* `failure`: the lock is held by a caller of `run`, which waits for it */
+    KEEPER_REPLACED,      /* ask again: the file was removed or replaced, or `run` was suspended */
+    KEEPER_PAUSED,        /* lockfsd pauses CMD */
+    KEEPER_RESUMED,       /* the lease is renewed after a pause, so CMD runs again */
+    KEEPER_LOST,          /* `failure`: the lock is lost, and CMD gets SIGTERM */
+    KEEPER_KILLED,        /* CMD has been killed */
+    KEEPER_COMMAND_ENDED, /* `status`, as wait(2) has it */
+    KEEPER_COMMAND_GONE,  /* no process of CMD is left */
+    KEEPER_UNRECORDED,    /* CMD's success may not be recorded */
+    KEEPER_RENEWED,       /* `token`: the holder had a manual claim already */
+    KEEPER_UNSURE,        /* `failure`: it is not known whether there is a manual claim */
 };
 
 struct keeper_message {
@@ -74,6 +96,7 @@ struct keeper_message {
     uint32_t slot; /* with KEEPER_GRANTED; 0: the claim has no slot number */
     uint64_t also_tokens[KEEPER_ALSO_MAX];
     int64_t lease_ms;
+    int status;
     struct job_report job;
     struct failure failure;
     struct lock_path lock_path;
@@ -89,15 +112,18 @@ struct keeper_request {
     const char *command; /* as in the label */
     bool any_owner;      /* the lock may belong to another user: see trust.h */
     bool is_standby;     /* see LOCKFS_IOC_STANDBY */
-    bool waits_for_all;  /* the lock is also for those of CMD's processes that leave its group */
     int64_t grace_ms;    /* from SIGTERM to SIGKILL at a loss; negative: the default */
     uint32_t ttl_ms;     /* 0: that of the lock */
     enum on_loss on_loss;
-    const struct lockfs_manual *manual; /* NULL: the claim is for CMD */
+    /* One of these two is NULL. */
+    const struct launch *launch;
+    const struct lockfs_manual *manual;
 };
 
 /* Forks the keeper, which first resolves the path. Returns 0 or a negative errno. */
 int keeper_start(struct keeper *ret_keeper, const struct keeper_request *request);
+/* Kills the keeper, which cancels its request or releases its lock. CMD must not be running. */
+void keeper_stop(struct keeper *keeper);
 /* Receives without blocking. Returns 1 for a message, 0 for none, or -EPIPE if the keeper has
  * exited. */
 int keeper_receive(const struct keeper *keeper, struct keeper_message *ret_message);
@@ -110,12 +136,10 @@ void keeper_unpin(struct keeper *keeper);
 /* Lets the keeper record the beginning of the run, which uses up an attempt, or make the claim a
  * manual one. */
 bool keeper_begin(const struct keeper *keeper);
-/* Tells the keeper CMD's process group, which it ends if the lock is lost. */
-bool keeper_watch(const struct keeper *keeper, pid_t group);
-/* Tells the keeper that CMD has ended, so the id of its group may be reused. The keeper records
- * `end`, which is as for LOCKFS_IOC_END_RUN, releases the lock, and exits. */
+/* `override` is as for launcher_start(). */
+void keeper_start_command(const struct keeper *keeper, const char *override);
+void keeper_signal(const struct keeper *keeper, struct keeper_signal signal);
+/* The keeper records `end`, which is as for LOCKFS_IOC_END_RUN, releases the lock, and exits. */
 void keeper_release(struct keeper *keeper, uint32_t end);
-/* Waits until the keeper has ended, and so has released the lock. SIGCHLD must be blocked. */
-bool keeper_ended(const struct keeper *keeper, int64_t end_ms);
 
 #endif

@@ -17,6 +17,8 @@
 
 #include "client-tools/control/manual.h"
 #include "client-tools/control/settings.h"
+#include "descendants.h"
+#include "fs/proc/proc.h"
 #include "keeper_internal.h"
 #include "trust.h"
 
@@ -332,6 +334,19 @@ static void report_grant(const struct watch *watch, struct keeper_message *messa
         _exit(EXIT_SYSTEM);
 }
 
+void keeper__pass_if_suspended(const struct watch *watch)
+{
+    struct proc_status status;
+
+    if (proc_read_status((uint32_t)watch->run, &status) != 0 || status.state != 'T')
+        return;
+    /* An exit would not release them, since `run` has pinned the files. */
+    flock(watch->lock, LOCK_UN);
+    for (size_t i = 0; i < watch->also_count; i++)
+        flock(watch->also[i], LOCK_UN);
+    keeper__begin_again(watch);
+}
+
 /* What outlasts the keeper begins only by an order. So a caller whose --timeout ends at this moment
  * wastes no attempt, and leaves no manual claim. */
 static void await_begin(const struct watch *watch)
@@ -511,6 +526,7 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
     pthread_mutex_lock(&deciding);
     check_name(watch);
     check_trust(watch, request);
+    keeper__pass_if_suspended(watch);
     await_begin(watch);
     const int error = manual_keep(watch->lock, &claim);
     end_after_keep(watch, KEEPER_GRANTED, error, claim.token);
@@ -545,11 +561,11 @@ void keeper__grant(struct watch *watch, const struct keeper_request *request,
     if (error != 0)
         fail_to_acquire(watch, request->path, error);
 
-    /* From here on the parent's end is seen on the socket, and CMD's group is ended first. */
+    /* From here on the parent's end is seen on the socket, and CMD is ended first. */
     prctl(PR_SET_PDEATHSIG, 0);
     if (getppid() != watch->run)
         _exit(0);
-    prctl(PR_SET_NAME, "lockfs-keeper"); /* so that killall lockfs spares it */
+    prctl(PR_SET_NAME, KEEPER_NAME); /* so that killall lockfs spares it */
     message.lease_ms = watch->ttl_ms;
     send_news(watch->socket, &message);
 }

@@ -49,7 +49,7 @@ static size_t member_count;
 /* Receives the file that `run` has opened. */
 static int take_file(int socket)
 {
-    struct order data = {.group = 0};
+    struct order data = {.end = 0};
     struct iovec part = {.iov_base = &data, .iov_len = sizeof data};
     union {
         char bytes[CMSG_SPACE(sizeof(int))];

@@ -11,14 +11,15 @@
 enum order_type {
     ORDER_LOCK = 1, /* with the descriptor */
     ORDER_BEGIN,
-    ORDER_WATCH,
+    ORDER_START,
+    ORDER_SIGNAL,
     ORDER_RELEASE,
 };
 
 struct order {
     enum order_type type;
-    pid_t group;  /* ORDER_WATCH */
-    uint32_t end; /* ORDER_RELEASE */
+    struct keeper_signal signal; /* ORDER_SIGNAL */
+    uint32_t end;                /* ORDER_RELEASE */
 };
 
 enum phase {
@@ -40,7 +41,10 @@ struct watch {
     int lock;
     int answers[2]; /* a pipe from the asking thread */
     int timer;
-    pid_t group; /* 0: CMD does not run yet */
+    int child_ends;     /* a signalfd for SIGCHLD */
+    pid_t child;        /* the launcher, and then CMD */
+    pid_t caller_group; /* the process group of `run` */
+    enum progress progress;
     enum phase phase;
     int64_t ttl_ms; /* the longest lease seen so far */
     int64_t lease_end_ms;
@@ -48,7 +52,6 @@ struct watch {
     int64_t acted_ms; /* when the keeper last compared the time with its deadlines */
     int64_t grace_ms; /* that of the request */
     int64_t kill_ms;  /* deadline for SIGKILL apart from the lease, or INT64_MAX */
-    int64_t note_ms;  /* when CMD's process groups are noted next, or INT64_MAX */
     struct schedule schedule;
     struct lockfs_manual manual;
     size_t number; /* as `lock` of keeper_message */
@@ -60,6 +63,8 @@ struct watch {
     struct lock_path manual_lock_path; /* `lock_path` with the file of the manual claim */
     struct lock_summary new_lock;
     enum on_loss on_loss;
+    bool has_started;       /* `run` has let the launcher execute CMD */
+    bool is_killing;        /* all processes of CMD get SIGKILL */
     bool may_pause;         /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
     bool is_pause_reported; /* the last such message was KEEPER_PAUSED */
     bool makes_lock;        /* a missing directory is made */
@@ -105,9 +110,19 @@ void keeper__end_attending(void);
 void keeper__declare(const struct watch *watch, const struct keeper_request *request);
 void keeper__give_up(const struct watch *watch, struct holding *holding);
 
+/* keeper_command.c */
+void keeper__signal(struct watch *watch, struct keeper_signal signal);
+/* Kills and reaps what is due, and tells `run` of the progress. Call it after each SIGCHLD. */
+void keeper__tend_command(struct watch *watch);
+/* Kills all processes of CMD, and waits until they are gone or until `end_ms`. */
+void keeper__kill_command(struct watch *watch, int64_t end_ms);
+
 /* Resolves the path, plans the run, and sends KEEPER_FOUND. */
 void keeper__find(struct watch *watch, const struct keeper_request *request);
 uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_request *request);
+/* Gives the locks back and exits if `run` is stopped, as by Ctrl-Z. It would start nothing, and so
+ * keep everybody waiting. It asks again when it is continued. */
+void keeper__pass_if_suspended(const struct watch *watch);
 /* Records the beginning of a job's run. */
 void keeper__begin_run(struct watch *watch);
 /* Begins to watch the lease, and sends `message`, which has the tokens. */

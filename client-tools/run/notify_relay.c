@@ -43,15 +43,14 @@ int notify_relay_open(void)
     return relay;
 }
 
-void notify_relay_export(int relay)
+void notify_relay_assignment(int relay, char *ret_text, size_t size)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
-    socklen_t size = sizeof address;
+    socklen_t length = sizeof address;
 
-    if (relay < 0 || getsockname(relay, (struct sockaddr *)&address, &size) != 0)
-        return;
-    address.sun_path[0] = '@';
-    setenv("NOTIFY_SOCKET", address.sun_path, 1);
+    ret_text[0] = '\0';
+    if (relay >= 0 && getsockname(relay, (struct sockaddr *)&address, &length) == 0)
+        snprintf(ret_text, size, "NOTIFY_SOCKET=@%.16s", address.sun_path + 1);
 }
 
 static bool receive(int relay, struct message *ret_message)

@@ -19,8 +19,8 @@ struct service_status {
 
 /* Returns a socket, or -1 if no service manager listens or none can be made. */
 int notify_relay_open(void);
-/* For the process that executes the command: makes NOTIFY_SOCKET name that socket. */
-void notify_relay_export(int relay);
+/* Writes the assignment that makes NOTIFY_SOCKET name that socket, or nothing if there is none. */
+void notify_relay_assignment(int relay, char *ret_text, size_t size);
 /* Passes waiting messages on. Returns whether one of them has READY=1. */
 bool notify_relay_pass_on(int relay, struct service_status *status);
 

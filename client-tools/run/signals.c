@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -14,15 +15,14 @@
 
 /* The signals that are forwarded to the command. Before it runs, the first ENDING_COUNT of them end
  * this process. */
-static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,  SIGUSR1,
-                                SIGUSR2, SIGABRT, SIGCONT, SIGWINCH, SIGTSTP};
+static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
+                                SIGUSR1, SIGUSR2, SIGABRT, SIGWINCH};
 enum { PASSED_ON_COUNT = sizeof passed_on / sizeof *passed_on, ENDING_COUNT = 7 };
 
 void signals_catch(struct signals *ret_signals)
 {
     sigset_t caught;
     struct sigaction action;
-    sigset_t blocked;
 
     sigemptyset(&caught);
     for (size_t i = 0; i < PASSED_ON_COUNT; i++) {
@@ -32,11 +32,10 @@ void signals_catch(struct signals *ret_signals)
             sigaddset(&caught, passed_on[i]);
     }
     sigaddset(&caught, SIGCHLD);
+    sigaddset(&caught, SIGRTMIN); /* see signal_relay() */
     action = (struct sigaction){.sa_handler = SIG_DFL};
     sigaction(SIGCHLD, &action, &ret_signals->sigchld_before);
-    blocked = caught;
-    sigaddset(&blocked, SIGTTOU); /* so that we can hand the terminal over from the background */
-    sigprocmask(SIG_BLOCK, &blocked, &ret_signals->mask_before);
+    sigprocmask(SIG_BLOCK, &caught, &ret_signals->mask_before);
     ret_signals->fd = signalfd(-1, &caught, SFD_CLOEXEC | SFD_NONBLOCK);
     if (ret_signals->fd < 0) {
         print_message("signalfd: %s", strerror(errno));
@@ -72,11 +71,30 @@ int timeout_until(int64_t end_ms)
     return left_ms < 0 ? 0 : left_ms < INT_MAX ? (int)left_ms : INT_MAX;
 }
 
-int signals_take(const struct signals *signals)
+int signals_take(const struct signals *signals, bool *ret_is_relayed)
 {
     struct signalfd_siginfo info;
 
-    return read(signals->fd, &info, sizeof info) == (ssize_t)sizeof info ? (int)info.ssi_signo : 0;
+    if (read(signals->fd, &info, sizeof info) != (ssize_t)sizeof info)
+        return 0;
+    const bool is_relayed = (int)info.ssi_signo == SIGRTMIN && signal_terminates(info.ssi_int);
+    if (ret_is_relayed != NULL)
+        *ret_is_relayed = is_relayed;
+    return is_relayed ? info.ssi_int : (int)info.ssi_signo;
+}
+
+void signal_relay(pid_t pid, int number)
+{
+    sigqueue(pid, SIGRTMIN, (union sigval){.sival_int = number});
+}
+
+bool signal_take_pending(int number)
+{
+    sigset_t set;
+
+    sigemptyset(&set);
+    sigaddset(&set, number);
+    return sigtimedwait(&set, NULL, &(struct timespec){.tv_sec = 0}) == number;
 }
 
 void signals_await(const struct signals *signals, int64_t end_ms)
@@ -97,6 +115,16 @@ void await_child(int64_t end_ms)
     sigtimedwait(&child, NULL, &left);
 }
 
+bool await_exit(pid_t child, int64_t end_ms)
+{
+    while (waitpid(child, NULL, WNOHANG) == 0) {
+        if (now_ms() >= end_ms)
+            return false;
+        await_child(end_ms);
+    }
+    return true;
+}
+
 _Noreturn void end_by_signal(int number)
 {
     const struct rlimit none = {0, 0};
@@ -109,15 +137,4 @@ _Noreturn void end_by_signal(int number)
     raise(number);
     sigprocmask(SIG_UNBLOCK, &set, NULL);
     exit(EXIT_SIGNAL_BASE + number); /* pid 1 of a container survives the signal */
-}
-
-void stop_ourselves(void)
-{
-    sigset_t stop;
-
-    sigemptyset(&stop);
-    sigaddset(&stop, SIGTSTP);
-    kill(0, SIGTSTP);
-    sigprocmask(SIG_UNBLOCK, &stop, NULL);
-    sigprocmask(SIG_BLOCK, &stop, NULL);
 }

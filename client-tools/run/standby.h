@@ -44,7 +44,7 @@ void standby_end(struct standby *standby, const struct options *options, uint64_
 void standby_tend(struct standby *standby, enum service_state state);
 
 /* For the process that executes the command, with or without --standby: lets it use the sockets and
- * the watchdog that the service manager has meant for `parent`. */
-void standby_export(const struct standby *standby, pid_t parent);
+ * the watchdog that the service manager has meant for `run`. */
+void standby_export(pid_t run);
 
 #endif

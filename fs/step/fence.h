@@ -29,8 +29,9 @@ enum fence_kind {
     FENCE_OPEN_FILE = 1, /* by flock or O_EXCL: those that have the open file */
     /* By fcntl: the locker, while it has the file open; with a closer, as FENCE_OPEN_FILE. */
     FENCE_LOCKER,
-    /* By LOCKFS_ON_LOSS_PAUSE: the children of the opener that are younger than the locker. The
-     * opener and the locker watch over them, and are not in the job. */
+    /* By LOCKFS_ON_LOSS_PAUSE: the children of the locker; after its death, those of the opener
+     * that are younger than it. The opener and the locker watch over them, and are not in the job.
+     */
     FENCE_COMMAND,
     FENCE_LOCKFILE, /* the first of `processes` that lives */
 };

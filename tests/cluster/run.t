@@ -30,12 +30,17 @@ class Command:
 
     def begun(self):
         """Returns whether the command runs. If so, `pids` has the pids of command and keeper, by name."""
-        self.pids = dict(reversed(line.split()) for line in t.run(
-            ["ps", "--ppid", str(self.process.pid), "-o", "pid=,comm="]).stdout.splitlines())
+        def children(pid):
+            return dict(reversed(line.split()[:2]) for line in t.run(["ps", "--ppid", pid, "-o", "pid=,comm="]).stdout.splitlines())
+
+        self.pids = children(str(self.process.pid))
+        if "lockfs-keeper" in self.pids:
+            self.pids.update(children(self.pids["lockfs-keeper"]))
         return "sleep" in self.pids
 
     def lives(self):
-        return os.path.exists("/proc/" + self.pids["sleep"])
+        stat = t.outcome(t.cat, "/proc/%s/stat" % self.pids["sleep"])
+        return ") " in stat and ") Z" not in stat  # the keeper leaves the command a zombie
 
     def said(self):
         with open(self.log_path) as file:

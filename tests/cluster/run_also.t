@@ -36,7 +36,8 @@ class Run:
 
     def works(self):
         t.wait_until(lambda: t.cat(self.note).endswith("\n"))
-        self.command = t.pid_here(self.process.pid, int(t.cat(self.note)))
+        keeper = t.run(["pgrep", "-P", str(self.process.pid), "lockfs-keeper"]).stdout
+        self.command = t.pid_here(int(keeper), int(t.cat(self.note)))
         return self
 
     def state(self):

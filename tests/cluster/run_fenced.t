@@ -185,6 +185,7 @@ def cut(cluster, node, other):
     runs = [Run(node, "a cut", "$RUN --record $L $WORK"),
             Run(node, "a cut with --wait-all", "$RUN --record --wait-all $L -c 'setsid $WORK &'"),
             Run(node, "a cut with a long --grace", "$RUN --record --max-time 1h --grace 10s $L $WORK")]
+    piped = Run(node, "a cut of the leader of a pipeline", """bash -mc '$RUN $L $WORK | (cat; echo reader >>$NOTES.pipe)'""")
     ending = Run(node, "a cut during a long --grace", "$RUN --max-time 2s --grace 1h $L $WORK")
     t.ok(t.comes_true(lambda: "TERM" in ending.notes()), "--max-time begins a long --grace")
     cleaning = [Run(node, "a cut with --on-loss stop", "$RUN --on-loss stop $L $WORK 3"),
@@ -193,7 +194,7 @@ def cut(cluster, node, other):
     deaf = Run(node, "a cut with --on-loss stop and no end at SIGTERM", DETACHED.replace("$L", "--on-loss stop --grace 1h $L"))
     began = time.monotonic()
     cluster.isolate(node)
-    everything = (*runs, ending, *cleaning, deaf)
+    everything = (*runs, piped, ending, *cleaning, deaf)
     for run in everything:
         run.follow(other)
     t.wait_until(lambda: any("TERM" in run.notes() for run in (*cleaning, deaf)))
@@ -205,6 +206,8 @@ def cut(cluster, node, other):
     for run in cleaning:
         run.expect(70, "TERM", "done")
         run.expect_next()
+    t.same((piped.process.wait(), t.cat(piped.path + ".pipe")), (0, "reader\n"), "the caller and the rest of its pipeline are spared")
+    piped.expect_next()
     deaf.expect(70, "TERM")
     deaf.expect_next()
     ending.expect(70, "TERM")

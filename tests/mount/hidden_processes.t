@@ -92,6 +92,17 @@ def killed_run(node):
     t.ok(t.comes_true(lambda: is_free(path)), "the keeper releases the lock when that process has ended")
 
 
+def overtime(node):
+    """Nor can it do that after --max-time."""
+    tool, path = t.for_all_users(t.BUILD + "/lockfs"), node.path("overtime")
+    job = start([*AS_NOBODY.split(), "--inh-caps", "+setuid", "--ambient-caps", "+setuid", tool, "run", "--max-time", str(t.SLOW),
+                 "--grace", "0", path, "setpriv", "--reuid=1", "cat"])
+    t.ok(b"could not be killed: 1 process, cat" in job.stderr.readline() and echoes(job) and not is_free(path),
+         "--max-time reports a process that it cannot kill, and keeps the lock")
+    job.stdin.close()
+    t.same((job.wait(60), is_free(path)), (124, True), "the run ends with that process")
+
+
 def forecast(node):
     holder = t.Agent(uid=NOBODY)
     holder.dumpable(1)
@@ -104,7 +115,7 @@ def forecast(node):
 
 def the_tool():
     node = t.Node("--fence", "on", "--election-ms", "300", "--ttl", "3").start()
-    for part in (run, killed_run, forecast):
+    for part in (run, killed_run, overtime, forecast):
         part(node)
 
 

@@ -36,8 +36,7 @@ def fallbacks():
 
     # The descriptor lies above the soft limit, where a loop up to that limit would miss it.
     script = """exec 900</etc/passwd; ulimit -Sn 100
-        exec "$0" run "$1" sh -c 'for pid in $(cat /proc/$PPID/task/*/children); do
-            [ $pid = $$ ] || ls /proc/$pid/fd; done'"""
+        exec "$0" run "$1" sh -c 'ls /proc/$PPID/fd'"""
     listed = t.run(node.wrapper + ["bash", "-c", script, LOCKFS, node.path("job")]).stdout.split()
     t.ok("0" in listed and "900" not in listed, "the keeper of a job closes inherited descriptors without close_range")
 

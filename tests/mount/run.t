@@ -1,11 +1,10 @@
 #!/usr/bin/python3 -B
 """
-`lockfs run`: the command's status, signals, terminal and input are its own; without the lock it
+`lockfs run`: the command's status, signals and input are its own; without the lock it
 does not go on, however the lock is lost; and nothing hangs when the daemon does.
 """
 
 import os
-import pty
 import select
 import signal
 import socket
@@ -133,7 +132,7 @@ def children(pid):
 
 
 def keeper_of(process):
-    """Its child that is not the command: it is in a session of its own."""
+    """The child that is in a session of its own."""
     for pid in children(process.pid):
         if os.getsid(pid) == pid:
             return pid
@@ -141,7 +140,7 @@ def keeper_of(process):
 
 
 def command_of(process):
-    return [pid for pid in children(process.pid) if os.getsid(pid) != pid][0]
+    return [pid for pid in children(keeper_of(process)) if os.getsid(pid) != pid][0]
 
 
 def keepers_on(node):
@@ -323,7 +322,7 @@ def waiting(node):
 
 def signals(node):
     lock = node.path("signals.lock")
-    names = ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH", "CONT"]
+    names = ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH"]
     beats = Beats("signals")
     process = beater(lock, beats, " ".join(names))
     for name in names:
@@ -331,11 +330,7 @@ def signals(node):
         t.ok(beats.has(name), "SIG%s is passed on" % name)
     t.same(process.poll(), None, "lockfs run goes on while its command catches the signals")
     child = command_of(process)
-    process.send_signal(signal.SIGTSTP)
-    t.ok(t.comes_true(lambda: processes()[child][1] == "T"), "SIGTSTP stops the command")
-    process.send_signal(signal.SIGCONT)
-    t.ok(t.comes_true(lambda: processes()[child][1] != "T"), "SIGCONT continues the command")
-    t.same(os.getpgid(child), child, "the command has a process group of its own")
+    t.same(sorted(word for word in beats.words() if word in names), sorted(names), "each signal is passed on once")
     os.kill(child, signal.SIGKILL)
     t.same(code_of(process), 128 + 9, "lockfs run exits with 137 when its command is killed")
 
@@ -512,6 +507,17 @@ def killed_runner(node):
         waiter.kill()
     t.same(early, 0, "kill -9: the lock is free when nothing of the command lives")
 
+    script = "setsid sh -c 'echo $$; exec sleep 1000' & exec sleep 1000"
+    for victim, kill in (("lockfs run", lambda run: run.kill()), ("its group", lambda run: os.killpg(run.pid, signal.SIGKILL)),
+                         ("the keeper", lambda run: os.kill(keeper_of(run), signal.SIGKILL))):
+        process = subprocess.Popen([LOCKFS, "run", lock, "-c", script], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+                                   start_new_session=True)
+        pid = int(process.stdout.readline())
+        kill(process)
+        t.same(lockfs("run", lock, "test", "-e", "/proc/%d" % pid).returncode, 1,
+               "kill -9 of %s: a process in another session ends before the next holder begins" % victim)
+        process.communicate()
+
     beats = Beats("keeper")
     process = beater(lock, beats, "TERM")
     os.kill(keeper_of(process), signal.SIGKILL)
@@ -537,7 +543,7 @@ def left_behind(node):
     pid = int(result.stdout)
     t.ok(result.returncode == 0 and free(lock), "what the command leaves running has no lock")
     t.ok(lives(pid), "a process that the command leaves running is not killed")
-    t.ok("left 1 process running without the lock, such as sleep (%d)" % pid in result.stderr,
+    t.ok("left running without the lock: 1 process, sleep (%d)" % pid in result.stderr,
          "lockfs run reports a process that is left running")
     os.kill(pid, signal.SIGKILL)
 
@@ -576,6 +582,61 @@ def left_behind(node):
         lockfs("break", lock)
         t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False),
                "a script that ends at the loss of its lock leaves no child that ignores SIGTERM " + name)
+
+
+def interrupted(node):
+    """A script ends at once, while its worker cleans up."""
+    lock = node.path("interrupted")
+    os.mkdir(lock)
+    worker = ("import os, signal, sys; signal.signal(%d, lambda *_: os.write(1, b'got\\n')); %s;"
+              "os.write(1, b'ready\\n'); sys.stdin.read()")
+    for number, send, prepare in ((signal.SIGTERM, os.kill, "0"), (signal.SIGTERM, os.killpg, "0"),
+                                  (signal.SIGHUP, os.kill, "os.setsid()"), (signal.SIGHUP, os.killpg, "os.setsid()")):
+        name = "%s by %s%s" % (number.name, send.__name__, ", with a worker in another session" * (prepare != "0"))
+        process = subprocess.Popen([LOCKFS, "run", lock, "sh", "-c", '"$@"; :', "sh", sys.executable, "-c", worker % (number, prepare)],
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
+                                   start_new_session=True, preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL))
+        process.stdout.readline()
+        send(process.pid, number)
+        t.same((process.stdout.readline(), "stays held" in process.stderr.readline(), free(lock)), ("got\n", True, False),
+               name + ": the worker gets the signal, the lock stays held for it, and the user is told")
+        t.same((process.communicate("")[0], process.returncode, free(lock)), ("", -number, True),
+               name + ": the signal comes once, and the run ends with the worker")
+
+
+def earlier_children(node):
+    """A script has started something, and then executes lockfs run."""
+    lock = node.path("earlier")
+    os.mkdir(lock)
+    for name, act, code in (("--wait-all", lambda run: None, 0), ("a loss", lambda run: lockfs("break", lock), 70),
+                            ("kill -9 of the keeper", lambda run: os.kill(keeper_of(run), signal.SIGKILL), 70)):
+        process = subprocess.Popen(["sh", "-c", 'sleep 1000 >&- 2>&- & echo $!; exec "$@"', "sh", LOCKFS, "run", "--wait-all", lock,
+                                    "-c", "echo; exec cat" if code else "echo"],
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        pid = int(process.stdout.readline())
+        process.stdout.readline()
+        act(process)
+        t.same((process.wait(20 * t.SLOW), lives(pid)), (code, True), name + " does not concern an earlier child")
+        os.kill(pid, signal.SIGKILL)
+        process.communicate()
+
+
+def suspended(node):
+    for name, argv in (("standby", ("run", "--standby", "LOCK", "true")), ("job", ("run", "--once-per", "3650d", "LOCK", "true")),
+                       ("also", ("run", "--also", node.path("beside"), "LOCK", "true")), ("lock", ("lock", "--reason", "test", "LOCK"))):
+        lock = node.path("suspended-" + name)
+        os.mkdir(lock)
+        holder = t.flock_file(lock + "/x", t.EXCLUSIVE)
+        process = subprocess.Popen([LOCKFS, *(lock if word == "LOCK" else word for word in argv)],
+                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        t.wait_until(lambda: t.cat(lock + "/waiters"))
+        t.suspend(process.pid)
+        os.close(holder)
+        t.same(lockfs("run", "-w", "20", "--also", node.path("beside"), lock, "true").returncode, 0,
+               name + ": a suspended waiter is passed over")
+        process.send_signal(signal.SIGCONT)
+        t.same(process.wait(20 * t.SLOW), 0, name + ": the waiter gets the lock when it is continued")
+    lockfs("unlock", lock).check_returncode()
 
 
 def cut_short(node):
@@ -761,83 +822,11 @@ def stopped_service(node):
     node.start()
 
 
-# ---- a terminal
-
-
-class Terminal:
-    """An interactive bash on a terminal of its own."""
-
-    def __init__(self):
-        self.output = ""
-        self.pid, self.fd = pty.fork()
-        if self.pid == 0:
-            os.environ["PS1"] = "ready> "
-            os.execvp("bash", ["bash", "--norc", "--noprofile", "-i"])
-        self.expect("ready> ")
-
-    def type(self, text):
-        os.write(self.fd, text.encode())
-
-    def expect(self, text):
-        """Reads up to `text`: whether it came."""
-        end = time.monotonic() + 20 * t.SLOW
-        while text not in self.output and time.monotonic() < end:
-            if select.select([self.fd], [], [], 0.1)[0]:
-                try:
-                    self.output += os.read(self.fd, 4096).decode(errors="replace")
-                except OSError:
-                    break
-        before, found, after = self.output.partition(text)
-        if not found:
-            t.note("the terminal shows: %r" % before)
-        self.output = after
-        return bool(found)
-
-    def close(self):
-        os.kill(self.pid, signal.SIGHUP)
-        os.close(self.fd)
-        os.waitpid(self.pid, 0)
-
-
-def terminal(node):
-    lock = node.path("terminal.lock")
-    screen = Terminal()
-    screen.type("'%s' run '%s' -- sh -c 'echo be''gun; exec cat'\n" % (LOCKFS, lock))
-    t.ok(screen.expect("begun"), "a command starts on a terminal")
-    screen.type("first\n")
-    t.ok(screen.expect("first") and screen.expect("first"), "the command reads from the terminal")
-    screen.type("\x1a")
-    t.ok(screen.expect("Stopped"), "Ctrl-Z stops the command, and the shell comes back")
-    t.ok(t.rows(node.path("holders")) != [], "a stopped command keeps the lock")
-    screen.type("echo $((40 + 2))\n")
-    t.ok(screen.expect("42"), "the shell has the terminal again after Ctrl-Z")
-    screen.type("fg\n")
-    t.ok(screen.expect("run"), "fg resumes the command")
-    screen.type("second\n")
-    t.ok(screen.expect("second") and screen.expect("second"), "the command reads from the terminal after fg")
-    screen.type("\x03")
-    t.ok(screen.expect("ready> "), "Ctrl-C ends the command")
-    screen.type("echo status $?.\n")
-    t.ok(screen.expect("status 130."), "the status after Ctrl-C is 130")
-    t.same(t.rows(node.path("holders")), [], "the lock is free after Ctrl-C")
-    screen.type("for i in 1 2 3; do '%s' run '%s' -- sh -c 'echo be''gun; exec sleep 1000'; "
-                "done\n" % (LOCKFS, lock))
-    screen.expect("begun")
-    screen.type("\x03")
-    t.ok(screen.expect("ready> "), "Ctrl-C ends a shell loop around lockfs run")
-    screen.type("'%s' run '%s' -- stty -a | grep -c speed\n" % (LOCKFS, lock))
-    t.ok(screen.expect("1\r\n"), "the command has the terminal in a pipe too")
-    screen.type("'%s' run '%s' -- sh -c 'kill -9 $$'; echo status $?.\n" % (LOCKFS, lock))
-    t.ok(screen.expect("status 137."), "a killed command gives the terminal back")
-    screen.type("echo still here.\n")
-    t.ok(screen.expect("still here.\r\n"), "the shell has the terminal after its command was killed")
-    screen.close()
-
-
 def test():
     node = t.Node("--ttl", str(TTL_S)).start()
     for part in (plainly, statuses, refusals, waiting, signals, by_number, streams, no_zombies,
-                 terminal, left_behind, cut_short, max_time, own_ttl, slots, left_files, directory_goes, retries,
+                 left_behind, interrupted, earlier_children, suspended, cut_short,
+                 max_time, own_ttl, slots, left_files, directory_goes, retries,
                  killed_runner, grace, killed_daemon, stopped_daemon, stopped_service):
         t.note(part.__name__)
         part(node)

@@ -169,7 +169,6 @@ def ends(node):
     unit = Unit("killed", "--standby", "--wait-all", lock, "sh", "-c", 'setsid sh -c "$0" &', SERVICE)
     unit.has_noted("start")
     waiter = t.Agent().begin("flock_file", lock + "/next", t.EXCLUSIVE)
-    time.sleep(2 * t.SLOW)  # the keeper notes the groups each time that it learns the lease
     unit.process.kill()
     waiter.finish()
     t.same([name for name in ("worker", "detached") if lives(unit.pid_of(name))], [],
@@ -211,16 +210,11 @@ def checks(node):
     t.same((flaky.has_noted("check", 8), flaky.stop()), (True, -signal.SIGTERM), "only failures in a row count")
 
 
-def paused_checks(node):
-    """Each of three checks stops its parent as a fencer would, and fails. cluster/run_fenced.t has a real pause."""
-    check = "echo check >>$NOTES; [ $(wc -l <$NOTES) -le 3 ] || exit 0; echo $PPID >$NOTES.checker; kill -STOP $PPID; false"
-    unit = Unit("paused", "--check", check, "--check-every", "300ms", "--start-up", "0", node.path("paused"), "sleep", "1000")
-    for count in (1, 2, 3):
-        unit.has_noted("check", count)
-        t.wait_until(lambda: ") T" in t.outcome(lambda: t.cat("/proc/%s/stat" % t.cat(unit.path + ".checker").strip())))
-        time.sleep(1)
-        os.kill(unit.pid_of("checker"), signal.SIGCONT)
-    t.ok(unit.has_noted("check", 5), "a check that fails during a pause does not count")
+def killed_checker(node):
+    """cluster/run_fenced.t shows that no check counts while the command is paused."""
+    check = "echo $PPID >$NOTES.new; mv $NOTES.new $NOTES.checker; echo check >>$NOTES"
+    unit = Unit("killed-checker", "--check", check, "--check-every", "300ms", node.path("checker"), "sleep", "1000")
+    unit.has_noted("check", 1)
     os.kill(unit.pid_of("checker"), signal.SIGKILL)
     t.ok(unit.has_noted("check", len(unit.notes()) + 2), "the checks go on if their process is killed")
     unit.stop()
@@ -249,7 +243,7 @@ def units():
     """
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job of a shell ignores it
     node = t.Node().start()
-    for part in (failover, notifications, ends, checks, paused_checks, usage, without_daemon):
+    for part in (failover, notifications, ends, checks, killed_checker, usage, without_daemon):
         t.note(part.__name__)
         part(node)
 

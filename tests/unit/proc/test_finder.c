@@ -353,8 +353,17 @@ static void guarded_command(void)
     shared->fence.kind = FENCE_COMMAND;
     CHILD('o', stay());
     opens(HOLDER);
-    CHILD('k', locks(HOLDER));
-    CHILD('A', closes(HOLDER); CHILD('B', stay()));
+    CHILD('k', locks(HOLDER); CHILD('A', closes(HOLDER); CHILD('B', stay())));
+    CHILD('w', stay());
+}
+
+static void command_without_keeper(void)
+{
+    shared->fence.kind = FENCE_COMMAND;
+    must(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0);
+    CHILD('o', stay());
+    opens(HOLDER);
+    BRIEFLY(locks(HOLDER); CHILD('A', closes(HOLDER); CHILD('B', stay())));
 }
 
 static void reused_number(void)
@@ -405,8 +414,7 @@ static void interactive_command(void)
 {
     shared->fence.kind = FENCE_COMMAND;
     opens(HOLDER);
-    CHILD('k', locks(HOLDER));
-    CHILD('A', turns_interactive());
+    CHILD('k', locks(HOLDER); CHILD('A', turns_interactive()));
 }
 
 static void locking_terminal_server(void)
@@ -634,7 +642,8 @@ static void test_scenes(void)
     tap_ok(is_fenced(lock_of_open_file),
            "an fcntl lock that outlasts its locker's close is held by the open file");
     tap_ok(is_fenced(guarded_command),
-           "the guards of a command and their older children are spared");
+           "the guards of a command and the opener's other children are spared");
+    tap_ok(is_fenced(command_without_keeper), "a command whose keeper has died is found");
     tap_ok(is_fenced(working_subshell), "the script of a subshell that holds a lockfile is spared");
     tap_ok(is_fenced(reused_number),
            "process 1 and a process that reuses a holder's number are spared");

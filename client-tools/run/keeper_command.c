@@ -1,0 +1,125 @@
+/* The keeper as the parent of CMD: it signals and reaps its processes. See keeper_internal.h. */
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+
+#include "client-tools/base/processes.h"
+#include "descendants.h"
+#include "keeper_internal.h"
+
+/* The latest signal that asked CMD to end, and the processes to which the keeper has sent it. */
+static struct keeper_signal latest;
+static struct descendants signalled;
+
+/* Before CMD has ended, a signal for the caller's group must not reach a daemon that CMD has
+ * started: Ctrl-C may only interrupt a query. But CMD itself may have made a group, as timeout(1)
+ * does, and would then miss the signal. */
+static bool is_addressed(const struct watch *watch, struct keeper_signal signal, pid_t pid)
+{
+    const bool runs = watch->progress == COMMAND_RUNS;
+    struct local_process process;
+
+    if (signal.was_for_group && getpgid(pid) == watch->caller_group)
+        return false;
+    /* A service that has forked has a child of the keeper for its main process. */
+    if (signal.is_for_main_process)
+        return runs ? pid == watch->child
+                    : !process_read(pid, &process) || process.parent == getpid();
+    return !signal.was_for_group || !runs || signal.number == SIGTERM ||
+           getpgid(pid) == getpgid(watch->child);
+}
+
+/* Returns the processes that were signalled. */
+static struct descendants send_signal(const struct watch *watch, struct keeper_signal signal,
+                                      bool (*skips)(pid_t pid))
+{
+    struct descendants all = descendants_find(0, skips);
+    size_t count = 0;
+
+    for (size_t i = 0; i < all.count; i++) {
+        if (is_addressed(watch, signal, all.pids[i]))
+            all.pids[count++] = all.pids[i];
+    }
+    all.count = count;
+    for (size_t i = 0; i < count; i++) {
+        kill(all.pids[i], signal.number);
+        if (signal.continues)
+            kill(all.pids[i], SIGCONT);
+    }
+    return all;
+}
+
+void keeper__signal(struct watch *watch, struct keeper_signal signal)
+{
+    if (signal.number == SIGKILL) {
+        watch->is_killing = true;
+        return;
+    }
+    const struct descendants sent = send_signal(watch, signal, descendant_is_helper);
+    if (!signal_terminates(signal.number) || signal.is_for_main_process) {
+        free(sent.pids);
+        return;
+    }
+    free(signalled.pids);
+    signalled = sent;
+    latest = signal;
+}
+
+static bool needs_no_signal(pid_t pid)
+{
+    return descendants_include(&signalled, pid) || descendant_is_helper(pid);
+}
+
+/* If CMD has died of a signal, the processes that it leaves get that too, unless they have had it.
+ * They may be in another process group, or may have been forked just as the signal was sent. */
+static void note_end(struct watch *watch, const siginfo_t *end)
+{
+    const bool has_exited = end->si_code == CLD_EXITED;
+
+    watch->progress = COMMAND_ENDED;
+    send_news(watch->socket,
+              &(struct keeper_message){.news = KEEPER_COMMAND_ENDED,
+                                       .status = end->si_status << (has_exited ? 8 : 0)});
+    if (!has_exited && end->si_status == latest.number)
+        free(send_signal(watch, latest, needs_no_signal).pids);
+}
+
+/* Returns whether a process is left. CMD stays a zombie where /proc shows that, because a nested
+ * run recognizes it as the keeper's first child. */
+static bool reap(struct watch *watch)
+{
+    siginfo_t end = {.si_pid = 0};
+
+    for (; waitid(P_ALL, 0, &end, WEXITED | WNOHANG | WNOWAIT | __WALL) == 0; end.si_pid = 0) {
+        if (end.si_pid == 0)
+            return true;
+        if (end.si_pid == watch->child && watch->progress == COMMAND_RUNS)
+            note_end(watch, &end);
+        if (end.si_pid == watch->child && descendants_are_visible())
+            return descendants_reap(watch->child);
+        waitpid(end.si_pid, NULL, __WALL);
+    }
+    return false;
+}
+
+void keeper__tend_command(struct watch *watch)
+{
+    if (watch->progress == COMMAND_GONE)
+        return;
+    if (watch->is_killing)
+        descendants_kill(0);
+    if (reap(watch))
+        return;
+    watch->progress = COMMAND_GONE;
+    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_COMMAND_GONE});
+}
+
+void keeper__kill_command(struct watch *watch, int64_t end_ms)
+{
+    enum { POLL_MS = 50 };
+
+    watch->is_killing = true;
+    for (keeper__tend_command(watch); watch->progress != COMMAND_GONE && now_ms() < end_ms;
+         keeper__tend_command(watch))
+        await_child(now_ms() + POLL_MS);
+}

@@ -1,0 +1,73 @@
+/* Whether a signal was sent to the whole process group. See witness.h. */
+#include "witness.h"
+
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "descendants.h"
+#include "fs/os/compat.h"
+#include "signals.h"
+
+static _Noreturn void answer_questions(int socket)
+{
+    sigset_t all;
+    int number;
+
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, NULL);
+    prctl(PR_SET_NAME, WITNESS_NAME);
+    dup2(socket, 0);
+    close_from(1);
+    while (read(0, &number, sizeof number) == (ssize_t)sizeof number) {
+        const bool has_got = signal_take_pending(number);
+        send(0, &has_got, sizeof has_got, MSG_NOSIGNAL);
+    }
+    _exit(0);
+}
+
+struct witness witness_start(void)
+{
+    int sockets[2];
+
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0)
+        return (struct witness){.pid = 0};
+    const pid_t pid = fork();
+    if (pid == 0)
+        answer_questions(sockets[1]);
+    close(sockets[1]);
+    if (pid < 0)
+        close(sockets[0]);
+    return (struct witness){.pid = pid > 0 ? pid : 0, .socket = sockets[0]};
+}
+
+/* Linux signals the newest member of a group first, so the witness has a signal before we do. */
+static bool ask(const struct witness *witness, int number)
+{
+    bool has_got = false;
+
+    kill(witness->pid, SIGCONT); /* somebody may have stopped the group, and continued only us */
+    return send(witness->socket, &number, sizeof number, MSG_NOSIGNAL) > 0 &&
+           read(witness->socket, &has_got, sizeof has_got) > 0 && has_got;
+}
+
+bool witness_has_got(const struct witness *witness, int number)
+{
+    if (witness->pid == 0 || !ask(witness, number))
+        return false;
+    /* If the signal has come again meanwhile, the witness may have taken both for one. */
+    while (signal_take_pending(number))
+        ask(witness, number);
+    return true;
+}
+
+void witness_end(struct witness *witness)
+{
+    if (witness->pid == 0)
+        return;
+    kill(witness->pid, SIGKILL);
+    close(witness->socket);
+    waitpid(witness->pid, NULL, WNOHANG);
+    witness->pid = 0;
+}
