@@ -218,7 +218,8 @@ static const struct option_row option_rows[] = {
      .heading = "Jobs, which cron starts ('lockfs jobs' shows them, 'lockfs lock' pauses one):"},
     {"time-zone", 0, "ZONE", "the zone of the periods, such as Europe/Berlin",
      .take = take_time_zone},
-    {"attempts", 0, "N", "try at most N times in a period (default 2)", .take = take_attempts},
+    {"attempts", 0, "N", "N tries in a period (default 2), also in this process",
+     .take = take_attempts},
     {"pause", 0, "TIME", "the time between attempts (default 1m for a day)",
      SETS_DURATION(struct options, schedule.pause_ms)},
     {"by-hand", 0, NULL, "catch up now, unless the job is done for this period",
@@ -370,7 +371,8 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
         print_message("%s", clash);
         return usage_error(argv[0]);
     }
-    if (options.schedule.attempts == 0)
+    options.repeats = options.schedule.attempts != 0;
+    if (!options.repeats)
         options.schedule.attempts = ATTEMPTS_DEFAULT;
     complete_service(&options);
     options.schedule.started = period_now();

@@ -31,6 +31,7 @@ struct options {
     bool wait_all;
     bool any_owner;
     bool standby;
+    bool repeats; /* --attempts is given, so this process may run a failed command again */
     enum on_loss on_loss;
     int64_t retry_ms; /* 0: do not retry */
     int64_t max_ms;   /* 0: the command may run for ever */

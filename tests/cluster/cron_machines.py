@@ -184,9 +184,9 @@ class World:
         """The machines on which a script has begun that runs until the test ends it."""
         return [machine for machine in self.up() if os.path.exists(machine.root + "/run/end")]
 
-    def await_run(self, pausing=()):
+    def await_run(self):
         must(self.running, "a script begins at " + self.text(self.now))
-        self.settle(pausing)
+        self.settle()
 
     def settle(self, pausing=()):
         """Waits until all machines serve, and each job of cron has ended, waits for a lock, runs, or is on

@@ -89,9 +89,9 @@ def live(world):
 
     # The job fails.
     world.until("Mon 03:05")
-    finish(world, web1, 1, pausing=(web1, web2))
+    finish(world, web1, 1, pausing=(web2,))
     world.until("Mon 03:06")
-    world.await_run(pausing=(web1,))
+    world.await_run()
     world.until("Mon 03:10")
     finish(world, web2, 1)
     world.until("Mon 09:00")

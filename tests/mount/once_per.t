@@ -13,7 +13,7 @@ import time
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
-DAILY = ("--once-per", "day")
+DAILY = ("--attempts", "2", "--once-per", "day")
 DAY = ("--pause", "0", *DAILY)
 # Fails in its first attempt.
 SECOND = ("sh", "-c", "echo $LOCKFS_ATTEMPT; [ $LOCKFS_ATTEMPT = 2 ]")
@@ -184,9 +184,9 @@ def attempts(node):
     t.same((crowd[0][0], crowd[2][0], ends(node, "failing")), (1, 76, ["exit 1"] * 2), "a failing job gets two attempts")
     says(crowd[-1], 76, "used up", "later runs say that the attempts are used up")
     t.same(machine.run("-E", "0", *job, "true")[0], 76, "-E does not hide that the attempts are used up")
-    t.same(machine.run("--attempts", "3", *job, "true"), (0, ""), "--attempts 3 gives a failed job another attempt")
+    t.same(machine.run(*DAY, "--attempts", "3", job[-1], "true"), (0, ""), "--attempts 3 gives a failed job another attempt")
 
-    job = ("--attempts", "1", *DAY, node.path("killed"))
+    job = (*DAY, "--attempts", "1", node.path("killed"))
     first = machine.hold(*job)
     first.kill()
     finish(first)
@@ -240,6 +240,9 @@ def pauses(node):
 
 
 def no_repeat(node):
+    job = ("--pause", "0", "--once-per", "day", node.path("left-to-others"), *SECOND)
+    t.same([Machine().run(*job) for _ in range(2)], [(1, "1\n"), (0, "2\n")],
+           "without --attempts, a failed run exits, and a later one makes the next attempt")
     machine = Machine()
     job = machine.start(*DAY, node.path("signalled"), "-c", "trap 'exit 3' TERM; echo; while :; do sleep 0.02; done")
     job.stdout.readline()
@@ -263,7 +266,7 @@ def no_repeat(node):
     with open(machine.clock) as file:
         t.same(machine.run(*DAY, node.path("file"), "-c", "cat; false", stdin=file), (1, t.cat(machine.clock) * 2),
                "a repeated command reads a file from the same place")
-    job = ("--attempts", "1", *DAY)
+    job = (*DAY, "--attempts", "1")
     says(machine.run(*job, node.path("own75"), "-c", "exit 75"), 76, "status 75", "a command's 75 is not passed on")
     t.same(machine.run("-E", "0", *job, node.path("free75"), "-c", "exit 75"), (75, ""), "with -E a command may exit with 75")
 
