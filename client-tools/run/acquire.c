@@ -261,7 +261,7 @@ static bool proceeds(struct acquisition *acquisition, enum once_per_event event,
     if (acquisition->job == NULL)
         return true;
     acquisition->job->report = message->job;
-    job_start_check_time_zone(acquisition->job, &acquisition->options);
+    job_start_explain_period(acquisition->job, &acquisition->options);
     if (job_start_decides(acquisition->job, event, ACTION_PROCEED))
         return true;
     acquisition->miss = MISS_DECIDED;
@@ -469,7 +469,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         return take_miss(acquisition, &message, ret_failure);
     if (!proceeds(acquisition, ONCE_PER_FOUND, &message))
         return ret_failure->code;
-    acquisition->period_end = message.job.facts.period.end;
+    acquisition->period_end = options->schedule.is_by_hand ? 0 : message.job.facts.period.end;
     if (await_period(acquisition, message.job.facts.period.begin))
         timeouts = timeouts_to_acquire(acquisition);
     /* This process opens the file, and not the keeper, so that COMMAND descends from the opener and

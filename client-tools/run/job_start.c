@@ -37,8 +37,11 @@ bool job_start_decides(struct job_start *job, enum once_per_event event,
     return job->decision.action == action;
 }
 
-void job_start_check_time_zone(const struct job_start *job, const struct options *options)
+void job_start_explain_period(const struct job_start *job, const struct options *options)
 {
+    if (options->schedule.is_by_hand && job->state.period.end == 0 &&
+        (options->verbose || job->report.facts.period.end <= options->schedule.started))
+        print_message("%s: this run counts for %s", options->lock, job->report.period_words);
     if (job->report.is_due_in_other_time_zone && job->state.period.end == 0)
         print_message(
             "%s: '%s' is due now in this machine's time zone, but not in the job's, so this start "

@@ -19,8 +19,8 @@ struct job_start job_start_begin(const struct options *options);
 bool job_start_decides(struct job_start *job, enum once_per_event event,
                        enum once_per_action action);
 
-/* Warns if the first report shows that cron and the job follow different time zones. */
-void job_start_check_time_zone(const struct job_start *job, const struct options *options);
+/* After the first report, says if the start counts for another period than the user may expect. */
+void job_start_explain_period(const struct job_start *job, const struct options *options);
 bool job_start_may_queue(const struct job_start *job);
 /* Whether a failure may pass by itself, as opposed to a wrong path or a machine without a
  * cluster. */

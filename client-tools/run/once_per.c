@@ -69,10 +69,10 @@ static bool is_over(const struct once_per *start, struct moment now)
 }
 
 /* A start leaves the queue when its period ends. So a namesake that it finds there afterwards
- * belongs to a later period. */
+ * belongs to a later period. A run by hand may be for a period that is over. */
 bool once_per_may_queue(const struct once_per *start, struct moment now)
 {
-    return now.steady_ms < start->timeout_ms && !is_over(start, now);
+    return now.steady_ms < start->timeout_ms && (start->rules.is_by_hand || !is_over(start, now));
 }
 
 /* Decisions */
@@ -133,8 +133,9 @@ static struct decision after_outage(const struct once_per *start, struct moment 
 {
     const int64_t retry_ms = start->rules.retry_ms != 0 ? start->rules.retry_ms : poll_ms(start);
 
-    if (now.wall_ms >= start->last_chance_ms || now.steady_ms + retry_ms >= start->timeout_ms ||
-        (start->rules.is_by_hand && start->rules.retry_ms == 0))
+    if (now.steady_ms + retry_ms >= start->timeout_ms ||
+        (start->rules.is_by_hand ? start->rules.retry_ms == 0
+                                 : now.wall_ms >= start->last_chance_ms))
         return give_up(start, REASON_OUTAGE);
     return sleep_for(retry_ms, REASON_OUTAGE);
 }
@@ -233,6 +234,8 @@ static struct decision check_lateness(struct once_per *start, const struct job_f
         return (record->is_running || record->is_done) && !record->is_foreign
                    ? rely_on_record(start, facts, REASON_SUPERSEDED)
                    : give_up(start, REASON_TOO_LATE);
+    if (start->rules.is_by_hand)
+        return proceed;
     if (own_record(facts)->is_running)
         return is_replaced ? rely_on_record(start, facts, REASON_RUNNING) : proceed;
     if (facts->holder == HOLDER_MANUAL)

@@ -316,6 +316,22 @@ static int refuse_users_job(const struct schedule *schedule, const struct record
                 schedule->path, user_name(record.owner));
 }
 
+/* A run by hand makes up for the latest period if that has failed or was missed. If it counted for
+ * the present one, the regular run of this evening would be left out. */
+static time_t due_time(const struct schedule *schedule, const struct record *record)
+{
+    const time_t due = period_due(&schedule->period, schedule->request->started);
+    const struct interval recorded = record->job.period;
+
+    if (!schedule->request->is_by_hand || !(record->is_own || schedule->any_owner) ||
+        !period_is(&schedule->period, record->period) || recorded.end == 0 || recorded.end > due)
+        return due;
+    if (!record->job.is_done)
+        return recorded.begin;
+    const time_t begin = period_around(&schedule->period, due).begin;
+    return recorded.end < begin ? period_around(&schedule->period, begin - 1).begin : due;
+}
+
 int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   struct failure *ret_failure)
 {
@@ -341,7 +357,7 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                     schedule->path);
     if (choose_time_zone(schedule, &record, ret_failure) != 0)
         return ret_failure->code;
-    run->due = period_due(&schedule->period, request->started);
+    run->due = due_time(schedule, &record);
     const struct interval period = period_around(&schedule->period, (time_t)run->due);
     if (period.end == PERIOD_NEVER)
         return fail(ret_failure, EXIT_USAGE,

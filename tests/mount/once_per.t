@@ -239,6 +239,27 @@ def pauses(node):
     t.same([finish(first), finish(waiter)], [(3, ""), (0, "2\n")], "a waiter goes before the machine that has failed")
 
 
+def catching_up(node):
+    for name, status, by_hand_at, day in (("failed", "1", "2020-06-11", "2020-06-10"), ("missed", "0", "2020-06-12", "2020-06-11")):
+        job = ("--label", "x", "--pause", "0", "--once-per", "day", node.path(name))
+        Machine("2020-06-10 23:00:00").run(*job, "-c", "exit " + status)
+        code, said = Machine(by_hand_at + " 09:00:00").run("--by-hand", node.path(name), "-c", "date -ud @$LOCKFS_DUE +%F")
+        t.same((code, "counts for the period from " + day in said, said.split()[-1]), (0, True, day),
+               "--by-hand counts for the period that has %s, and says so" % name)
+        t.same(Machine(by_hand_at + " 23:00:00").run(*job, "echo", "ran"), (0, "ran\n"),
+               "the regular run follows the one for a period that has " + name)
+
+
+def pool(node):
+    t.run([LOCKFS, "create", "--limit", "3", node.path("pool")]).check_returncode()
+    job = ("--label", "x", *DAY, node.path("pool"))
+    first = Machine("2020-06-10 23:00:00").hold(*job)
+    tomorrow = Machine("2020-06-11 01:00:00")
+    t.same(tomorrow.run("--try", *job, "echo", "ran"), (75, ""), "in a pool, a job does not run beside its run of yesterday")
+    second = tomorrow.start(*job, "echo", "ran")
+    t.same((finish(first, "0\n")[0], finish(second)), (0, (0, "ran\n")), "in a pool, the next run follows when that has ended")
+
+
 def no_repeat(node):
     job = ("--pause", "0", "--once-per", "day", node.path("left-to-others"), *SECOND)
     t.same([Machine().run(*job) for _ in range(2)], [(1, "1\n"), (0, "2\n")],
@@ -501,7 +522,7 @@ def usage(node):
 
 def test():
     node = t.Node().start()
-    for part in (once, expression, names, unreadable_record, early, attempts, pauses, no_repeat, operators,
+    for part in (once, expression, names, unreadable_record, early, attempts, pauses, catching_up, pool, no_repeat, operators,
                  other_holders, outages, outage_at_each_call, record, zones, zone_of_cron, periods_end, wrong_dates, idle,
                  usage):
         t.note(part.__name__)

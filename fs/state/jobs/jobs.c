@@ -358,14 +358,12 @@ static void remove_job(struct lock_table *table, uint32_t slot)
     slab_give(&table->jobs, slot);
 }
 
-/* Whether a run is under way that was due within these bounds. */
-static bool is_running(const struct lock_table *table, const struct job *job, int64_t begin_s,
-                       int64_t end_s)
+/* A lock with several slots does not keep the runs of different periods apart, so this does. */
+static bool is_running(const struct lock_table *table, const struct job *job)
 {
     for (uint32_t slot = job->kept_runs.head; slot; slot = run_at(table, slot)->in_job.next) {
         const struct run *run = run_at(table, slot);
-        if (run->end == RUN_UNDER_WAY && run->period_end_s && run->due_s >= begin_s &&
-            run->due_s < end_s)
+        if (run->end == RUN_UNDER_WAY && run->period_end_s)
             return true;
     }
     return false;
@@ -552,7 +550,7 @@ static int check_period(const struct lock_table *table, const struct command *co
         return -EPERM;
     if (summary.is_done)
         return -EALREADY;
-    if (is_running(table, job, begin->period_begin_s, begin->period_end_s))
+    if (is_running(table, job))
         return -EBUSY;
     const struct job_progress progress =
         progress_of(table, job, begin->period_begin_s, begin->period_end_s);
