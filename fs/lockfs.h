@@ -128,23 +128,26 @@ struct lockfs_cron_run {
 /* A manual claim belongs to no process and no node, but to the caller's user and to `holder`. */
 struct lockfs_manual {
     __u64 duration_ms; /* 0: until it is unlocked */
-    __u64 token;       /* is filled in; see also LOCKFS_IOC_GIVE_BACK */
+    __u64 token;       /* names the claim, or is 0; it is filled in */
     char holder[128];  /* not empty */
     char reason[256];
 };
 
-/* If this user and holder have a manual claim on the handle's lock or file, gives it the new reason
- * and duration, and ends the handle's own claim. Otherwise turns the handle's exclusive flock claim
- * into a manual one with the same token. ENODATA: there is neither. ESTALE: the handle's claim was
- * lost, or its file in the root was replaced. EBUSY: the handle holds more than that, or waits.
- * EOPNOTSUPP: the file is in a directory for files. EACCES: the caller may not claim there, or may
- * only read the file. EPERM: this node is a learner, and may not. ENOSPC, EDQUOT: there is no room.
- * ETIMEDOUT: the outcome is not known. Once the cluster is asked, the handle has no flock claim,
- * whatever the outcome. */
+/* Turns the handle's exclusive flock claim into a manual one with the same token.
+ *
+ * If this user and holder have a manual claim on the handle's lock or file already, and `token` is
+ * 0 or that of this claim, it is renewed instead: it gets the new reason and duration, and the
+ * handle's own claim, if any, ends. So a caller that wants a claim of its own passes its own token.
+ *
+ * ENODATA: there is no such claim. ESTALE: the handle's claim was lost, or its file in the root was
+ * replaced. EBUSY: the handle holds more than that, or waits. EOPNOTSUPP: the file is in a
+ * directory for files. EACCES: the caller may not claim there, or may only read the file. EPERM:
+ * this node is a learner, and may not. ENOSPC, EDQUOT: there is no room. ETIMEDOUT: the outcome is
+ * not known. Once the cluster is asked, the handle has no flock claim, whatever the outcome. */
 #define LOCKFS_IOC_KEEP _IOWR('L', 10, struct lockfs_manual)
 
 /* Ends the manual claim of this user and holder on the handle's lock or file. ENODATA: there is
- * none. Root may set `token` to end that claim of `holder`, whoever its user is; else it is 0.
+ * none. If `token` is set, it counts instead of the holder, and for root instead of the user too.
  * EOPNOTSUPP, EACCES, EPERM and ETIMEDOUT as above. */
 #define LOCKFS_IOC_GIVE_BACK _IOWR('L', 11, struct lockfs_manual)
 
@@ -161,7 +164,7 @@ struct lockfs_manual {
 
 /* Fills in the slot of this handle's exclusive flock claim in a lock that has a limit: the lowest
  * number from 1 on that no other claim there had at the grant. It is the claim's own until that
- * ends, becomes shared or is kept. 0: it has none, as beyond 1,024 holders or if it was granted
+ * ends or becomes shared. 0: it has none, as beyond 1,024 holders or if it was granted
  * while a machine ran 0.9.0. ESTALE as above. ENODATA: the handle has no flock claim. */
 #define LOCKFS_IOC_SLOT _IOWR('L', 15, __u32)
 

@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client-tools/base/syntax.h"
 #include "fs/base/machine_tags.h"
 #include "fs/base/text.h"
 #include "rows.h"
@@ -135,6 +136,33 @@ int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock
     if (error != 0)
         return fail_by_errno(ret_failure, lock_path->directory, error);
     return 0;
+}
+
+int manual_refuse_ambiguous(const struct lockfs_manual *claim, const struct lock_path *lock_path,
+                            struct failure *ret_failure)
+{
+    struct rows holders;
+    size_t count = 0;
+
+    if (claim->token != 0 || lock_path->unlimited || rows_read_holders(lock_path, &holders) != 0)
+        return 0;
+    for (size_t i = 0; i < holders.count; i++)
+        count += row_has_holder(&holders.rows[i], claim->holder) &&
+                 row_is_of_user(&holders.rows[i], geteuid());
+    rows_free(&holders);
+    return count < 2 ? 0
+                     : fail(ret_failure, EXIT_USAGE, "%s: '%s' has %zu slots: name one by --token",
+                            lock_path->directory, claim->holder, count);
+}
+
+bool manual_parse_token(const char *option, const char *text, struct lockfs_manual *claim)
+{
+    uint64_t token = 0;
+
+    if (!parse_number(text, &token) || token == 0)
+        return option_refuse(option, text, "is not a token that 'lockfs lock' has printed");
+    claim->token = token;
+    return true;
 }
 
 void manual_name_file(const struct lockfs_manual *claim, struct lock_path *lock_path)

@@ -21,9 +21,12 @@ const char *manual_explain(int error);
  * it passes to another machine when the node leaves. Returns 0 or an exit code. */
 int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock_path,
                        struct failure *ret_failure);
-/* If the lock path is the directory of a lock, names the file of this user and holder in it. Two
- * requests of one holder thus lock the same file, and never occupy two slots. */
+/* Refuses a request without a token if its holder has several slots. Returns 0 or an exit code. */
+int manual_refuse_ambiguous(const struct lockfs_manual *claim, const struct lock_path *lock_path,
+                            struct failure *ret_failure);
+/* If the lock path is the directory of a lock, names the file of this user and holder in it. */
 void manual_name_file(const struct lockfs_manual *claim, struct lock_path *lock_path);
+bool manual_parse_token(const char *option, const char *text, struct lockfs_manual *claim);
 
 /* LOCKFS_IOC_KEEP. On a descriptor that holds nothing it only renews, or returns ENODATA. */
 int manual_keep(int fd, struct lockfs_manual *claim);

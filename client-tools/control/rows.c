@@ -132,6 +132,8 @@ static void take_word(struct row *row, char *word)
         row->holder = word;
     else if (strcmp(key, "left") == 0)
         parse_number(word, &row->left_s);
+    else if (strcmp(key, "slot") == 0)
+        parse_number(word, &row->slot);
 }
 
 /* Splits a line in place. Returns false and leaves it unchanged if it has another form. */
@@ -460,6 +462,8 @@ static void print_names_json(struct json *json, const struct row *row)
     print_text_json(json, "holder", row->holder);
     if (row->left_s != 0)
         json_number(json, "left", row->left_s);
+    if (row->slot != 0)
+        json_number(json, "slot", row->slot);
 }
 
 static void print_forecast_json(struct json *json, const struct forecast *forecast)

@@ -55,6 +55,7 @@ struct row {
     char *columns[COLUMN_COUNT]; /* the same as the file has them, for printing */
     const char *reason;          /* readable, as the command is; NULL: none was given */
     const char *holder;          /* of a manual claim, readable; else NULL */
+    uint64_t slot;               /* of a manual claim in a lock with a limit; 0: none */
     uint64_t left_s;             /* until a manual claim ends by itself; 0: it does not */
     bool deadlock;               /* a waiter that closes a cycle of waits */
     bool standby;                /* a waiter that is meant to wait for long */

@@ -48,6 +48,18 @@ static bool take_duration(const char *option, const char *value, void *target)
     return true;
 }
 
+static bool take_renew(const char *option, const char *value, void *target)
+{
+    (void)option, (void)value;
+    ((struct request *)target)->options->renewal = RENEWAL_ONLY;
+    return true;
+}
+
+static bool take_token(const char *option, const char *value, void *target)
+{
+    return manual_parse_token(option, value, ((struct request *)target)->claim);
+}
+
 static bool take_like_run(const char *option, const char *value, void *target)
 {
     return run_options_take(option, value, ((struct request *)target)->options);
@@ -61,6 +73,9 @@ static const struct option_row option_rows[] = {
      "whose it is (default: USER@MACHINE); with the same TEXT this user can renew or unlock it on "
      "any machine",
      .take = take_holder},
+    {"renew", 0, NULL, "only replace reason and time; exit with 70 if the lock was lost",
+     .take = take_renew},
+    {"token", 0, "TOKEN", "renew only the claim with this token", .take = take_token},
     {"try", 'n', NULL, "if the lock is held, say by whom and exit with 75", .take = take_like_run},
     {"timeout", 'w', "TIME", "the same, after waiting for so long (default: for ever)",
      .take = take_like_run},
@@ -78,15 +93,15 @@ const struct syntax lock_syntax = {
              "Takes LOCK by hand, and prints its token. It stays held when this command ends\n"
              "or machines reboot, until 'lockfs unlock LOCK'. A job under LOCK is paused for\n"
              "so long. LOCK is a file in the root of the mount, which need not exist, or a\n"
-             "lock's directory. If the same user and holder repeat it, the token stays, and\n"
-             "reason and time are replaced.\n",
+             "lock's directory. If it is held, the command waits, even for the same user.\n"
+             "Only with --renew or the same --holder, reason and time are replaced instead.\n",
     .options = option_rows,
     .notes = "Example: lockfs lock /locks/deploy --reason 'release freeze' --for 2d\n"
              "If several users share it, root first runs: lockfs create --group GROUP LOCK\n"
              "\n"
              "Exit status: 0 locked, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-             "gone, 75 held by somebody else, 77 permission denied. If it fails or is\n"
-             "interrupted, it has taken nothing unless it says so.\n",
+             "gone, 70 lost, 75 held by somebody else, 77 permission denied. If it fails or\n"
+             "is interrupted, it has taken nothing unless it says so.\n",
 };
 
 /* Returns the exit code, or -1 to continue. */
@@ -100,12 +115,16 @@ static int parse(int argc, char *argv[], struct options *options, struct lockfs_
         optind == argc             ? "the lock is missing"
         : optind + 1 < argc        ? "one lock at a time; a reason of several words needs quotes"
         : claim->reason[0] == '\0' ? "--reason is missing: tell those who are kept out why"
-                                   : run_options_clash(options);
+        : claim->token != 0 && options->renewal != RENEWAL_ONLY
+            ? "--token is for --renew, which is missing"
+            : run_options_clash(options);
     if (problem != NULL) {
         print_message("%s", problem);
         return usage_error(argv[0]);
     }
     options->lock = argv[optind];
+    if (options->renewal == RENEWAL_NEVER && claim->holder[0] != '\0')
+        options->renewal = RENEWAL_ALLOWED;
     return -1;
 }
 
@@ -130,6 +149,8 @@ int lock_main(int argc, char *argv[])
         return code;
     printf("%" PRIu64 "\n", acquisition.token);
     code = finish_output();
+    if (acquisition.slot != 0 && (options->slots > 1 || acquisition.slot > 1))
+        print_message("%s: this is slot %u", options->lock, acquisition.slot);
     if (code != 0 || isatty(STDERR_FILENO))
         print_message("%s: %s; 'lockfs unlock' gives it back%s", options->lock,
                       acquisition.renewed ? "was yours already, and has the new reason and time"

@@ -17,7 +17,14 @@ static bool take_holder(const char *option, const char *value, void *target)
     return manual_parse_text(option, value, claim->holder, sizeof claim->holder);
 }
 
+static bool take_token(const char *option, const char *value, void *target)
+{
+    return manual_parse_token(option, value, target);
+}
+
 static const struct option_row option_rows[] = {
+    {"token", 0, "TOKEN", "only the claim with this token, which 'lockfs lock' has printed",
+     .take = take_token},
     {"holder", 0, "TEXT",
      "as 'lockfs ls' shows it (default: USER@MACHINE); root may name the holder of another user",
      .take = take_holder},
@@ -25,7 +32,7 @@ static const struct option_row option_rows[] = {
 };
 
 const struct syntax unlock_syntax = {
-    .usage = "Usage: lockfs unlock LOCK [--holder TEXT]\n"
+    .usage = "Usage: lockfs unlock LOCK [--token TOKEN | --holder TEXT]\n"
              "Gives back what 'lockfs lock' has taken for this user and holder. It never ends\n"
              "the lock of another holder or of a program, so a script may repeat it;\n"
              "'lockfs break' ends those.\n",
@@ -61,7 +68,7 @@ static int give_back_row(struct lock_path lock_path, const struct row *row,
     if (row->token == 0 ||
         snprintf(lock_path.file, sizeof lock_path.file, "%s", file) >= (int)sizeof lock_path.file)
         return EINVAL;
-    claim.token = row_is_of_user(row, geteuid()) ? 0 : row->token;
+    claim.token = row->token;
     return give_back(&lock_path, claim, 0);
 }
 
@@ -72,7 +79,8 @@ static int print_error(const char *path, int error)
 }
 
 /* Prints who holds the lock instead of the caller, and what would end that claim. */
-static int warn_of_others(const char *path, const char *holder, const struct rows *holders)
+static int warn_of_others(const char *path, const struct lockfs_manual *claim,
+                          const struct rows *holders)
 {
     const struct rows none = {.text = NULL};
     const struct presence presence = {.type = NULL};
@@ -88,8 +96,13 @@ static int warn_of_others(const char *path, const char *holder, const struct row
         return EXIT_NOT_HELD;
     }
     rows_describe(holders, &none, &presence, text, sizeof text);
+    if (claim->token != 0) {
+        print_message("%s: nothing to unlock with the token %llu: it is %s", path,
+                      (unsigned long long)claim->token, text);
+        return EXIT_NOT_ACQUIRED;
+    }
     print_message("%s: nothing to unlock for the holder '%s' of the user %s: it is %s", path,
-                  holder, user_name(geteuid()), text);
+                  claim->holder, user_name(geteuid()), text);
     if (row != NULL && (geteuid() == 0 || row_is_of_user(row, geteuid())))
         print_message("to unlock that claim, add --holder '%s', or use 'lockfs break'",
                       strpbrk(row->holder, "'\\") == NULL ? row->holder : "ITS HOLDER");
@@ -100,7 +113,7 @@ static int warn_of_others(const char *path, const char *holder, const struct row
 
 /* The caller's own claim of this holder. Failing that, with `of_any_user`, the only one there is.
  */
-static const struct row *find_claim(const struct rows *holders, const char *holder,
+static const struct row *find_claim(const struct rows *holders, const struct lockfs_manual *claim,
                                     bool of_any_user)
 {
     const struct row *found = NULL;
@@ -108,7 +121,8 @@ static const struct row *find_claim(const struct rows *holders, const char *hold
 
     for (size_t i = 0; i < holders->count; i++) {
         const struct row *row = &holders->rows[i];
-        if (!row_has_holder(row, holder))
+        if (claim->token != 0 ? !row_is_manual(row) || row->token != claim->token
+                              : !row_has_holder(row, claim->holder))
             continue;
         if (row_is_of_user(row, geteuid()))
             return row;
@@ -135,10 +149,10 @@ static int unlock(const char *path, const struct lock_path *lock_path,
     error = -rows_read_holders(lock_path, &holders);
     if (error != 0)
         return print_error(path, error);
-    const struct row *row = find_claim(&holders, claim->holder, of_any_user);
+    const struct row *row = find_claim(&holders, claim, of_any_user);
     int code = 0;
     if (row == NULL) {
-        code = warn_of_others(path, claim->holder, &holders);
+        code = warn_of_others(path, claim, &holders);
     } else if ((error = give_back_row(*lock_path, row, *claim)) == ENODATA) {
         print_message("%s: nothing to unlock: the claim has just ended", path);
         code = EXIT_NOT_HELD;
@@ -159,11 +173,12 @@ int unlock_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     const char *path = argv[optind];
-    const bool of_any_user = geteuid() == 0 && claim.holder[0] != '\0';
+    const bool of_any_user = geteuid() == 0 && (claim.holder[0] != '\0' || claim.token != 0);
     if (lock_path_find(path, &lock_path, &failure) != 0 ||
         lock_path_refuse_reserved(path, &lock_path, &failure) != 0 ||
         lock_path_refuse_many(path, &lock_path, &failure) != 0 ||
-        manual_name_holder(&claim, &lock_path, &failure) != 0)
+        manual_name_holder(&claim, &lock_path, &failure) != 0 ||
+        manual_refuse_ambiguous(&claim, &lock_path, &failure) != 0)
         return failure_print(&failure);
     return unlock(path, &lock_path, &claim, of_any_user);
 }

@@ -41,8 +41,8 @@ static void stop_reporter(struct acquisition *acquisition);
 static int warn_of_doubt(const struct acquisition *acquisition)
 {
     print_message(
-        "%s: the lock may have been taken all the same: repeat this command, or use 'lockfs "
-        "unlock'",
+        "%s: the lock may have been taken all the same: see 'lockfs status', and use 'lockfs "
+        "unlock' if it has",
         acquisition->options.lock);
     return EXIT_UNAVAILABLE;
 }
@@ -382,6 +382,9 @@ static int begin(struct acquisition *acquisition, struct keeper_message *ret_mes
         return fail_for_lateness(acquisition, TIMEOUTS_NO_ANSWER, ret_failure);
     const bool may_have_held = acquisition->may_hold;
     acquisition->may_hold = acquisition->options.manual != NULL;
+    /* If the answer is lost, the next try must recognize the claim that this one has made. */
+    if (acquisition->may_hold && acquisition->options.renewal == RENEWAL_NEVER)
+        acquisition->options.manual->token = ret_message->token;
     const int code = next_answer(acquisition, &timeouts, ret_message, ret_failure);
     if (code == 0 && ret_message->news != KEEPER_UNSURE)
         acquisition->may_hold = may_have_held;
@@ -442,6 +445,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         .is_standby = options->standby,
         .launch = acquisition->launch,
         .manual = options->manual,
+        .renewal = options->renewal,
         .grace_ms = options->on_loss == ON_LOSS_STOP && options->grace_ms == GRACE_NOT_GIVEN
                         ? DEFAULT_GRACE_MS
                         : options->grace_ms,

@@ -58,6 +58,13 @@ struct keeper_signal {
     bool continues;           /* SIGCONT follows, since a stopped process handles no signal */
 };
 
+/* What `lockfs lock` does if its holder has the lock already. */
+enum renewal {
+    RENEWAL_NEVER,   /* it waits, since two pipelines on one runner have the same default holder */
+    RENEWAL_ALLOWED, /* --holder */
+    RENEWAL_ONLY,    /* --renew */
+};
+
 struct also_locks {
     const char *paths[KEEPER_ALSO_MAX];
     size_t count;
@@ -69,9 +76,9 @@ struct also_locks {
  * KEEPER_DONE, USED_UP, FAILED, ENDLESS, REPLACED, RENEWED and UNSURE are the last before the
  * keeper exits. */
 enum keeper_news {
-    KEEPER_FOUND = 1,     /* `lock_path`, `job`: now call keeper_lock(); once for each lock */
-    KEEPER_WAITS,         /* `lock`, and any `failure` to print: the keeper requests it */
-    KEEPER_HOLDS,         /* `job`, for a recorded run or a manual claim: now call keeper_begin() */
+    KEEPER_FOUND = 1, /* `lock_path`, `job`: now call keeper_lock(); once for each lock */
+    KEEPER_WAITS,     /* `lock`, and any `failure` to print: the keeper requests it */
+    KEEPER_HOLDS, /* `job` of a recorded run, `token` of a manual claim: now call keeper_begin() */
     KEEPER_GRANTED,       /* tokens, `lease_ms`: now call keeper_start_command() */
     KEEPER_DONE,          /* `job`: the period is done */
     KEEPER_USED_UP,       /* `job`: the period has no attempt left */
@@ -118,6 +125,7 @@ struct keeper_request {
     /* One of these two is NULL. */
     const struct launch *launch;
     const struct lockfs_manual *manual;
+    enum renewal renewal;
 };
 
 /* Forks the keeper, which first resolves the path. Returns 0 or a negative errno. */

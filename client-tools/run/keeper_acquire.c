@@ -349,9 +349,9 @@ void keeper__pass_if_suspended(const struct watch *watch)
 
 /* What outlasts the keeper begins only by an order. So a caller whose --timeout ends at this moment
  * wastes no attempt, and leaves no manual claim. */
-static void await_begin(const struct watch *watch)
+static void await_begin(const struct watch *watch, uint64_t token)
 {
-    struct keeper_message message = {.news = KEEPER_HOLDS};
+    struct keeper_message message = {.news = KEEPER_HOLDS, .token = token};
     struct order data;
 
     report_grant(watch, &message);
@@ -371,7 +371,7 @@ void keeper__begin_run(struct watch *watch)
 
     if (!watch->schedule.request->records)
         return;
-    await_begin(watch);
+    await_begin(watch, 0);
     const enum schedule_verdict verdict =
         schedule_begin(&watch->schedule, watch->lock, &message.failure);
     if (verdict == SCHEDULE_BEGUN)
@@ -430,7 +430,9 @@ static int name_manual(struct watch *watch, const struct keeper_request *request
 {
     watch->manual = *request->manual;
     watch->manual_lock_path = watch->lock_path;
-    if (manual_name_holder(&watch->manual, &watch->lock_path, ret_failure) != 0)
+    if (manual_name_holder(&watch->manual, &watch->lock_path, ret_failure) != 0 ||
+        (request->renewal == RENEWAL_ONLY &&
+         manual_refuse_ambiguous(&watch->manual, &watch->lock_path, ret_failure) != 0))
         return ret_failure->code;
     manual_name_file(&watch->manual, &watch->manual_lock_path);
     return 0;
@@ -442,7 +444,7 @@ static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_news
 {
     const bool is_refused = error == EOPNOTSUPP || error == EACCES || error == EPERM ||
                             error == ENOSPC || error == EDQUOT || error == EINVAL;
-    struct keeper_message message = {.news = news, .token = token};
+    struct keeper_message message = {.news = news, .token = token, .slot = watch->slot};
 
     if (error == ESTALE || error == ENODATA)
         message.news = KEEPER_REPLACED;
@@ -491,7 +493,8 @@ static void wait_for_manual(struct watch *watch, const struct keeper_request *re
 {
     pthread_t thread;
 
-    if (pthread_create(&thread, NULL, await_same_holder, watch) != 0)
+    if (request->renewal == RENEWAL_ALLOWED &&
+        pthread_create(&thread, NULL, await_same_holder, watch) != 0)
         fail_to_acquire(watch, request->path, ENOMEM);
     keeper__declare(watch, request);
     keeper__wait(watch, request, &(struct holding){.end_ms = INT64_MAX});
@@ -503,6 +506,8 @@ static void try_manual(const struct watch *watch, const struct keeper_request *r
 
     send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS});
     while (!lock_file(watch, request)) {
+        if (request->renewal == RENEWAL_NEVER)
+            fail_to_acquire(watch, request->path, EWOULDBLOCK);
         /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
          * Checking for the flock first, and then for the manual claim, cannot miss both. */
         const bool is_under_way = manual_is_under_way(&watch->lock_path);
@@ -516,18 +521,28 @@ static void try_manual(const struct watch *watch, const struct keeper_request *r
 _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request)
 {
     struct lockfs_manual claim = watch->manual;
+    struct keeper_message lost = {.news = KEEPER_FAILED};
 
     check_file(watch, request->path);
-    renew_manual(watch);
+    if (request->renewal != RENEWAL_NEVER || claim.token != 0)
+        renew_manual(watch);
+    if (request->renewal == RENEWAL_ONLY) {
+        fail(&lost.failure, EXIT_LOST,
+             "%s: not renewed: '%s' does not hold it%s ('lockfs log' tells what has happened)",
+             request->path, claim.holder, claim.token != 0 ? " with this token" : "");
+        send_news(watch->socket, &lost);
+        _exit(0);
+    }
     if ((request->flock_operation & LOCK_NB) == 0)
         wait_for_manual(watch, request);
     else
         try_manual(watch, request);
     pthread_mutex_lock(&deciding);
-    check_name(watch);
-    check_trust(watch, request);
+    const uint64_t token = keeper__confirm(watch, request);
+    watch->slot = keeper__slot_of_claim(watch, request);
     keeper__pass_if_suspended(watch);
-    await_begin(watch);
+    await_begin(watch, token);
+    claim.token = request->renewal == RENEWAL_NEVER ? token : 0;
     const int error = manual_keep(watch->lock, &claim);
     end_after_keep(watch, KEEPER_GRANTED, error, claim.token);
 }

@@ -54,6 +54,7 @@ struct watch {
     int64_t kill_ms;  /* deadline for SIGKILL apart from the lease, or INT64_MAX */
     struct schedule schedule;
     struct lockfs_manual manual;
+    uint32_t slot; /* of that claim */
     size_t number; /* as `lock` of keeper_message */
     size_t also_count;
     int also[KEEPER_ALSO_MAX]; /* the other locks, once all are held */

@@ -40,7 +40,9 @@ struct options {
     uint64_t slots;   /* 0: as many as the lock has */
     struct schedule_request schedule;
     struct health_request check;
-    const struct lockfs_manual *manual; /* only for `lockfs lock` */
+    /* These two are only for `lockfs lock`. */
+    struct lockfs_manual *manual;
+    enum renewal renewal;
 };
 
 /* `lockfs lock` shares some of the options. */

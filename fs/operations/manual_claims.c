@@ -86,14 +86,15 @@ int operations__manual(struct requests *requests, const struct node_request *req
         .type = keeps ? COMMAND_KEEP : COMMAND_GIVE_BACK,
         .lock = inode->lock,
         .name = span_of_name(&copy),
-        .handle = keeps ? handle->number : 0,
-        .token = keeps ? handle->flock_token : asked.token,
+        .handle = keeps && handle->flock_token ? handle->number : 0,
+        .token = keeps && handle->flock_token ? handle->flock_token : asked.token,
         .uid = request->uid,
         .process = request->process,
     };
     error = check(requests, request, handle, &asked, &command.manual);
     if (error)
         return error;
+    command.manual.prefers_held = !asked.token;
     if (!keeps)
         command.manual = (struct manual_terms){.holder = command.manual.holder};
     const struct manual_view *ending =

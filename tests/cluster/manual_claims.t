@@ -126,15 +126,15 @@ def namesakes(cluster, node, voter):
     shutil.copytree(first, clone)
     for data, what in ((fresh, "a new machine"), (clone, "a clone")):
         boot(data)
-        t.same((tool(*lock)[0], tool("unlock")[0]), (75, 75), what + " with the holder's name neither gets nor ends its lock")
+        t.same((tool(*lock, "--renew")[0], tool("unlock")[0]), (70, 75), what + " with the holder's name neither renews nor ends its lock")
         halt(data)
     boot(first)
-    t.same((tool(*lock), tool("unlock")[0]), (taken, 0), "a machine that has joined anew renews its lock and gives it back")
+    t.same((tool(*lock, "--renew"), tool("unlock")[0]), (taken, 0), "a machine that has joined anew renews its lock and gives it back")
     taken = tool(*lock, "--holder", "root@app")
     halt(first)
     os.unlink(first + "/tags")
     boot(first)
-    t.same((tool(*lock), tool("unlock")[0]), (taken, 0), "a machine from before tags renews its lock and gives it back")
+    t.same((tool(*lock, "--renew"), tool("unlock")[0]), (taken, 0), "a machine from before tags renews its lock and gives it back")
     node.kill()
 
 

@@ -431,9 +431,10 @@ static void aim_at_manual(struct forger *forger, struct target *target, struct c
         choose_name(forger, target, (struct span){target->claim.name, target->claim.name_len});
     if (one_in(forger, 8))
         command->name = inode_lock_name(near(forger, choose_inode(forger, target)), target->name);
-    command->manual = (struct manual_terms){near(forger, 50 * (uint64_t)forger_choose(forger, 3)),
-                                            texts[forger_choose(forger, COUNT(texts))],
-                                            texts[forger_choose(forger, COUNT(texts))]};
+    command->manual = (struct manual_terms){
+        near(forger, 50 * (uint64_t)forger_choose(forger, 3)),
+        texts[forger_choose(forger, COUNT(texts))], texts[forger_choose(forger, COUNT(texts))],
+        command->type == COMMAND_KEEP && forger_choose(forger, 2) == 0};
 }
 
 static void aim_at_job(struct forger *forger, struct command *command)

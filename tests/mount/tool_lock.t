@@ -73,12 +73,18 @@ def life(node, path, *options):
     says(lockfs("wait", "-w", "0", path), 75, (me, WHY), name + "wait says by whom and why, also in a script")
     says(lock(path, "--try", "--holder", "other"), 75, (me, WHY), name + "another holder is kept out")
     says(lock(path, "-w", "200ms", "--holder", "other"), 75, (me, WHY), name + "another holder's --timeout passes")
-    again = lockfs("lock", "--try", "--reason", "still", path)
+    says(lock(path, "--try"), 75, (me, WHY), name + "a second pipeline of the same user and machine is kept out")
+    again = lockfs("lock", "--renew", "--reason", "still", path)
     t.same((again.returncode, again.stdout, [(row["reason"], row.get("left")) for row in claims(path)]),
-           (0, first.stdout, [("still", None)]), name + "a repetition keeps the token, and replaces reason and time")
+           (0, first.stdout, [("still", None)]), name + "--renew keeps the token, and replaces reason and time")
     says(lockfs("unlock", "--holder", "other", path), 75, (me, "still", "--holder '%s'" % me, "lockfs break"),
          name + "unlock by another holder says who, why and what to do")
     says(lockfs("unlock", path), 0, (), name + "unlock succeeds")
+    says(lock(path, "--renew"), 70, ("not renewed",), name + "--renew fails if the lock was lost")
+    second = lock(path).stdout.strip()
+    says(lock(path, "--renew", "--token", first.stdout.strip()), 70, ("not renewed",), name + "--renew --token does not take a later claim")
+    says(lockfs("unlock", "--token", first.stdout.strip(), path), 75, (me,), name + "unlock --token spares a later claim")
+    says(lockfs("unlock", "--token", second, path), 0, (), name + "unlock --token ends its claim")
     says(lockfs("unlock", path), 1, ("free",), name + "a repeated unlock exits with 1")
     t.same(lockfs("run", "--try", path, "true").returncode, 0, name + "run gets the lock after unlock")
 
@@ -165,6 +171,47 @@ def slots(node):
     t.same([lock(path, "--try", "--holder", holder).returncode for holder in "bca"], [0, 75, 0], "the limit counts holders")
     lockfs("unlock", path, "--holder", "a")
     t.same([row["holder"] for row in claims(path)], ["b"], "unlock frees only its own slot")
+    t.same(lockfs("run", path, "printenv", "LOCKFS_SLOT").stdout, "1\n", "a run gets the slot that no manual claim has")
+
+    path = node.path("environments")
+    taken = [lock(path, "--slots", "3") for _ in range(2)]
+    t.same(([result.stderr.split()[-1] for result in taken], [row["slot"] for row in claims(path)]), (["1", "2"], [1, 2]),
+           "two pipelines on one runner get a slot each, and can learn which")
+    says(lockfs("unlock", path), 64, ("--token",), "unlock does not guess which of them is meant")
+    lockfs("unlock", "--token", taken[0].stdout.strip(), path)
+    t.same([row["slot"] for row in claims(path)], [2], "unlock --token frees its own slot")
+    t.same(([lock(path + "/x", "--try").returncode for _ in range(3)], len(claims(path))), ([0, 0, 75], 3),
+           "pipelines that name the same file in a pool get a slot each")
+
+
+def pipelines(node):
+    """The two recipes of lockfs(7), step by step, for two pipelines on one runner."""
+    def steps(title):
+        section = t.cat(t.REPOSITORY + "/client-tools/man/lockfs.7").partition(".Ss " + title)[2]
+        block = section.partition("-offset indent\n")[2].partition(".Ed")[0]
+        return re.split("^# .*\n", block.replace("\\e", "\\").replace("\\&", "").replace("/locks", node.mount), flags=re.M)[1:]
+
+    def pipeline(name):
+        folder = os.path.join(t.base(), name)
+        os.mkdir(folder)
+        os.symlink("/bin/true", folder + "/deploy.sh")
+        # A runner reads a step's output to its end, as `cat` does here.
+        return lambda step: subprocess.Popen(["bash", "-o", "pipefail", "-c", 'sh -c "$0" 2>&1 | cat >>log', step], cwd=folder,
+                                             env=dict(os.environ, PATH=t.BUILD + ":" + os.environ["PATH"], PIPELINE=name))
+
+    first, work, last = steps("Lock across the steps")
+    one, two = pipeline("steps-1"), pipeline("steps-2")
+    t.same([one(first).wait(), one(work).wait()], [0, 0], "the lock lasts across steps")
+    waiting = two(first)
+    t.wait_until(lambda: claims(node.path("deploy.lock"), "waiters"))
+    t.same([one(last).wait(), waiting.wait(), one(work).wait() != 0, two(work).wait(), two(last).wait()], [0, 0, True, 0, 0],
+           "the second pipeline begins after the last step of the first")
+    t.same([one("set -e\n" + step).wait() for step in (first, work, last)], [0, 0, 0], "a workspace can be used again")
+
+    first, work, last = steps("Hand a lock from")
+    one, two = pipeline("jobs-1"), pipeline("jobs-2")
+    t.same([run(step).wait() for run, step in ((one, first), (two, first), (two, last), (one, work), (one, last), (one, work))],
+           [0, 75, 0, 0, 0, 70], "a refused pipeline's clean-up frees nothing, and a job does not go on without the lock")
 
 
 def queue(node):
@@ -193,7 +240,7 @@ def halfway(node):
 
     def start_first():
         t.put(flag, "", t.PLAIN | os.O_TRUNC)
-        first = start_lock(path, env=dict(os.environ, LOCKFS_TEST_FLAG=flag, **t.preload("hold_keep")))
+        first = start_lock(path, "--holder", "me", env=dict(os.environ, LOCKFS_TEST_FLAG=flag, **t.preload("hold_keep")))
         t.wait_until(lambda: t.cat(flag))
         return first
 
@@ -203,14 +250,14 @@ def halfway(node):
            "a signal in the last step says that the lock may be held")
     t.wait_until(lambda: not claims(path))
     first = start_first()
-    second = start_lock(path, "--try")
+    second = start_lock(path, "--holder", "me", "--try")
     t.ok(second.says("waiting for"), "--try waits for a lock of its user that is under way")
     os.unlink(flag)
     t.same([first.end(), second.end()], [(0, "%d\n" % claims(path)[0]["token"])] * 2,
            "two locks of one holder at once get the same token")
-    lockfs("unlock", path)
+    lockfs("unlock", "--holder", "me", path)
     first = start_first()
-    second = start_lock(path, "--timeout", "1s")
+    second = start_lock(path, "--holder", "me", "--timeout", "1s")
     t.comes_true(lambda: claims(path, "waiters"), 3)  # a busy machine may miss the whole wait
     t.wait_until(lambda: not claims(path, "waiters"))
     os.unlink(flag)
@@ -303,7 +350,7 @@ def refusals(node):
 def body():
     node = t.Node().start()
     t.wait_until(lambda: "unnamed" not in t.status(node))
-    for part in (lives, leftovers, bad_input, slots, queue, halfway, readers, users, freeze, refusals):
+    for part in (lives, leftovers, bad_input, slots, pipelines, queue, halfway, readers, users, freeze, refusals):
         t.note(part.__name__)
         part(node)
 

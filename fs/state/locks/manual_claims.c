@@ -20,8 +20,8 @@ uint32_t lock_table__find_manual(const struct lock_table *table, const struct co
 {
     const uint32_t lock = lock_table__lock(table, command->lock);
     const uint32_t file = lock ? lock_table__file(table, lock, command->name) : 0;
-    const bool names_any_user =
-        command->type == COMMAND_GIVE_BACK && command->uid == 0 && command->token;
+    const bool is_exact = command->token && !command->manual.prefers_held;
+    const bool is_by_token = command->type == COMMAND_GIVE_BACK && command->token;
     /* In a lock with a limit, any name finds the lock's claims, except the lock name of an
      * inode. */
     if (!lock || (!file && inode_of_lock_name(command->name)))
@@ -31,9 +31,12 @@ uint32_t lock_table__find_manual(const struct lock_table *table, const struct co
         const bool is_there = lock_at(table, lock)->limit
                                   ? file_at(table, claim->file)->lock == lock
                                   : claim->file == file;
-        if (is_there &&
-            (names_any_user ? claim->order == command->token : claim->uid == command->uid) &&
-            text_equals(command->manual.holder, manual_of(table, slot)->view.holder))
+        if (!is_there || (is_exact && claim->order != command->token))
+            continue;
+        if (is_by_token
+                ? claim->uid == command->uid || command->uid == 0
+                : claim->uid == command->uid &&
+                      text_equals(command->manual.holder, manual_of(table, slot)->view.holder))
             return slot;
     }
     return 0;
@@ -91,7 +94,7 @@ static int make_manual(struct applying *applying, uint32_t slot)
     const uint32_t inode = lock_table__bearer(table, inode_of_lock_name(command->name));
     struct claim *claim = claim_at(table, slot);
     if (!slot)
-        return command->token ? -ESTALE : -ENODATA;
+        return command->handle && command->token ? -ESTALE : -ENODATA;
     if (claim->mode != CLAIM_EXCLUSIVE)
         return -ENODATA;
     if (has_more(table, claim, slot))

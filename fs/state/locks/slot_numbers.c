@@ -11,7 +11,7 @@ static struct lock *lock_of(const struct lock_table *table, const struct claim *
 /* Each such claim counts for the limit by itself, so there are never more numbers than slots. */
 static bool may_have_number(const struct lock_table *table, const struct claim *claim)
 {
-    return claim->kind == CLAIM_FLOCK && claim->mode == CLAIM_EXCLUSIVE && claim->session &&
+    return claim->kind == CLAIM_FLOCK && claim->mode == CLAIM_EXCLUSIVE &&
            lock_of(table, claim)->limit;
 }
 

@@ -22,8 +22,8 @@ enum {
     VERSION = 1,
     LOCK_FIELDS = 8,
     FILE_FIELDS = 6,
-    MANUAL_FIELDS = 10,
-    FIELDS_MAX = MANUAL_FIELDS + 1
+    MANUAL_FIELDS = 10, /* without the slot number */
+    FIELDS_MAX = MANUAL_FIELDS + 2
 };
 
 static const char *const type_names[] = {
@@ -200,6 +200,8 @@ static bool add_next_manual(const struct lock_table *table, struct backup_cursor
     add_text(line, claim.manual->node);
     add_text(line, claim.manual->holder);
     add_text(line, claim.manual->reason);
+    if (claim.slot_number)
+        text_next_number(line, claim.slot_number);
     return true;
 }
 
@@ -583,7 +585,7 @@ static uint32_t file_to_claim(struct lock_table *table, uint32_t lock, struct sp
 }
 
 static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct span name,
-                             struct claim claim, struct manual *manual)
+                             struct claim claim, struct manual *manual, uint32_t slot_number)
 {
     if (!lock || table->manuals.used == table->manuals.capacity ||
         !(claim.file = file_to_claim(table, lock, name, &claim)))
@@ -592,14 +594,17 @@ static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct spa
     lock_table__add_piece(table, slot,
                           &(struct piece){.range = {.end = UINT64_MAX, .exclusive = true}});
     lock_at(table, lock)->last_token = table->token = claim.order;
+    lock_table__restore_number(table, slot, slot_number); /* a number in conflict is dropped */
     manual->id = table->next_id++;
     return lock_table__put_manual(table, slot, manual);
 }
 
 /* Returns false if the line is damaged. A line that contradicts earlier ones is left out. */
 static bool restore_manual(struct lock_table *table, struct backup_restoring *restoring,
-                           const struct span *fields)
+                           const struct span *fields, bool has_slot)
 {
+    static const uint64_t highest_slot = LIMIT_SLOT_NUMBERS;
+    uint64_t slot_number = 0;
     static const uint64_t maxima[] = {LIMIT_TOKEN_FLOOR, UINT32_MAX, INT64_MAX, LIMIT_MANUAL_MS, 1};
     uint64_t numbers[5];
     char buffers[4][LIMIT_NAME_BYTES];
@@ -614,7 +619,8 @@ static bool restore_manual(struct lock_table *table, struct backup_restoring *re
         !read_text(fields[7], buffers[1], LIMIT_MEMBER_NAME_BYTES, &node) ||
         !read_text(fields[8], buffers[2], LIMIT_HOLDER_BYTES, &holder) ||
         !read_text(fields[9], buffers[3], LIMIT_REASON_BYTES, &reason) || !node.len ||
-        !holder.len || !text_is_plain(holder) || !text_is_plain(reason))
+        !holder.len || !text_is_plain(holder) || !text_is_plain(reason) ||
+        (has_slot && !read_numbers(&fields[MANUAL_FIELDS], 1, &highest_slot, &slot_number)))
         return false;
     const struct claim claim = {.order = numbers[0],
                                 .handle = numbers[0],
@@ -629,7 +635,8 @@ static bool restore_manual(struct lock_table *table, struct backup_restoring *re
                                      .by_learner = numbers[4]}};
     lock_table__set_manual_texts(&manual.view, node, holder, reason);
     const uint32_t lock = find_or_make(table, fields[0], restoring->time_ms);
-    restoring->left_out += !put_manual_claim(table, lock, name, claim, &manual);
+    restoring->left_out +=
+        !put_manual_claim(table, lock, name, claim, &manual, (uint32_t)slot_number);
     return true;
 }
 
@@ -707,7 +714,9 @@ bool backup_restore(struct lock_table *table, struct backup_restoring *restoring
         return count_line(restoring, restore_link(table, restoring, fields[1]));
     if ((part == PART_LOCKS || part == PART_MANUALS) && text_equals(fields[0], "manual")) {
         cursor->part = PART_MANUALS;
-        return count == MANUAL_FIELDS + 1 && restore_manual(table, restoring, &fields[1]);
+        const bool has_slot = count == MANUAL_FIELDS + 2;
+        return (has_slot || count == MANUAL_FIELDS + 1) &&
+               restore_manual(table, restoring, &fields[1], has_slot);
     }
     cursor->part++;
     switch (part) {

@@ -25,7 +25,7 @@
  *
  *     manual /db web1.77 7 0 1766484000000 0 0 web1 ops freeze
  *         lock, file, token, uid, time of the grant, ms that are left (0: it has no time),
- *         whether it is a learner's, node, holder, reason
+ *         whether it is a learner's, node, holder, reason, and its slot number if it has one
  *
  * Jobs come last, with the members of jobs/jobs.h that saved_jobs.c lists:
  *

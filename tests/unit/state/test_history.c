@@ -206,7 +206,7 @@ static void test_manual_claims(void)
                            .name = span_of("x"),
                            .handle = 5,
                            .token = take(2, 0, lock, CLAIM_FLOCK),
-                           .manual = {5000, span_of("ops"), span_of("freeze")}};
+                           .manual = {5000, span_of("ops"), span_of("freeze"), false}};
     walk_after(0);
     say(2, keep);
     keep.type = COMMAND_GIVE_BACK;

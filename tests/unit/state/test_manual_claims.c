@@ -44,7 +44,7 @@ static int64_t keep_as(struct command command, int64_t token, const char *holder
 {
     command.handle = HANDLE;
     command.token = (uint64_t)token;
-    command.manual = (struct manual_terms){ms, span_of(holder), span_of("a reason")};
+    command.manual = (struct manual_terms){ms, span_of(holder), span_of("a reason"), false};
     return root_submit(command);
 }
 
@@ -171,8 +171,16 @@ static void test_limits(void)
     tap_ok(root_restore_backup() && keeps_all_out("db/c"),
            "manual claims keep their places after a restoration");
     give_back("db/c", "web1", 0);
-    tap_ok(take("db/c", "web2", 0) == second && root_counts().claims == 1,
-           "a holder that is granted a second place keeps only its first");
+    const int64_t third = take("db/a", "web2", 0);
+    tap_ok(third > second && root_counts().claims == 2, "a holder can get a second place");
+    give_back("db/c", "web2", third);
+    tap_equal(keep("db/a", third, "web2", 0), -ESTALE,
+              "a request whose claim has ended is not given that of its namesake");
+    command.token = (uint64_t)claim("db/c", OTHER, CLAIM_FLOCK, false);
+    command.name = span_of("c");
+    command.manual = (struct manual_terms){.holder = span_of("web2"), .prefers_held = true};
+    tap_ok(root_submit(command) == second && root_counts().claims == 1,
+           "a holder that prefers its first place gives the second one up");
 
     begin(0);
     tap_ok(take("db/a", "ops", 0) < take("db/b", "ops", 0) && give_back("db/a", "ops", 0) > 0 &&

@@ -74,8 +74,8 @@ static void test_other_claims(void)
                                  .handle = 3,
                                  .token = (uint64_t)kept,
                                  .manual.holder = span_of("me")});
-    tap_equal(number_of(kept), 0, "a claim that becomes manual loses its number");
-    tap_equal(number_of(take(4)), 1, "other claims use up slots, but no numbers");
+    tap_equal(number_of(kept), 1, "a claim that becomes manual keeps its number");
+    tap_equal(number_of(take(4)), 2, "other claims use up slots, but no numbers");
 }
 
 static void test_format(void)
