@@ -259,7 +259,8 @@ static void handle_lost(struct requests *requests, struct handle *handle,
     enum node_notice_type why = effect->cause == CAUSE_UNLINKED ? NODE_NOTICE_UNLINKED
                                 : effect->cause == CAUSE_FORCED ? NODE_NOTICE_FORCED
                                                                 : NODE_NOTICE_LEASE_RAN_OUT;
-    tell_lost(requests, handle, why, effect->token, &effect->process);
+    const struct process shown = effect_shown_process(effect);
+    tell_lost(requests, handle, why, effect->token, &shown);
 }
 
 /* Proposes the LOSE of a claim whose callers know of the loss. If the whole session has ended, the

@@ -37,6 +37,7 @@ void lock_table__effect_of(const struct lock_table *table, enum effect_type type
     ret_effect->label = lock_table__label_of(table, claim);
     ret_effect->manual = claim->manual ? &manual_at(table, claim->manual)->view : NULL;
     memcpy(ret_effect->process.comm, claim->comm, sizeof ret_effect->process.comm);
+    ret_effect->shows_opener = claim->shows_opener;
 }
 
 void lock_table__emit(struct applying *applying, enum effect_type type, enum effect_cause cause,

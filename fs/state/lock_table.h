@@ -234,6 +234,7 @@ struct effect {
     enum claim_mode claim_mode;
     struct process process;
     struct process opener; /* see wire/command.h */
+    bool shows_opener;
     struct label label;
     struct span set_aside; /* LOCKFILE_REMOVED: its new name; empty: it has none */
     bool same_boot;        /* ENDED by INCARNATION: the machine was not rebooted since the grant */
@@ -245,6 +246,15 @@ struct effect {
     const struct job *job; /* see jobs/jobs.h */
     const struct run *run;
 };
+
+/* The process that lists and messages name. Its `start` has no meaning. */
+static inline struct process effect_shown_process(const struct effect *effect)
+{
+    struct process shown = effect->process;
+    if (effect->shows_opener)
+        shown.pid = effect->opener.pid;
+    return shown;
+}
 
 /* Called during lock_table_apply(), which must not be called again meanwhile. `effect` is valid
  * during the call. */
@@ -336,6 +346,7 @@ struct claim_view {
     uint32_t slot_number; /* rule C31; 0: none */
     struct process process;
     struct process opener;
+    uint32_t shown_pid; /* that of one of these two, for lists and messages */
     struct label label; /* no copy: its texts are valid until the table changes */
     int64_t stamp_ms;   /* when granted, or queued */
     uint64_t incarnation;

@@ -136,7 +136,7 @@ def first_screen(machine, blocks):
     """The build that is tested stands for that of `make demo`."""
     script = blocks.take("# lockfs").replace("build/gcc/", "/usr/local/sbin/")
     said = machine.run(AS_USER + shlex.quote(script), "the first commands")
-    t.ok(re.search(r"^(\d+)\nfiles\nholders\njob\n\1 exclusive .* job/flock flock$", said, re.M),
+    t.ok(re.search(r"^(\d+)\nfiles\nholders\njob\n\1 exclusive .* job/flock bash$", said, re.M),
          "the first commands print the token, the names in the root, and the holder")
     t.same(machine.status("ls -d /locks || ls -d /var/lib/lockfs"), 2, "the trial leaves nothing in the way of a cluster")
 

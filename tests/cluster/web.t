@@ -38,9 +38,11 @@ def grants_and_jobs(cluster, page):
         b.start(node, "lockfs run --label waiter $M/db -- sleep 600")
         t.ok(page.shows("#locks tr", "waits #%d" % place, node.name), "waiter %d appears at its place in the queue" % place)
     t.ok(t.comes_true(lambda: re.search(r"waits #1 ([2-9]|\d\d)s", page.texts("#locks")[0])), "the waiting time grows")
-    b.start(one, "mkdir $M/shell; exec 9<$M/shell; flock 9; sleep 600")
-    t.ok(page.shows("#locks tr", "shell holds", "another may have its descriptor") and not page.texts("#locks .warn"),
-         "a lock that a shell keeps after flock has ended is no cause for a warning")
+    b.start(one, "mkdir $M/shell; exec 9<$M/shell; flock 9; sleep 600; :")
+    t.ok(page.shows("#locks tr", "shell holds", "node1 bash root"), "a script that has used flock is shown as the holder")
+    b.start(one, "mkdir $M/child; exec 9<$M/child; flock 9; sleep 600 & exit")
+    t.ok(page.shows("#locks tr", "child holds", "another may have its descriptor") and not page.texts("#locks .warn"),
+         "a lock that a child keeps after its script has ended is no cause for a warning")
     b.run(two, "for code in 0 3; do lockfs run --record $M/nightly -- sh -c \"exit $code\"; done; true")
     t.ok(page.shows("#jobs tr", "nightly", "failed: exit 3", "node2"), "a failed job appears")
     t.same(page.evaluate("return [...document.querySelectorAll('#jobs .strip i')].map((mark) => mark.className)"),

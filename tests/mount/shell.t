@@ -92,6 +92,10 @@ def flock_program(node):
     t.same(shell('flock "$F" flock -s -n "$F" true').returncode, 1, "an exclusive flock keeps flock -s out")
     result = shell('exec 9>"$F"; flock 9; flock -u 9; flock -n "$F" true')
     t.same(result.returncode, 0, "flock -u releases the lock")
+    for program in ("bash", "dash"):
+        result = shell('echo $$; exec 9>"$F"; flock 9; grep job.lock "${F%/*}/holders"; :', program)
+        pid, line = result.stdout.splitlines()
+        t.same((t.Row(line).pid, t.Row(line).command), (int(pid), program), program + ": the script is shown as the holder, not flock")
     result = shell('exec 9>"$F"; flock -n 9 && flock -n 9')
     t.same(result.returncode, 0, "locking again what one holds is fine")
 

@@ -93,6 +93,7 @@ static struct claim request_of(const struct applying *applying, uint32_t lock)
         .stamp_ms = command->stamp_ms,
         .pid = command->process.pid,
         .opener_pid = command->claim.opener.pid,
+        .shows_opener = command->claim.shows_opener,
         .uid = command->uid,
         .payer = lock_table__sender(applying),
         .ttl_ms = command->claim.ttl_ms,

@@ -298,6 +298,7 @@ static bool decode_claim(struct lock_table *table, const lockfs_SnapshotClaim *m
         .opener_start = message->opener_start,
         .outer_token = message->outer_token,
         .yields = message->yields,
+        .shows_opener = message->shows_opener,
         .pid_namespace = {message->namespace_pid, message->namespace_start},
         .stamp_ms = (int64_t)message->stamp_ms,
         .file = file,
