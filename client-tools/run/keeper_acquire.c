@@ -232,8 +232,7 @@ _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path,
     fail_to_acquire(watch, path, error);
 }
 
-/* The attribute costs a round trip. It is read only to confirm that the file is still a lockfile,
- * or if lockfsd has version 0.9.0. */
+/* The attribute costs a round trip. It only confirms that the file is still a lockfile. */
 static bool is_lockfile(int lock)
 {
     uint32_t role = LOCKFS_ROLE_OTHER;
@@ -275,12 +274,12 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
              "%s: --ttl cannot replace the TTL that is set for %s ('lockfs set' changes it)",
              request->path, watch->lock_path.directory);
     else
-        keeper__fail_to_lock(watch, request->path, errno == ENOTTY ? EOPNOTSUPP : errno);
+        keeper__fail_to_lock(watch, request->path, errno);
     send_news(watch->socket, &message);
     _exit(EXIT_SYSTEM);
 }
 
-/* A job, too, waits only to take over from another machine. A daemon of 0.9.0 knows no standbys. */
+/* A job, too, waits only to take over from another machine. */
 static void mark_standby(const struct watch *watch, const struct keeper_request *request)
 {
     const uint32_t is_standby = 1;
@@ -307,9 +306,7 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
     struct keeper_message message = {.news = KEEPER_FAILED};
     uint32_t slot = 0;
 
-    /* ENOTTY: lockfsd has version 0.9.0. */
-    if (!watch->lock_path.unlimited && ioctl(watch->lock, LOCKFS_IOC_SLOT, &slot) != 0 &&
-        errno != ENOTTY)
+    if (!watch->lock_path.unlimited && ioctl(watch->lock, LOCKFS_IOC_SLOT, &slot) != 0)
         fail_to_acquire(watch, request->path, errno);
     if (request->slots == 0 || slot <= request->slots)
         return slot;

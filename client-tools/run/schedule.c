@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -26,8 +27,7 @@ struct record {
     struct job_record job;
     uid_t owner;
     bool is_trial;
-    bool is_own;       /* only this user, or its group, has made the attempts of its period */
-    bool has_progress; /* a daemon of version 0.9.0 does not tell how the latest attempt is doing */
+    bool is_own; /* only this user, or its group, has made the attempts of its period */
 };
 
 static uint64_t number_of(const struct fields *fields, const char *key)
@@ -55,13 +55,11 @@ static bool parse_record(char *line, struct record *ret_record)
                          fields_has(&fields, "of_group", "1");
     ret_record->owner = (uid_t)uid;
     ret_record->is_trial = fields_has(&fields, "trial", "1");
-    ret_record->has_progress = fields_text(&fields, "attempts_used", NULL) != NULL;
     ret_record->job = (struct job_record){
         .period = {(time_t)number_of(&fields, "period_begin"),
                    (time_t)number_of(&fields, "period_end")},
         .attempts = (uint32_t)number_of(&fields, "attempts"),
-        .attempts_used =
-            (uint32_t)number_of(&fields, ret_record->has_progress ? "attempts_used" : "attempts"),
+        .attempts_used = (uint32_t)number_of(&fields, "attempts_used"),
         .identity = (uint32_t)number_of(&fields, "identity"),
         .last_stop_ms = (int64_t)number_of(&fields, "last_stop"),
         .last_success_ms = (int64_t)number_of(&fields, "last_success"),
@@ -98,11 +96,7 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
     snprintf(attribute, sizeof attribute, "%s%s",
              schedule->any_owner ? NAMES_XATTR_JOB : NAMES_XATTR_OWN_JOB, name);
     *name = '\0';
-    ssize_t length = getxattr(path, attribute, line, sizeof line - 1);
-    if (length < 0 && errno == ENODATA && !schedule->any_owner) { /* lockfsd has version 0.9.0 */
-        memcpy(attribute, NAMES_XATTR_JOB, sizeof NAMES_XATTR_JOB - 1);
-        length = getxattr(path, attribute, line, sizeof line - 1);
-    }
+    const ssize_t length = getxattr(path, attribute, line, sizeof line - 1);
     if (length == 0)
         return 0;
     /* ERANGE: the name is too long for that of an attribute. */
@@ -245,8 +239,8 @@ static int load_record(const struct schedule *schedule, struct record *ret_recor
                       : 0;
 }
 
-static void report_record(const struct schedule *schedule, enum lock_state lock,
-                          const struct record *record, struct job_report *job)
+static void report_record(const struct schedule *schedule, const struct record *record,
+                          struct job_report *job)
 {
     const struct lockfs_run *run = &schedule->run;
     struct job_facts *facts = &job->facts;
@@ -257,11 +251,6 @@ static void report_record(const struct schedule *schedule, enum lock_state lock,
     facts->record.is_foreign = !record->is_own && !schedule->any_owner;
     facts->record.has_other_length =
         record->period[0] != '\0' && !period_is(&schedule->period, record->period);
-    if (!record->has_progress && record->job.attempts > 0 && !record->job.is_done &&
-        lock != LOCK_GRANTED) {
-        const enum job_holder holder = find_holder(schedule);
-        facts->record.is_running = holder == HOLDER_NAMESAKE || holder == HOLDER_OTHER;
-    }
     snprintf(job->period_words, sizeof job->period_words, "%s", period_words(schedule));
     snprintf(job->recorded_length, sizeof job->recorded_length, "%s", record->period);
     snprintf(job->done_by, sizeof job->done_by, "%s", record->done_by);
@@ -292,7 +281,7 @@ int schedule_report(const struct schedule *schedule, enum lock_state lock,
     facts->namesake_waits = is_late && namesake_waits(schedule);
     if (load_record(schedule, &record, ret_failure) != 0)
         return ret_failure->code;
-    report_record(schedule, lock, &record, ret_job);
+    report_record(schedule, &record, ret_job);
     return 0;
 }
 
@@ -365,15 +354,14 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                     schedule->path, schedule->period.expression, run->zone);
     run->period_begin = period.begin;
     run->period_end = period.end;
-    /* A cluster with members of version 0.9.0 knows no runs by hand. */
-    run->attempts = request->is_by_hand ? INT32_MAX : request->attempts;
+    run->attempts = request->attempts;
     run->flags |= identity_of(schedule) << LOCKFS_RUN_IDENTITY_SHIFT |
                   (request->is_by_hand ? LOCKFS_RUN_BY_HAND : 0);
     period_write(&schedule->period, run->period, sizeof run->period);
     *ret_job = (struct job_report){.facts.holder = HOLDER_UNKNOWN};
     /* A late start needs the holders too, and a record that is no older than they are. */
     if (!is_over(schedule))
-        report_record(schedule, LOCK_NOT_REQUESTED, &record, ret_job);
+        report_record(schedule, &record, ret_job);
     else if (schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job, ret_failure) != 0)
         return ret_failure->code;
     ret_job->is_due_in_other_time_zone = is_due_in_other_time_zone(schedule);
@@ -428,36 +416,19 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
     }
 }
 
-static int send_begin(const struct schedule *schedule, int fd)
-{
-    const struct period *period = &schedule->period;
-
-    if (schedule->request->has_period) {
-        const struct interval bounds = {(time_t)schedule->run.period_begin,
-                                        (time_t)schedule->run.period_end};
-        const int64_t pause_s =
-            (once_per_pause_ms(schedule->request->pause_ms, bounds) + 999) / 1000;
-        struct lockfs_cron_run asked = {.run = schedule->run,
-                                        .retry_pause =
-                                            pause_s < INT32_MAX ? (uint32_t)pause_s : INT32_MAX,
-                                        .longest_gap = (uint32_t)period->crontab.longest_gap_s};
-        snprintf(asked.expression, sizeof asked.expression, "%s", period->expression);
-        if (ioctl(fd, LOCKFS_IOC_BEGIN_CRON_RUN, &asked) == 0)
-            return 0;
-        if (errno != ENOTTY) /* which is the answer of a daemon of version 0.9.0 */
-            return errno;
-    }
-    return ioctl(fd, LOCKFS_IOC_BEGIN_RUN, &schedule->run) == 0 ? 0 : errno;
-}
-
 static int ask_to_begin(const struct schedule *schedule, int fd)
 {
-    struct schedule older = *schedule;
-    const int error = send_begin(schedule, fd);
-
-    /* A daemon of version 0.9.0 refuses flags that it does not know. */
-    older.run.flags &= LOCKFS_RUN_SETS_ZONE | LOCKFS_RUN_ANY_OWNER;
-    return error == EINVAL ? send_begin(&older, fd) : error;
+    if (!schedule->request->has_period)
+        return ioctl(fd, LOCKFS_IOC_BEGIN_RUN, &schedule->run) == 0 ? 0 : errno;
+    const struct interval bounds = {(time_t)schedule->run.period_begin,
+                                    (time_t)schedule->run.period_end};
+    const int64_t pause_s = (once_per_pause_ms(schedule->request->pause_ms, bounds) + 999) / 1000;
+    struct lockfs_cron_run asked = {.run = schedule->run,
+                                    .retry_pause = (uint32_t)MIN(pause_s, INT32_MAX),
+                                    .longest_gap =
+                                        (uint32_t)schedule->period.crontab.longest_gap_s};
+    snprintf(asked.expression, sizeof asked.expression, "%s", schedule->period.expression);
+    return ioctl(fd, LOCKFS_IOC_BEGIN_CRON_RUN, &asked) == 0 ? 0 : errno;
 }
 
 /* After a start or a takeover, a node may grant a lock before it knows the date (rule C29). */
