@@ -435,22 +435,12 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     const struct options *options = &acquisition->options;
     int how = options->shared ? LOCK_SH : LOCK_EX;
     const struct keeper_request request = {
-        .path = options->lock,
-        .also = &options->also,
+        .options = options,
+        .launch = acquisition->launch,
         .flock_operation = options->wait_ms == 0 ? how | LOCK_NB : how,
+        .path = options->lock,
         .slots = options->slots,
         .schedule = &options->schedule,
-        .command = options->label.command,
-        .any_owner = options->any_owner,
-        .is_standby = options->standby,
-        .launch = acquisition->launch,
-        .manual = options->manual,
-        .renewal = options->renewal,
-        .grace_ms = options->on_loss == ON_LOSS_STOP && options->grace_ms == GRACE_NOT_GIVEN
-                        ? DEFAULT_GRACE_MS
-                        : options->grace_ms,
-        .on_loss = options->on_loss,
-        .ttl_ms = (uint32_t)options->ttl_ms,
     };
     struct timeouts timeouts = timeouts_to_acquire(acquisition);
     struct keeper_message message;

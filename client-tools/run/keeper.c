@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -12,10 +11,10 @@
 #include <unistd.h>
 
 #include "fs/os/compat.h"
+#include "fs/os/datagram.h"
 #include "keeper_internal.h"
 #include "signals.h"
 
-static bool order(const struct keeper *keeper, struct order data, int fd);
 static _Noreturn void keep(int socket, int launcher, pid_t parent,
                            const struct keeper_request *request);
 
@@ -74,6 +73,11 @@ int keeper_receive(const struct keeper *keeper, struct keeper_message *ret_messa
     return got == (ssize_t)sizeof *ret_message ? 1 : -EPIPE;
 }
 
+static bool order(const struct keeper *keeper, struct order data)
+{
+    return send(keeper->socket, &data, sizeof data, MSG_NOSIGNAL) == (ssize_t)sizeof data;
+}
+
 bool keeper_lock(struct keeper *keeper, int fd)
 {
     void *pin = mmap(NULL, 1, PROT_NONE, MAP_PRIVATE, fd, 0);
@@ -82,7 +86,7 @@ bool keeper_lock(struct keeper *keeper, int fd)
         madvise(pin, 1, MADV_DONTFORK);
         keeper->pins[keeper->pin_count++] = pin;
     }
-    return order(keeper, (struct order){.type = ORDER_LOCK}, fd);
+    return datagram_send(keeper->socket, "lock", &fd, 1) == 0;
 }
 
 void keeper_unpin(struct keeper *keeper)
@@ -93,45 +97,24 @@ void keeper_unpin(struct keeper *keeper)
 
 bool keeper_begin(const struct keeper *keeper)
 {
-    return order(keeper, (struct order){.type = ORDER_BEGIN}, -1);
+    return order(keeper, (struct order){.type = ORDER_BEGIN});
 }
 
 void keeper_start_command(const struct keeper *keeper, const char *override)
 {
-    if (order(keeper, (struct order){.type = ORDER_START}, -1))
+    if (order(keeper, (struct order){.type = ORDER_START}))
         launcher_start(keeper->launcher, override);
 }
 
 void keeper_signal(const struct keeper *keeper, struct keeper_signal signal)
 {
-    order(keeper, (struct order){.type = ORDER_SIGNAL, .signal = signal}, -1);
+    order(keeper, (struct order){.type = ORDER_SIGNAL, .signal = signal});
 }
 
 void keeper_release(struct keeper *keeper, uint32_t end)
 {
     keeper_unpin(keeper);
-    order(keeper, (struct order){.type = ORDER_RELEASE, .end = end}, -1);
-}
-
-static bool order(const struct keeper *keeper, struct order data, int fd)
-{
-    struct iovec part = {.iov_base = &data, .iov_len = sizeof data};
-    union {
-        char bytes[CMSG_SPACE(sizeof(int))];
-        struct cmsghdr header;
-    } control;
-    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
-
-    if (fd >= 0) {
-        memset(&control, 0, sizeof control);
-        control.header.cmsg_level = SOL_SOCKET;
-        control.header.cmsg_type = SCM_RIGHTS;
-        control.header.cmsg_len = CMSG_LEN(sizeof fd);
-        memcpy(CMSG_DATA(&control.header), &fd, sizeof fd);
-        message.msg_control = control.bytes;
-        message.msg_controllen = sizeof control.bytes;
-    }
-    return sendmsg(keeper->socket, &message, MSG_NOSIGNAL) == (ssize_t)sizeof data;
+    order(keeper, (struct order){.type = ORDER_RELEASE, .end = end});
 }
 
 /* ---- in the keeper */
@@ -159,8 +142,7 @@ static _Noreturn void keep(int socket, int launcher, pid_t parent,
 {
     struct watch watch = {.socket = 0,
                           .run = parent,
-                          .grace_ms = request->grace_ms,
-                          .on_loss = request->on_loss,
+                          .options = request->options,
                           .kill_ms = INT64_MAX,
                           .caller_group = getpgrp()};
     struct keeper_message grant = {.news = KEEPER_GRANTED};
@@ -171,7 +153,7 @@ static _Noreturn void keep(int socket, int launcher, pid_t parent,
     keeper__find_all(&watch, request);
     if (chdir("/") != 0)
         _exit(EXIT_SYSTEM);
-    if (request->manual != NULL)
+    if (request->options->manual != NULL)
         keeper__acquire_manual(&watch, request);
     keeper__lock_all(&grant);
     keeper__pass_if_suspended(&watch);

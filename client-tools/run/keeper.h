@@ -111,21 +111,13 @@ struct keeper_message {
 };
 
 struct keeper_request {
+    const struct options *options;
+    const struct launch *launch; /* NULL for `lockfs lock` */
+    int flock_operation;         /* for flock(2) */
+    /* These three differ from the options for a lock of --also. */
     const char *path;
-    const struct also_locks *also; /* `slots` and `schedule` do not apply to these */
-    int flock_operation;           /* for flock(2) */
     uint64_t slots; /* 0: any; else the lock is a directory with this limit, made if missing */
     const struct schedule_request *schedule;
-    const char *command; /* as in the label */
-    bool any_owner;      /* the lock may belong to another user: see trust.h */
-    bool is_standby;     /* see LOCKFS_IOC_STANDBY */
-    int64_t grace_ms;    /* from SIGTERM to SIGKILL at a loss; negative: the default */
-    uint32_t ttl_ms;     /* 0: that of the lock */
-    enum on_loss on_loss;
-    /* One of these two is NULL. */
-    const struct launch *launch;
-    const struct lockfs_manual *manual;
-    enum renewal renewal;
 };
 
 /* Forks the keeper, which first resolves the path. Returns 0 or a negative errno. */

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
@@ -40,7 +41,7 @@ static int refuse_early(const struct keeper_request *request, const struct lock_
 
     if (!lock_path->unlimited || lock_path->is_in_root)
         return 0;
-    if (request->manual != NULL) {
+    if (request->options->manual != NULL) {
         const bool has_files = setting_keeps_files(lock_path);
         const bool is_root = lock_path_join(lock_path, ".lockfs/status", text, sizeof text) &&
                              access(text, F_OK) == 0;
@@ -97,7 +98,7 @@ static int make_absolute(const char *path, char *ret_path, size_t size, struct f
 
 static enum trust trust_of(const struct keeper_request *request)
 {
-    return request->manual != NULL && geteuid() == 0 ? TRUST_TO_FREEZE : TRUST_OWN;
+    return request->options->manual != NULL && geteuid() == 0 ? TRUST_TO_FREEZE : TRUST_OWN;
 }
 
 /* This early check keeps `run` from waiting for another user's lock, and from making one in it. */
@@ -108,7 +109,7 @@ static int find_trusted(struct watch *watch, const struct keeper_request *reques
 
     if (code == 0)
         code = make_absolute(request->path, watch->path, sizeof watch->path, ret_failure);
-    if (code != 0 || request->any_owner)
+    if (code != 0 || request->options->any_owner)
         return code;
     /* With --slots a file is not what will be locked, so only the way to it matters. */
     struct lock_path checked = watch->lock_path;
@@ -145,18 +146,28 @@ static int find_lock(struct watch *watch, const struct keeper_request *request,
     return code != 0 ? code : check_slots(request, lock_path, ret_failure);
 }
 
+_Noreturn void keeper__refuse(const struct watch *watch, int code, const char *format, ...)
+{
+    struct keeper_message message = {.news = KEEPER_FAILED, .failure.code = code};
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(message.failure.text, sizeof message.failure.text, format, arguments);
+    va_end(arguments);
+    if (code == EXIT_NOT_ACQUIRED)
+        schedule_report(&watch->schedule, LOCK_REFUSED, &message.job, &message.failure);
+    exit_with(watch, &message);
+}
+
 static _Noreturn void fail_to_acquire(const struct watch *watch, const char *path, int error)
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
 
     if (error == EWOULDBLOCK)
-        fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: held by somebody else", path);
-    else
-        fail_by_errno(&message.failure, path, error);
-    if (message.failure.code == EXIT_NOT_ACQUIRED)
+        keeper__refuse(watch, EXIT_NOT_ACQUIRED, "%s: held by somebody else", path);
+    if (fail_by_errno(&message.failure, path, error) == EXIT_NOT_ACQUIRED)
         schedule_report(&watch->schedule, LOCK_REFUSED, &message.job, &message.failure);
-    send_news(watch->socket, &message);
-    _exit(EXIT_SYSTEM);
+    exit_with(watch, &message);
 }
 
 /* Whether the file was made by LOCKFS_O_UNNAMED, and still stands for its name without having it.
@@ -241,42 +252,27 @@ static bool is_lockfile(int lock)
            file_has_role(NULL, lock, "lockfile");
 }
 
-/* Exits if the file is a lockfile. Its maker holds the name without flock, so flock would succeed.
- */
-static void check_role(const struct watch *watch, const char *path)
-{
-    struct keeper_message message = {.news = KEEPER_FAILED};
-
-    if (!watch->lock_path.unlimited || !is_lockfile(watch->lock))
-        return;
-    fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
-    schedule_report(&watch->schedule, LOCK_REFUSED, &message.job, &message.failure);
-    send_news(watch->socket, &message);
-    _exit(EXIT_SYSTEM);
-}
-
 /* Exits if the claim cannot have the TTL of the request. */
 static void choose_ttl(const struct watch *watch, const struct keeper_request *request)
 {
-    struct keeper_message message = {.news = KEEPER_FAILED};
+    const uint32_t ttl_ms = (uint32_t)request->options->ttl_ms;
 
-    if (request->ttl_ms == 0 || ioctl(watch->lock, LOCKFS_IOC_TTL, &request->ttl_ms) == 0)
+    if (ttl_ms == 0 || ioctl(watch->lock, LOCKFS_IOC_TTL, &ttl_ms) == 0)
         return;
     if (errno == EINVAL)
-        fail(&message.failure, EXIT_USAGE,
-             "--ttl: that is shorter than ten election timeouts of this cluster, which are 5s by "
-             "default");
-    else if (errno == EACCES)
-        fail(&message.failure, EXIT_NO_PERMISSION, "%s: --ttl needs write permission on the file",
-             request->path);
-    else if (errno == EPERM)
-        fail(&message.failure, EXIT_NO_PERMISSION,
-             "%s: --ttl cannot replace the TTL that is set for %s ('lockfs set' changes it)",
-             request->path, watch->lock_path.directory);
-    else
-        keeper__fail_to_lock(watch, request->path, errno);
-    send_news(watch->socket, &message);
-    _exit(EXIT_SYSTEM);
+        keeper__refuse(
+            watch, EXIT_USAGE,
+            "--ttl: that is shorter than ten election timeouts of this cluster, which are 5s by "
+            "default");
+    if (errno == EACCES)
+        keeper__refuse(watch, EXIT_NO_PERMISSION, "%s: --ttl needs write permission on the file",
+                       request->path);
+    if (errno == EPERM)
+        keeper__refuse(
+            watch, EXIT_NO_PERMISSION,
+            "%s: --ttl cannot replace the TTL that is set for %s ('lockfs set' changes it)",
+            request->path, watch->lock_path.directory);
+    keeper__fail_to_lock(watch, request->path, errno);
 }
 
 /* A job, too, waits only to take over from another machine. */
@@ -284,7 +280,7 @@ static void mark_standby(const struct watch *watch, const struct keeper_request 
 {
     const uint32_t is_standby = 1;
 
-    if (request->is_standby || request->schedule->has_period)
+    if (request->options->standby || request->schedule->has_period)
         ioctl(watch->lock, LOCKFS_IOC_STANDBY, &is_standby);
 }
 
@@ -293,28 +289,24 @@ static void check_trust(const struct watch *watch, const struct keeper_request *
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
 
-    if (request->any_owner || trust_check(trust_of(request), watch->path, &watch->lock_path,
-                                          watch->lock, &message.failure) == 0)
-        return;
-    send_news(watch->socket, &message);
-    _exit(EXIT_SYSTEM);
+    if (!request->options->any_owner &&
+        trust_check(trust_of(request), watch->path, &watch->lock_path, watch->lock,
+                    &message.failure) != 0)
+        exit_with(watch, &message);
 }
 
 /* Returns 0 if the claim has no slot number. Exits if it has one that CMD does not expect. */
 uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_request *request)
 {
-    struct keeper_message message = {.news = KEEPER_FAILED};
     uint32_t slot = 0;
 
     if (!watch->lock_path.unlimited && ioctl(watch->lock, LOCKFS_IOC_SLOT, &slot) != 0)
         fail_to_acquire(watch, request->path, errno);
     if (request->slots == 0 || slot <= request->slots)
         return slot;
-    fail(&message.failure, EXIT_USAGE,
-         "%s: not run: its limit was raised above --slots %llu meanwhile", request->path,
-         (unsigned long long)request->slots);
-    send_news(watch->socket, &message);
-    _exit(EXIT_SYSTEM);
+    keeper__refuse(watch, EXIT_USAGE,
+                   "%s: not run: its limit was raised above --slots %llu meanwhile", request->path,
+                   (unsigned long long)request->slots);
 }
 
 /* Sends a message with the job's record. Exits if that cannot be read, since only the record tells
@@ -387,7 +379,9 @@ static void check_file(const struct watch *watch, const char *path)
      * local. */
     if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &token) == 0 || errno != ENODATA)
         keeper__fail_to_lock(watch, path, errno == ENOSYS || errno == EINVAL ? ENOTTY : errno);
-    check_role(watch, path);
+    /* The maker of a lockfile holds the name without flock, so flock would succeed. */
+    if (watch->lock_path.unlimited && is_lockfile(watch->lock))
+        keeper__refuse(watch, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
 }
 
 /* Returns false if the lock is held and the request does not wait. Exits after other failures. */
@@ -425,10 +419,10 @@ void keeper__wait(const struct watch *watch, const struct keeper_request *reques
 static int name_manual(struct watch *watch, const struct keeper_request *request,
                        struct failure *ret_failure)
 {
-    watch->manual = *request->manual;
+    watch->manual = *request->options->manual;
     watch->manual_lock_path = watch->lock_path;
     if (manual_name_holder(&watch->manual, &watch->lock_path, ret_failure) != 0 ||
-        (request->renewal == RENEWAL_ONLY &&
+        (request->options->renewal == RENEWAL_ONLY &&
          manual_refuse_ambiguous(&watch->manual, &watch->lock_path, ret_failure) != 0))
         return ret_failure->code;
     manual_name_file(&watch->manual, &watch->manual_lock_path);
@@ -449,8 +443,7 @@ static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_news
         message.news = is_refused ? KEEPER_FAILED : KEEPER_UNSURE;
     if (error != 0)
         fail(&message.failure, exit_code_of(error), "%s: %s", watch->path, manual_explain(error));
-    send_news(watch->socket, &message);
-    _exit(0);
+    exit_with(watch, &message);
 }
 
 /* Held by the one thread that may end the keeper, so that it does not exit with an order unread. */
@@ -490,7 +483,7 @@ static void wait_for_manual(struct watch *watch, const struct keeper_request *re
 {
     pthread_t thread;
 
-    if (request->renewal == RENEWAL_ALLOWED &&
+    if (request->options->renewal == RENEWAL_ALLOWED &&
         pthread_create(&thread, NULL, await_same_holder, watch) != 0)
         fail_to_acquire(watch, request->path, ENOMEM);
     keeper__declare(watch, request);
@@ -503,7 +496,7 @@ static void try_manual(const struct watch *watch, const struct keeper_request *r
 
     send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS});
     while (!lock_file(watch, request)) {
-        if (request->renewal == RENEWAL_NEVER)
+        if (request->options->renewal == RENEWAL_NEVER)
             fail_to_acquire(watch, request->path, EWOULDBLOCK);
         /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
          * Checking for the flock first, and then for the manual claim, cannot miss both. */
@@ -518,18 +511,15 @@ static void try_manual(const struct watch *watch, const struct keeper_request *r
 _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request)
 {
     struct lockfs_manual claim = watch->manual;
-    struct keeper_message lost = {.news = KEEPER_FAILED};
 
     check_file(watch, request->path);
-    if (request->renewal != RENEWAL_NEVER || claim.token != 0)
+    if (request->options->renewal != RENEWAL_NEVER || claim.token != 0)
         renew_manual(watch);
-    if (request->renewal == RENEWAL_ONLY) {
-        fail(&lost.failure, EXIT_LOST,
-             "%s: not renewed: '%s' does not hold it%s ('lockfs log' tells what has happened)",
-             request->path, claim.holder, claim.token != 0 ? " with this token" : "");
-        send_news(watch->socket, &lost);
-        _exit(0);
-    }
+    if (request->options->renewal == RENEWAL_ONLY)
+        keeper__refuse(
+            watch, EXIT_LOST,
+            "%s: not renewed: '%s' does not hold it%s ('lockfs log' tells what has happened)",
+            request->path, claim.holder, claim.token != 0 ? " with this token" : "");
     if ((request->flock_operation & LOCK_NB) == 0)
         wait_for_manual(watch, request);
     else
@@ -539,7 +529,7 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
     watch->slot = keeper__slot_of_claim(watch, request);
     keeper__pass_if_suspended(watch);
     await_begin(watch, token);
-    claim.token = request->renewal == RENEWAL_NEVER ? token : 0;
+    claim.token = request->options->renewal == RENEWAL_NEVER ? token : 0;
     const int error = manual_keep(watch->lock, &claim);
     end_after_keep(watch, KEEPER_GRANTED, error, claim.token);
 }
@@ -589,17 +579,17 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
     watch->makes_lock = request->slots != 0;
     watch->schedule = (struct schedule){.request = request->schedule,
                                         .path = request->path,
-                                        .command = request->command,
+                                        .command = request->options->label.command,
                                         .lock_path = &watch->lock_path,
-                                        .any_owner = request->any_owner};
+                                        .any_owner = request->options->any_owner};
     if (find_lock(watch, request, &message.failure) != 0 ||
         lock_path_refuse_many(request->path, &watch->lock_path, &message.failure) != 0 ||
         refuse_early(request, &watch->lock_path, &message.failure) != 0 ||
-        (request->manual != NULL && name_manual(watch, request, &message.failure) != 0) ||
+        (request->options->manual != NULL && name_manual(watch, request, &message.failure) != 0) ||
         schedule_plan(&watch->schedule, &message.job, &message.failure) != 0)
         message.news = KEEPER_FAILED;
     message.new_lock = watch->new_lock;
-    const bool is_named = request->manual != NULL && message.news != KEEPER_FAILED;
+    const bool is_named = request->options->manual != NULL && message.news != KEEPER_FAILED;
     message.lock_path = is_named ? watch->manual_lock_path : watch->lock_path;
     send_news(watch->socket, &message);
     if (message.news == KEEPER_FAILED)

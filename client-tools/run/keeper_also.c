@@ -14,12 +14,12 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "client-tools/control/settings.h"
 #include "fs/base/inode_numbers.h"
+#include "fs/os/datagram.h"
 #include "keeper_internal.h"
 
 /* How long the first round may hold locks while it waits, and how that grows with each round. */
@@ -46,49 +46,30 @@ struct member {
 static struct member members[KEEPER_ALSO_MAX + 1]; /* in the order of the command line */
 static size_t member_count;
 
-/* Receives the file that `run` has opened. */
-static int take_file(int socket)
-{
-    struct order data = {.end = 0};
-    struct iovec part = {.iov_base = &data, .iov_len = sizeof data};
-    union {
-        char bytes[CMSG_SPACE(sizeof(int))];
-        struct cmsghdr header;
-    } control;
-    struct msghdr message = {.msg_iov = &part,
-                             .msg_iovlen = 1,
-                             .msg_control = control.bytes,
-                             .msg_controllen = sizeof control.bytes};
-    int fd;
-
-    ssize_t got = recvmsg(socket, &message, MSG_CMSG_CLOEXEC);
-    const struct cmsghdr *header = CMSG_FIRSTHDR(&message);
-    if (got != (ssize_t)sizeof data || data.type != ORDER_LOCK || header == NULL ||
-        header->cmsg_type != SCM_RIGHTS)
-        _exit(0); /* `run` has given up */
-    memcpy(&fd, CMSG_DATA(header), sizeof fd);
-    return fd;
-}
-
 void keeper__find_all(struct watch *watch, const struct keeper_request *request)
 {
     static const struct schedule_request no_job;
     static const struct schedule_request beside_job = {.is_beside_job = true};
     static struct watch watches[KEEPER_ALSO_MAX];
+    int files[DATAGRAM_FILES_MAX];
+    char text[8];
 
-    for (member_count = 0; member_count <= request->also->count; member_count++) {
+    for (member_count = 0; member_count <= request->options->also.count; member_count++) {
         struct member *member = &members[member_count];
         *member = (struct member){.watch = watch, .request = *request};
         if (member_count > 0) {
             member->watch = &watches[member_count - 1];
             *member->watch =
                 (struct watch){.socket = watch->socket, .run = watch->run, .number = member_count};
-            member->request.path = request->also->paths[member_count - 1];
+            member->request.path = request->options->also.paths[member_count - 1];
             member->request.slots = 0;
             member->request.schedule = request->schedule->has_period ? &beside_job : &no_job;
         }
         keeper__find(member->watch, &member->request);
-        member->watch->lock = take_file(watch->socket);
+        /* `run` opens the file, unless it has given up. */
+        if (datagram_receive(watch->socket, text, sizeof text, files) != 1)
+            _exit(0);
+        member->watch->lock = files[0];
     }
 }
 
@@ -137,11 +118,7 @@ static bool is_same(const struct identity *a, const struct identity *b)
 
 static _Noreturn void refuse(const struct member *a, const struct member *b, const char *why)
 {
-    struct keeper_message message = {.news = KEEPER_FAILED};
-
-    fail(&message.failure, EXIT_USAGE, "%s and %s %s", a->request.path, b->request.path, why);
-    send_news(a->watch->socket, &message);
-    _exit(EXIT_SYSTEM);
+    keeper__refuse(a->watch, EXIT_USAGE, "%s and %s %s", a->request.path, b->request.path, why);
 }
 
 /* Returns the earlier member that is the same lock, or NULL. Two runs that each wanted two slots of

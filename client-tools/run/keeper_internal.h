@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "keeper.h"
+#include "run_options.h"
 
 enum order_type {
-    ORDER_LOCK = 1, /* with the descriptor */
-    ORDER_BEGIN,
+    ORDER_BEGIN = 1,
     ORDER_START,
     ORDER_SIGNAL,
     ORDER_RELEASE,
@@ -36,6 +36,7 @@ struct pause {
 };
 
 struct watch {
+    const struct options *options;
     int socket;
     pid_t run; /* the parent */
     int lock;
@@ -46,15 +47,14 @@ struct watch {
     pid_t caller_group; /* the process group of `run` */
     enum progress progress;
     enum phase phase;
+    uint32_t slot;  /* of the manual claim */
     int64_t ttl_ms; /* the longest lease seen so far */
     int64_t lease_end_ms;
     struct pause pause;
     int64_t acted_ms; /* when the keeper last compared the time with its deadlines */
-    int64_t grace_ms; /* that of the request */
     int64_t kill_ms;  /* deadline for SIGKILL apart from the lease, or INT64_MAX */
     struct schedule schedule;
     struct lockfs_manual manual;
-    uint32_t slot; /* of that claim */
     size_t number; /* as `lock` of keeper_message */
     size_t also_count;
     int also[KEEPER_ALSO_MAX]; /* the other locks, once all are held */
@@ -63,7 +63,6 @@ struct watch {
     struct order release;              /* has no type if `run` has died */
     struct lock_path manual_lock_path; /* `lock_path` with the file of the manual claim */
     struct lock_summary new_lock;
-    enum on_loss on_loss;
     bool has_started;       /* `run` has let the launcher execute CMD */
     bool is_killing;        /* all processes of CMD get SIGKILL */
     bool may_pause;         /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
@@ -84,10 +83,15 @@ static inline void send_news(int socket, const struct keeper_message *message)
     send(socket, message, sizeof *message, MSG_NOSIGNAL);
 }
 
+static inline _Noreturn void exit_with(const struct watch *watch, const struct keeper_message *last)
+{
+    send_news(watch->socket, last);
+    _exit(0);
+}
+
 static inline _Noreturn void keeper__begin_again(const struct watch *watch)
 {
-    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_REPLACED});
-    _exit(0);
+    exit_with(watch, &(struct keeper_message){.news = KEEPER_REPLACED});
 }
 
 static inline void pause_for(int64_t ms)
@@ -137,6 +141,9 @@ void keeper__wait(const struct watch *watch, const struct keeper_request *reques
 uint64_t keeper__confirm(const struct watch *watch, const struct keeper_request *request);
 void keeper__give_name(const struct watch *watch);
 _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error);
+/* Exits with KEEPER_FAILED. `code` is the exit status of `run`. */
+_Noreturn void keeper__refuse(const struct watch *watch, int code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 
 /* Returns 0 or an errno. Without the signal, poll(2) still reports a loss. */
 int keeper__ask_for_signal(int lock, int32_t flags);

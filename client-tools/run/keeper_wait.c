@@ -65,8 +65,7 @@ static int64_t check_nesting(struct wait *wait)
     if (verdict == NESTING_ENDLESS) {
         message.news = KEEPER_ENDLESS;
         fail(&message.failure, EXIT_USAGE, "%s: " NESTING_HELD, wait->path);
-        send_news(wait->watch->socket, &message);
-        _exit(EXIT_SYSTEM);
+        exit_with(wait->watch, &message);
     }
     if (verdict == NESTING_BEHIND && ++wait->checks == REPORT_AFTER_CHECKS) {
         fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " NESTING_WAITS, wait->path);

@@ -323,6 +323,10 @@ static void label_by_program(const char *program, struct lockfs_label *label)
 
 static void complete_service(struct options *options)
 {
+    const bool is_default =
+        options->on_loss == ON_LOSS_STOP && options->grace_ms == GRACE_NOT_GIVEN;
+
+    options->loss_grace_ms = is_default ? DEFAULT_GRACE_MS : options->grace_ms;
     if (options->standby && options->retry_ms == 0)
         options->retry_ms = STANDBY_RETRY_MS;
     if (options->check.every_ms == TIME_NOT_GIVEN)

@@ -33,11 +33,12 @@ struct options {
     bool standby;
     bool repeats; /* --attempts is given, so this process may run a failed command again */
     enum on_loss on_loss;
-    int64_t retry_ms; /* 0: do not retry */
-    int64_t max_ms;   /* 0: the command may run for ever */
-    int64_t grace_ms; /* or GRACE_NOT_GIVEN */
-    int64_t ttl_ms;   /* 0: that of the lock */
-    uint64_t slots;   /* 0: as many as the lock has */
+    int64_t retry_ms;      /* 0: do not retry */
+    int64_t max_ms;        /* 0: the command may run for ever */
+    int64_t grace_ms;      /* or GRACE_NOT_GIVEN */
+    int64_t loss_grace_ms; /* the same for a loss, where only `--on-loss stop` has a default */
+    int64_t ttl_ms;        /* 0: that of the lock */
+    uint64_t slots;        /* 0: as many as the lock has */
     struct schedule_request schedule;
     struct health_request check;
     /* These two are only for `lockfs lock`. */
