@@ -3,9 +3,12 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "fs/proc/proc.h"
@@ -47,6 +50,25 @@ bool process_has_ended(pid_t pid)
     struct local_process process;
 
     return !process_find(pid, &process) || process.ended;
+}
+
+pid_t child_fork_tied(int number)
+{
+    const pid_t parent = getpid();
+    const pid_t pid = fork();
+
+    if (pid == 0 && (prctl(PR_SET_PDEATHSIG, number) != 0 || getppid() != parent))
+        _exit(EXIT_SYSTEM);
+    return pid;
+}
+
+void child_discard(pid_t *child)
+{
+    if (*child > 0) {
+        kill(*child, SIGKILL);
+        waitpid(*child, NULL, WNOHANG);
+    }
+    *child = 0;
 }
 
 pid_t process_number_limit(void)

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/display.h"
+#include "client-tools/base/processes.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
 #include "fs/os/compat.h"
@@ -35,8 +36,6 @@ static const char busy[] = "not reached in time: lockfsd answers, but other call
 #define PERIOD_POLL_MS 1000
 /* How often a job that was started early checks whether its period has begun. */
 #define EARLY_POLL_MS 50
-
-static void stop_reporter(struct acquisition *acquisition);
 
 static int warn_of_doubt(const struct acquisition *acquisition)
 {
@@ -99,7 +98,7 @@ static void warn_of_waiting(struct acquisition *acquisition, bool verbose)
 {
     char words[PATH_MAX + 32];
 
-    stop_reporter(acquisition);
+    child_discard(&acquisition->reporter);
     snprintf(words, sizeof words, "waiting for %s", awaited_path(acquisition));
     acquisition->reporter = who_print_in_child(words, awaited_lock_path(acquisition),
                                                verbose ? WHO_ALL : WHO_LASTING_LATER);
@@ -275,7 +274,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
 
     if (acquisition->job != NULL) {
         const int code = acquire_for_job(acquisition);
-        stop_reporter(acquisition);
+        child_discard(&acquisition->reporter);
         if (code >= 0)
             remove_new_lock(acquisition);
         return code;
@@ -290,7 +289,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
             code == EXIT_UNAVAILABLE || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
         const int64_t next_ms = now_ms() + pause_ms;
         if (code < 0) {
-            stop_reporter(acquisition);
+            child_discard(&acquisition->reporter);
             return code;
         }
         keeper_stop(&acquisition->keeper);
@@ -303,7 +302,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
             continue;
         }
         if (pause_ms == 0 || next_ms >= acquisition->end_ms) {
-            stop_reporter(acquisition);
+            child_discard(&acquisition->reporter);
             code = give_up(acquisition, &failure);
             remove_new_lock(acquisition);
             return code;
@@ -493,7 +492,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         bool came = options->wait_ms == WAIT_NOT
                         ? next_answer(acquisition, &timeouts, &message, ret_failure) == 0
                         : next_message(acquisition, acquisition->end_ms, &message);
-        stop_reporter(acquisition);
+        child_discard(&acquisition->reporter);
         acquisition->report_ms = INT64_MAX;
         if (!came)
             return ret_failure->code;
@@ -640,7 +639,7 @@ static int print_who(struct acquisition *acquisition, enum who_detail detail)
     acquisition->reporter =
         who_print_in_child(awaited_path(acquisition), awaited_lock_path(acquisition), detail);
     const int code = acquisition->reporter > 0 ? reporter_ended(acquisition) : EXIT_NOT_ACQUIRED;
-    stop_reporter(acquisition);
+    child_discard(&acquisition->reporter);
     return code;
 }
 
@@ -672,13 +671,4 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
         return failure_print(failure);
     const int code = print_who(acquisition, options->verbose ? WHO_ALL : WHO_LASTING);
     return code == EXIT_NOT_ACQUIRED ? options->held_code : code;
-}
-
-static void stop_reporter(struct acquisition *acquisition)
-{
-    if (acquisition->reporter <= 0)
-        return;
-    kill(acquisition->reporter, SIGKILL);
-    waitpid(acquisition->reporter, NULL, WNOHANG); /* it may hang in the mount */
-    acquisition->reporter = 0;
 }

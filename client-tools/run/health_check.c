@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "client-tools/base/tool.h"
 #include "descendants.h"
 #include "fs/os/compat.h"
@@ -19,11 +20,10 @@
 #define KILLED_MS      1000
 #define KILLED_POLL_MS 10
 
-static _Noreturn void keep_checking(const struct health_request *request, pid_t parent);
+static _Noreturn void keep_checking(const struct health_request *request);
 
 bool health_check_finds_sick(struct health_check *check, bool is_paused)
 {
-    const pid_t parent = getpid();
     int status;
 
     if (check->checker != 0 && waitpid(check->checker, &status, WNOHANG) > 0) {
@@ -38,9 +38,9 @@ bool health_check_finds_sick(struct health_check *check, bool is_paused)
         kill(check->checker, SIGTERM);
     if (check->request->command != NULL && check->state == HEALTH_CHECKED && check->checker == 0 &&
         !is_paused) {
-        const pid_t pid = fork();
+        const pid_t pid = child_fork_tied(SIGTERM);
         if (pid == 0)
-            keep_checking(check->request, parent);
+            keep_checking(check->request);
         check->checker = MAX(pid, 0);
     }
     return check->state == HEALTH_SICK;
@@ -130,15 +130,12 @@ static int check_once(const struct health_request *request)
 }
 
 /* A check has only the standard error of the command, and cannot speak for it to systemd. */
-static void detach(pid_t parent)
+static void detach(void)
 {
     const sigset_t awaited = awaited_signals();
     const int nowhere = open("/dev/null", O_RDWR | O_CLOEXEC);
 
     sigprocmask(SIG_BLOCK, &awaited, NULL);
-    prctl(PR_SET_PDEATHSIG, SIGTERM);
-    if (getppid() != parent)
-        _exit(0);
     setsid();
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     dup2(nowhere, STDIN_FILENO);
@@ -148,13 +145,13 @@ static void detach(pid_t parent)
 }
 
 /* Exits with the status of the last check if the command is sick. */
-static _Noreturn void keep_checking(const struct health_request *request, pid_t parent)
+static _Noreturn void keep_checking(const struct health_request *request)
 {
     const int64_t started_ms = now_ms() + request->start_up_ms;
     bool has_passed = false;
     int failures = 0;
 
-    detach(parent);
+    detach();
     for (;;) {
         for (const int64_t next_ms = now_ms() + request->every_ms; now_ms() < next_ms;)
             sleep_until(next_ms);

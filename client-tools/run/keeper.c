@@ -10,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "fs/os/compat.h"
 #include "fs/os/datagram.h"
 #include "keeper_internal.h"
@@ -25,7 +26,7 @@ int keeper_start(struct keeper *ret_keeper, const struct keeper_request *request
     const pid_t parent = getpid();
     const pid_t pid = socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) == 0 &&
                               socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, launcher) == 0
-                          ? fork()
+                          ? child_fork_tied(SIGKILL)
                           : -1;
     int error = pid < 0 ? -errno : 0;
 
@@ -123,15 +124,13 @@ static void take_over(int socket, pid_t parent);
 
 static pid_t fork_launcher(const struct launch *launch, int socket, int launcher)
 {
-    const pid_t keeper = getpid();
-
     prctl(PR_SET_CHILD_SUBREAPER, 1);
-    const pid_t pid = fork();
+    const pid_t pid = child_fork_tied(SIGKILL);
     if (pid < 0)
         _exit(EXIT_SYSTEM);
     if (pid == 0) {
         close(socket);
-        launcher_main(launch, launcher, keeper);
+        launcher_main(launch, launcher);
     }
     send(launcher, &pid, sizeof pid, MSG_NOSIGNAL);
     return pid;
@@ -188,10 +187,6 @@ static void take_over(int socket, pid_t parent)
     sigset_t blocked;
 
     setsid();
-    /* Until it has the lock, the keeper dies with its parent. */
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent)
-        _exit(EXIT_SYSTEM);
     for (size_t i = 0; i < sizeof ignored / sizeof *ignored; i++)
         signal(ignored[i], SIG_IGN);
     run_pid = parent;

@@ -120,7 +120,8 @@ struct keeper_request {
     const struct schedule_request *schedule;
 };
 
-/* Forks the keeper, which first resolves the path. Returns 0 or a negative errno. */
+/* Forks the keeper, which dies with the caller until it has the lock. Returns 0 or a negative
+ * errno. */
 int keeper_start(struct keeper *ret_keeper, const struct keeper_request *request);
 /* Kills the keeper, which cancels its request or releases its lock. CMD must not be running. */
 void keeper_stop(struct keeper *keeper);

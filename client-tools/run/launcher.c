@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -35,13 +34,12 @@ static _Noreturn void execute(const struct launch *launch)
 }
 
 /* The environment arrives as NUL-terminated strings, of which the last one is empty. */
-_Noreturn void launcher_main(const struct launch *launch, int socket, pid_t keeper)
+_Noreturn void launcher_main(const struct launch *launch, int socket)
 {
     FILE *from_run = fdopen(socket, "r");
     size_t size;
 
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (from_run == NULL || getppid() != keeper)
+    if (from_run == NULL)
         _exit(EXIT_SYSTEM);
     clearenv();
     for (char *entry = NULL; getdelim(&entry, &size, '\0', from_run) > 0; entry = NULL) {

@@ -21,7 +21,7 @@ struct launch {
 };
 
 /* The launcher itself. It exits if `socket` is closed early. */
-_Noreturn void launcher_main(const struct launch *launch, int socket, pid_t keeper);
+_Noreturn void launcher_main(const struct launch *launch, int socket);
 /* Lets the launcher execute the command with the caller's environment. `override` is one more
  * assignment, such as "NAME=value", or empty. */
 void launcher_start(int socket, const char *override);

@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "client-tools/base/mount_table.h"
+#include "client-tools/base/processes.h"
 #include "client-tools/base/tool.h"
 #include "fs/os/compat.h"
 
@@ -44,14 +44,12 @@ static bool node_answers(const char *path)
  * none can be made. */
 static pid_t start_probe(const char *path)
 {
-    const pid_t parent = getpid();
-    const pid_t pid = fork();
+    const pid_t pid = child_fork_tied(SIGKILL);
 
     if (pid != 0)
         return pid > 0 ? pid : 0;
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
     close_from(0); /* a reader of the job's output must not wait for the probe */
-    _exit(getppid() == parent && node_answers(path) ? 0 : EXIT_UNAVAILABLE);
+    _exit(node_answers(path) ? 0 : EXIT_UNAVAILABLE);
 }
 
 struct timeouts timeouts_begin(const char *path, int64_t silence_ms, int64_t end_ms)
@@ -99,9 +97,5 @@ enum timeouts_verdict timeouts_check(struct timeouts *timeouts, int64_t *ret_nex
 
 void timeouts_end(struct timeouts *timeouts)
 {
-    if (timeouts->probe == 0)
-        return;
-    kill(timeouts->probe, SIGKILL);
-    waitpid(timeouts->probe, NULL, WNOHANG); /* it may hang in the mount */
-    timeouts->probe = 0;
+    child_discard(&timeouts->probe);
 }

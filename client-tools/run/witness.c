@@ -3,9 +3,9 @@
 
 #include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "descendants.h"
 #include "fs/os/compat.h"
 #include "signals.h"
@@ -33,7 +33,7 @@ struct witness witness_start(void)
 
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0)
         return (struct witness){.pid = 0};
-    const pid_t pid = fork();
+    const pid_t pid = child_fork_tied(SIGKILL);
     if (pid == 0)
         answer_questions(sockets[1]);
     close(sockets[1]);
@@ -64,10 +64,7 @@ bool witness_has_got(const struct witness *witness, int number)
 
 void witness_end(struct witness *witness)
 {
-    if (witness->pid == 0)
-        return;
-    kill(witness->pid, SIGKILL);
-    close(witness->socket);
-    waitpid(witness->pid, NULL, WNOHANG);
-    witness->pid = 0;
+    if (witness->pid != 0)
+        close(witness->socket);
+    child_discard(&witness->pid);
 }
