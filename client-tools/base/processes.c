@@ -52,6 +52,14 @@ bool process_has_ended(pid_t pid)
     return !process_find(pid, &process) || process.ended;
 }
 
+bool process_is_exiting(pid_t pid)
+{
+    struct proc_stat status;
+
+    return proc_is_ours() && proc_read_stat((uint32_t)pid, &status) == 0 &&
+           (status.flags & PROC_FLAG_EXITING) != 0;
+}
+
 pid_t child_fork_tied(int number)
 {
     const pid_t parent = getpid();

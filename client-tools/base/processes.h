@@ -22,6 +22,8 @@ bool process_read(pid_t pid, struct local_process *ret_process);
 bool process_find(pid_t pid, struct local_process *ret_process);
 /* Whether there is no such process, or only a zombie. */
 bool process_has_ended(pid_t pid);
+/* Whether its first thread has begun to exit, or has done so. False if that is not known. */
+bool process_is_exiting(pid_t pid);
 /* Like fork(2), but the child gets the signal `number` when its parent ends. */
 pid_t child_fork_tied(int number);
 /* Kills a child, unless `*child` is 0, and sets that to 0. It does not wait for the child, which

@@ -149,9 +149,9 @@ static struct descendants find(pid_t ancestor, struct search search)
     return search.found;
 }
 
-struct descendants descendants_find(pid_t after, bool (*skips)(pid_t pid))
+struct descendants descendants_find(bool (*skips)(pid_t pid))
 {
-    return find(getpid(), (struct search){.after = after, .skips = skips});
+    return find(getpid(), (struct search){.skips = skips});
 }
 
 bool descendant_is_helper(pid_t pid)
@@ -163,9 +163,9 @@ bool descendant_is_helper(pid_t pid)
            (strcmp(name, KEEPER_NAME "\n") == 0 || strcmp(name, WITNESS_NAME "\n") == 0);
 }
 
-void descendants_kill(pid_t after)
+void descendants_kill(pid_t ancestor, pid_t after)
 {
-    const struct descendants all = descendants_find(after, NULL);
+    const struct descendants all = find(ancestor, (struct search){.after = after});
 
     for (size_t i = 0; i < all.count; i++) {
         if (!descendant_is_helper(all.pids[i]))
@@ -236,7 +236,7 @@ static void count_thread(struct threads *threads, uint32_t thread)
 
 enum pause_state descendants_pause_state(void)
 {
-    const struct descendants all = descendants_find(0, NULL);
+    const struct descendants all = descendants_find(NULL);
     struct threads threads = {all.is_complete && all.count <= LIMIT_COMMAND_PROCESSES, 0, 0};
     uint32_t thread;
 

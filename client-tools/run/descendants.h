@@ -29,12 +29,12 @@ bool descendants_are_visible(void);
 bool descendants_include(const struct descendants *descendants, pid_t pid);
 /* Lists those of the calling process, without any for which `skips` is true, and without what is
  * below them. `skips` may be NULL. The caller frees `pids`. */
-struct descendants descendants_find(pid_t after, bool (*skips)(pid_t pid));
+struct descendants descendants_find(bool (*skips)(pid_t pid));
 /* Whether this is the keeper or the witness of a nested run. They get no signals, since that run
  * passes signals on by itself, and its keeper must outlast its command. */
 bool descendant_is_helper(pid_t pid);
 /* Sends SIGKILL to all but the helpers. Repeat it, since they may fork meanwhile. */
-void descendants_kill(pid_t after);
+void descendants_kill(pid_t ancestor, pid_t after);
 /* Reaps the children that have ended, and returns whether any is left. */
 bool descendants_reap(pid_t after);
 

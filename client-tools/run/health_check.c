@@ -83,7 +83,7 @@ static void end_check(void)
 
     while (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && descendants_reap(0) &&
            now_ms() < end_ms) {
-        descendants_kill(0);
+        descendants_kill(getpid(), 0);
         await_child(now_ms() + KILLED_POLL_MS);
     }
 }

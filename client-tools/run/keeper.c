@@ -103,6 +103,7 @@ bool keeper_begin(const struct keeper *keeper)
 
 void keeper_start_command(const struct keeper *keeper, const char *override)
 {
+    kill(keeper->command, SIGCONT); /* somebody may have stopped the group, and continued only us */
     if (order(keeper, (struct order){.type = ORDER_START}))
         launcher_start(keeper->launcher, override);
 }
@@ -180,20 +181,17 @@ static void pass_on(int number)
  */
 static void take_over(int socket, pid_t parent)
 {
-    static const int ignored[] = {SIGPIPE, SIGUSR1, SIGUSR2};
-    static const int passed_on[] = {SIGTERM, SIGINT, SIGHUP, SIGQUIT};
     const struct sigaction passing = {.sa_handler = pass_on, .sa_flags = SA_RESTART};
     struct sigaction before;
     sigset_t blocked;
 
     setsid();
-    for (size_t i = 0; i < sizeof ignored / sizeof *ignored; i++)
-        signal(ignored[i], SIG_IGN);
+    signal(SIGPIPE, SIG_IGN);
     run_pid = parent;
-    for (size_t i = 0; i < sizeof passed_on / sizeof *passed_on; i++) {
-        sigaction(passed_on[i], NULL, &before);
-        if (before.sa_handler != SIG_IGN)
-            sigaction(passed_on[i], &passing, NULL);
+    for (int number = 1; number < SIGRTMIN; number++) {
+        if (signal_ends(number) && sigaction(number, NULL, &before) == 0 &&
+            before.sa_handler != SIG_IGN)
+            sigaction(number, &passing, NULL);
     }
     sigemptyset(&blocked);
     sigaddset(&blocked, SIGCHLD);

@@ -326,8 +326,12 @@ static void report_grant(const struct watch *watch, struct keeper_message *messa
 void keeper__pass_if_suspended(const struct watch *watch)
 {
     struct proc_status status;
+    char self[16] = ""; /* /proc may show the PIDs of an outer namespace */
+    const char *cursor = self;
 
-    if (proc_read_status((uint32_t)watch->run, &status) != 0 || status.state != 'T')
+    if (readlink("/proc/self", self, sizeof self - 1) < 0 ||
+        proc_read_status((uint32_t)proc_number(&cursor), &status) != 0 ||
+        proc_read_status(status.parent, &status) != 0 || status.state != 'T')
         return;
     /* An exit would not release them, since `run` has pinned the files. */
     flock(watch->lock, LOCK_UN);

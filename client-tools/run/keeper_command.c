@@ -33,7 +33,7 @@ static bool is_addressed(const struct watch *watch, struct keeper_signal signal,
 static struct descendants send_signal(const struct watch *watch, struct keeper_signal signal,
                                       bool (*skips)(pid_t pid))
 {
-    struct descendants all = descendants_find(0, skips);
+    struct descendants all = descendants_find(skips);
     size_t count = 0;
 
     for (size_t i = 0; i < all.count; i++) {
@@ -107,7 +107,7 @@ void keeper__tend_command(struct watch *watch)
     if (watch->progress == COMMAND_GONE)
         return;
     if (watch->is_killing)
-        descendants_kill(0);
+        descendants_kill(getpid(), 0);
     if (reap(watch))
         return;
     watch->progress = COMMAND_GONE;

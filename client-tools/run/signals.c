@@ -35,8 +35,9 @@ void signals_catch(struct signals *ret_signals)
     sigaddset(&caught, SIGRTMIN); /* see signal_relay() */
     action = (struct sigaction){.sa_handler = SIG_DFL};
     sigaction(SIGCHLD, &action, &ret_signals->sigchld_before);
-    sigprocmask(SIG_BLOCK, &caught, &ret_signals->mask_before);
     ret_signals->fd = signalfd(-1, &caught, SFD_CLOEXEC | SFD_NONBLOCK);
+    sigaddset(&caught, SIGPIPE); /* a message that nobody reads must not end the run */
+    sigprocmask(SIG_BLOCK, &caught, &ret_signals->mask_before);
     if (ret_signals->fd < 0) {
         print_message("signalfd: %s", strerror(errno));
         exit(EXIT_SYSTEM);
@@ -77,7 +78,7 @@ int signals_take(const struct signals *signals, bool *ret_is_relayed)
 
     if (read(signals->fd, &info, sizeof info) != (ssize_t)sizeof info)
         return 0;
-    const bool is_relayed = (int)info.ssi_signo == SIGRTMIN && signal_terminates(info.ssi_int);
+    const bool is_relayed = (int)info.ssi_signo == SIGRTMIN && signal_ends(info.ssi_int);
     if (ret_is_relayed != NULL)
         *ret_is_relayed = is_relayed;
     return is_relayed ? info.ssi_int : (int)info.ssi_signo;

@@ -346,7 +346,7 @@ def by_number(node):
     """A signal to a pid from `holders` or `waiters` ends the command or the wait."""
     lock = node.path("number")
     os.mkdir(lock)
-    for name in ("TERM", "INT", "HUP"):
+    for name in ("TERM", "INT", "HUP", "USR1"):
         number = getattr(signal, "SIG" + name)
         beats = Beats("number-" + name)
         process = beater(lock, beats)
@@ -590,7 +590,7 @@ def interrupted(node):
     os.mkdir(lock)
     worker = ("import os, signal, sys; signal.signal(%d, lambda *_: os.write(1, b'got\\n')); %s;"
               "os.write(1, b'ready\\n'); sys.stdin.read()")
-    for number, send, prepare in ((signal.SIGTERM, os.kill, "0"), (signal.SIGTERM, os.killpg, "0"),
+    for number, send, prepare in ((signal.SIGTERM, os.kill, "0"), (signal.SIGTERM, os.killpg, "0"), (signal.SIGUSR1, os.kill, "0"),
                                   (signal.SIGHUP, os.kill, "os.setsid()"), (signal.SIGHUP, os.killpg, "os.setsid()")):
         name = "%s by %s%s" % (number.name, send.__name__, ", with a worker in another session" * (prepare != "0"))
         process = subprocess.Popen([LOCKFS, "run", lock, "sh", "-c", '"$@"; :', "sh", sys.executable, "-c", worker % (number, prepare)],
@@ -602,6 +602,16 @@ def interrupted(node):
                name + ": the worker gets the signal, the lock stays held for it, and the user is told")
         t.same((process.communicate("")[0], process.returncode, free(lock)), ("", -number, True),
                name + ": the signal comes once, and the run ends with the worker")
+
+    process = subprocess.Popen([LOCKFS, "run", lock, "sh", "-c", '"$@"; :', "sh", sys.executable, "-c", worker % (signal.SIGTERM, "0")],
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    process.stdout.readline()
+    process.stderr.close()
+    process.terminate()
+    time.sleep(2.5)  # until the run has tried to say that it waits
+    t.same((process.poll(), free(lock)), (None, False), "a worker can finish its clean-up although nobody reads the run's messages")
+    process.stdin.close()
+    process.wait()
 
 
 def earlier_children(node):
@@ -637,6 +647,51 @@ def suspended(node):
         process.send_signal(signal.SIGCONT)
         t.same(process.wait(20 * t.SLOW), 0, name + ": the waiter gets the lock when it is continued")
     lockfs("unlock", lock).check_returncode()
+
+
+def stopped_group(node):
+    def start(*words):
+        return subprocess.Popen([LOCKFS, "run", *words], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True)
+
+    def stop(process):
+        os.killpg(process.pid, signal.SIGSTOP)
+        t.suspend(process.pid)
+
+    lock = node.path("stopped-group")
+    os.mkdir(lock)
+    holder = t.flock_file(lock + "/x", t.EXCLUSIVE)
+    process = start(lock, "true")
+    t.wait_until(lambda: t.cat(lock + "/waiters"))
+    stop(process)
+    process.send_signal(signal.SIGCONT)
+    os.close(holder)
+    t.same(process.wait(20 * t.SLOW), 0, "a waiter runs its command if its group was stopped, and only it is continued")
+
+    process = start("--max-time", "1s", lock, "-c", "echo; exec sleep 1000")
+    process.stdout.readline()
+    stop(process)
+    t.same(process.wait(20 * t.SLOW), 124, "--max-time ends a suspended run")
+
+    process = start(lock, LOCKFS, "run", node.path("inner"), "-c", "echo; exec sleep 1000")
+    process.stdout.readline()
+    stop(process)
+    process.kill()
+    t.same(lockfs("run", "-w", "20", lock, "true").returncode, 0, "kill -9 frees the lock of suspended runs that are nested")
+    process.communicate()
+
+
+def hanging_keeper(node):
+    process = subprocess.Popen([LOCKFS, "run", node.path("hanging"), "-c", "sleep 1000 & echo $!; wait"],
+                               stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    pid, keeper = int(process.stdout.readline()), keeper_of(process)
+    node.pause()
+    try:
+        time.sleep(TTL_S / 10)  # until the keeper has asked for the lease
+        os.kill(keeper, signal.SIGKILL)
+        t.ok(t.comes_true(lambda: not lives(pid)), "kill -9 of the keeper ends the command's children while the daemon hangs")
+    finally:
+        node.resume()
+    process.communicate()
 
 
 def cut_short(node):
@@ -825,7 +880,7 @@ def stopped_service(node):
 def test():
     node = t.Node("--ttl", str(TTL_S)).start()
     for part in (plainly, statuses, refusals, waiting, signals, by_number, streams, no_zombies,
-                 left_behind, interrupted, earlier_children, suspended, cut_short,
+                 left_behind, interrupted, earlier_children, suspended, stopped_group, hanging_keeper, cut_short,
                  max_time, own_ttl, slots, left_files, directory_goes, retries,
                  killed_runner, grace, killed_daemon, stopped_daemon, stopped_service):
         t.note(part.__name__)

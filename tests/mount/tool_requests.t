@@ -91,16 +91,16 @@ def runs(node):
 
 def wait_all(node):
     def reads():
-        return t.cat("/proc/%d/io" % run.pid).split("syscr:")[1].split()[0]
+        return int(t.cat("/proc/%d/io" % run.pid).split("syscr:")[1].split()[0])
 
     def sleeps():
         before = reads()
         time.sleep(0.5)
-        return reads() == before
+        return reads() - before <= 4  # it checks twice a second that its keeper lives
     with subprocess.Popen([LOCKFS, "run", "--wait-all", node.path("x"), "-c", "exec 3<&0; cat <&3 & echo"],
                           stdin=subprocess.PIPE, stdout=subprocess.PIPE) as run:
         run.stdout.readline()
-        t.ok(t.comes_true(sleeps) and run.poll() is None, "--wait-all does not read /proc while it waits")
+        t.ok(t.comes_true(sleeps) and run.poll() is None, "--wait-all does not search /proc while it waits")
     t.same(run.returncode, 0, "--wait-all still ends with the last process")
 
 
