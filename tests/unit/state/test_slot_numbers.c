@@ -76,6 +76,8 @@ static void test_other_claims(void)
                                  .manual.holder = span_of("me")});
     tap_equal(number_of(kept), 1, "a claim that becomes manual keeps its number");
     tap_equal(number_of(take(4)), 2, "other claims use up slots, but no numbers");
+    tap_ok(root_restore_backup() && number_of(kept) == 1,
+           "a backup has the number of a manual claim");
 }
 
 static void test_format(void)
