@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
@@ -19,7 +20,6 @@
 #include "client-tools/control/manual.h"
 #include "client-tools/control/settings.h"
 #include "descendants.h"
-#include "fs/proc/proc.h"
 #include "keeper_internal.h"
 #include "trust.h"
 
@@ -323,15 +323,23 @@ static void report_grant(const struct watch *watch, struct keeper_message *messa
         _exit(EXIT_SYSTEM);
 }
 
+/* This takes the parent's PID from /proc, since that may belong to an outer PID namespace. */
+static bool is_parent_stopped(void)
+{
+    char text[16384];
+    char path[64];
+    const char *line =
+        read_file("/proc/self/status", text, sizeof text) > 0 ? strstr(text, "\nPPid:") : NULL;
+
+    if (line == NULL)
+        return false;
+    snprintf(path, sizeof path, "/proc/%ld/status", strtol(line + strlen("\nPPid:"), NULL, 10));
+    return read_file(path, text, sizeof text) > 0 && strstr(text, "\nState:\tT") != NULL;
+}
+
 void keeper__pass_if_suspended(const struct watch *watch)
 {
-    struct proc_status status;
-    char self[16] = ""; /* /proc may show the PIDs of an outer namespace */
-    const char *cursor = self;
-
-    if (readlink("/proc/self", self, sizeof self - 1) < 0 ||
-        proc_read_status((uint32_t)proc_number(&cursor), &status) != 0 ||
-        proc_read_status(status.parent, &status) != 0 || status.state != 'T')
+    if (!is_parent_stopped())
         return;
     /* An exit would not release them, since `run` has pinned the files. */
     flock(watch->lock, LOCK_UN);

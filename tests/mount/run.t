@@ -648,6 +648,16 @@ def suspended(node):
         t.same(process.wait(20 * t.SLOW), 0, name + ": the waiter gets the lock when it is continued")
     lockfs("unlock", lock).check_returncode()
 
+    holder = t.flock_file(lock + "/x", t.EXCLUSIVE)
+    process = subprocess.Popen(["unshare", "--pid", "--fork", LOCKFS, "run", lock, "true"], stderr=subprocess.DEVNULL)
+    t.wait_until(lambda: t.cat(lock + "/waiters"))
+    (run,) = children(process.pid)
+    t.suspend(run)
+    os.close(holder)
+    t.same(lockfs("run", "-w", "20", lock, "true").returncode, 0, "a suspended waiter is passed over under the /proc of another namespace")
+    os.kill(run, signal.SIGCONT)
+    process.wait()
+
 
 def stopped_group(node):
     def start(*words):
