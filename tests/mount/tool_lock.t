@@ -171,7 +171,9 @@ def slots(node):
     t.same([lock(path, "--try", "--holder", holder).returncode for holder in "bca"], [0, 75, 0], "the limit counts holders")
     lockfs("unlock", path, "--holder", "a")
     t.same([row["holder"] for row in claims(path)], ["b"], "unlock frees only its own slot")
-    t.same(lockfs("run", path, "printenv", "LOCKFS_SLOT").stdout, "1\n", "a run gets the slot that no manual claim has")
+    # Which of the four has won decides whether b has slot 1 or 2.
+    t.same(sorted([claims(path)[0]["slot"], int(lockfs("run", path, "printenv", "LOCKFS_SLOT").stdout)]), [1, 2],
+           "a run gets the slot that no manual claim has")
 
     path = node.path("environments")
     taken = [lock(path, "--slots", "3") for _ in range(2)]
