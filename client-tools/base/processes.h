@@ -7,6 +7,10 @@
 #include <stddef.h>
 #include <sys/types.h>
 
+/* The names of the two processes that help a `lockfs run` while its command runs. */
+#define KEEPER_NAME  "lockfs-keeper"
+#define WITNESS_NAME "lockfs-witness"
+
 struct local_process {
     pid_t pid;
     pid_t parent;

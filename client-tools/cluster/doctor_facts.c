@@ -17,7 +17,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/utsname.h>
@@ -28,6 +27,7 @@
 
 #include "client-tools/base/fields.h"
 #include "client-tools/base/mount_table.h"
+#include "client-tools/base/processes.h"
 #include "client-tools/control/control_file.h"
 #include "client-tools/control/lock_path.h"
 #include "client-tools/control/mount_path.h"
@@ -56,13 +56,12 @@ static bool fork_has_failed;
 /* Returns the child's pid, or 0. */
 static pid_t start_step(step_function *step, struct facts *facts, size_t row)
 {
-    const pid_t pid = fork();
+    const pid_t pid = child_fork_tied(SIGKILL);
 
     fork_has_failed |= pid < 0;
     if (pid != 0)
         return pid > 0 ? pid : 0;
     setpgid(0, 0);
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
     /* The reader of the output must not wait for a child that hangs. */
     const int null = open("/dev/null", O_RDWR);
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)

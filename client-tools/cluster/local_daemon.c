@@ -9,13 +9,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/time.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "client-tools/control/node_status.h"
 #include "fs/base/defaults.h"
 #include "fs/os/compat.h"
@@ -211,35 +211,32 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
                                           : find_running(daemon, ret_failure);
 }
 
-/* The child ends with this process, so that a join cannot continue after it was reported as failed.
- */
-_Noreturn static void become(const char *const argv[], int input, int64_t timeout_ms, pid_t parent)
+_Noreturn static void become(const char *const argv[], int input, int64_t timeout_ms)
 {
     const struct itimerval timer = {.it_value = {timeout_ms / 1000, timeout_ms % 1000 * 1000}};
     char **arguments;
 
     memcpy(&arguments, &argv, sizeof arguments); /* execvp(3) lacks const, but changes nothing */
     signal(SIGALRM, SIG_DFL);
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
-        dup2(input, STDIN_FILENO) >= 0 && setitimer(ITIMER_REAL, &timer, NULL) == 0)
+    if (dup2(input, STDIN_FILENO) >= 0 && setitimer(ITIMER_REAL, &timer, NULL) == 0)
         execvp(argv[0], arguments);
     print_message("%s: %s", argv[0], strerror(errno));
     _exit(EXIT_CANNOT_EXECUTE);
 }
 
-/* `input` must fit into a pipe. Returns the status as a shell would. */
+/* `input` must fit into a pipe. Returns the status as a shell would. The child ends with this
+ * process, so that a join cannot continue after it was reported as failed. */
 static int run_program(const char *const argv[], const char *input, int64_t timeout_ms)
 {
-    const pid_t parent = getpid();
     int ends[2] = {-1, -1};
     int status = 0;
     pid_t child = -1;
 
     signal(SIGCHLD, SIG_DFL); /* ignored, it would hide the status */
     if (pipe2(ends, O_CLOEXEC) == 0 && write(ends[1], input, strlen(input)) >= 0)
-        child = fork();
+        child = child_fork_tied(SIGKILL);
     if (child == 0)
-        become(argv, ends[0], timeout_ms, parent);
+        become(argv, ends[0], timeout_ms);
     if (child < 0)
         print_message("%s: %s", argv[0], strerror(errno));
     close(ends[0]);

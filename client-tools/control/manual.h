@@ -26,6 +26,7 @@ int manual_refuse_ambiguous(const struct lockfs_manual *claim, const struct lock
                             struct failure *ret_failure);
 /* If the lock path is the directory of a lock, names the file of this user and holder in it. */
 void manual_name_file(const struct lockfs_manual *claim, struct lock_path *lock_path);
+/* Takes the value of --token. Prints a message and returns false if it is no token. */
 bool manual_parse_token(const char *option, const char *text, struct lockfs_manual *claim);
 
 /* LOCKFS_IOC_KEEP. On a descriptor that holds nothing it only renews, or returns ENODATA. */

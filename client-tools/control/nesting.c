@@ -13,6 +13,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "fs/base/limits.h"
 #include "fs/lockfs.h"
 #include "fs/os/compat.h"
@@ -145,7 +146,7 @@ static bool are_siblings_idle(const struct proc_stat *child, struct inquiry *inq
 
 static bool is_keeper(const struct proc_stat *process)
 {
-    return strcmp(process->process.comm, "lockfs-keeper") == 0;
+    return strcmp(process->process.comm, KEEPER_NAME) == 0;
 }
 
 /* Whether `pid` is a `lockfs run` that has started its command. */

@@ -5,9 +5,9 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "rows.h"
 
 /* Returns why the node grants no locks, or NULL if no reason is known. */
@@ -102,14 +102,10 @@ pid_t who_print_in_child(const char *words, const struct lock_path *lock_path,
                          enum who_detail detail)
 {
     sigset_t none;
-    pid_t parent = getpid();
-    pid_t pid = fork();
+    const pid_t pid = child_fork_tied(SIGKILL);
 
     if (pid != 0)
         return pid;
-    prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent)
-        _exit(EXIT_SYSTEM);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     _exit(who_print(words, lock_path, detail));

@@ -8,10 +8,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "client-tools/control/control_file.h"
 #include "client-tools/control/lock_path.h"
 #include "client-tools/control/lock_tree.h"
@@ -160,9 +160,8 @@ static int start_reader(struct reader *reader)
 
     if (pipe2(ends, O_CLOEXEC) != 0)
         return errno;
-    pid_t pid = fork();
+    pid_t pid = child_fork_tied(SIGKILL);
     if (pid == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGKILL);
         dup2(ends[1], STDOUT_FILENO);
         close(ends[0]);
         close(STDIN_FILENO);

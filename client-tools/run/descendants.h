@@ -14,10 +14,6 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/* The names of the two processes that help a `lockfs run` while its command runs. */
-#define KEEPER_NAME  "lockfs-keeper"
-#define WITNESS_NAME "lockfs-witness"
-
 struct descendants {
     pid_t *pids; /* with zombies; parents come before their children */
     size_t count;

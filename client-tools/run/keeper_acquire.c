@@ -17,9 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client-tools/base/processes.h"
 #include "client-tools/control/manual.h"
 #include "client-tools/control/settings.h"
-#include "descendants.h"
 #include "keeper_internal.h"
 #include "trust.h"
 

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "client-tools/base/processes.h"
-#include "descendants.h"
 #include "fs/os/compat.h"
 #include "signals.h"
 
