@@ -280,7 +280,7 @@ class Comparison:
 
 def differences_in_manual():
     """The title and the errno of each item in the first list of the section."""
-    section = t.cat(t.REPOSITORY + "/client-tools/man/lockfs.5").split(".Ss Differences from a local disk\n")[1]
+    section = t.cat(t.REPOSITORY + "/docs/man/lockfs.5").split(".Ss Differences from a local disk\n")[1]
     return re.findall(r"^\.It (.*?)(?: Pq Er (\w+))?$", section.split("\n.El\n")[0], re.M)
 
 

@@ -57,7 +57,7 @@ class Row(collections.namedtuple("Row", "way place process machine cut")):
 
 
 def read_table():
-    with open(t.REPOSITORY + "/client-tools/man/lockfs.5") as file:
+    with open(t.REPOSITORY + "/docs/man/lockfs.5") as file:
         text = file.read().replace("\\\n", "")
     table = {name: results
              for *results, names in re.findall(r"^\.It /locks/?(\w*) Ta (\w+) Ta (\w+) Ta (\w+) Ta (.*)$", text, re.M)

@@ -19,7 +19,7 @@ from cluster_test import t
 README = t.REPOSITORY + "/README.md"
 LINES_MAX = 150
 CLUSTER = "Use it on several machines"
-MANUAL = t.REPOSITORY + "/client-tools/man/lockfs.7"
+MANUAL = t.REPOSITORY + "/docs/man/lockfs.7"
 # Makes a root directory at $1 out of this one, with what was installed below $2.
 NEW_ROOT = r"""
     mkdir -p "$1" && mount -t tmpfs tmpfs "$1" && cd / && for name in *; do

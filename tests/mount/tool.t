@@ -38,7 +38,7 @@ def helps(_):
         t.ok(max(map(len, lines)) <= 80, name + " --help fits into 80 columns")
         t.ok(lines[0].startswith("Usage: " + name), "--help begins with the usage")
         t.same(lockfs(*args, "-h").stdout, result.stdout, name + " -h prints the same as --help")
-    page = t.cat(t.REPOSITORY + "/client-tools/man/lockfs.1")
+    page = t.cat(t.REPOSITORY + "/docs/man/lockfs.1")
     variables = set(re.findall(r"LOCKFS_\w+", page[:page.index(".Sh HOLDING")]))
     t.same(set(re.findall(r"LOCKFS_\w+", lockfs("run", "--help").stdout)), variables,
            "run --help has the same variables as lockfs(1)")

@@ -189,7 +189,7 @@ def slots(node):
 def pipelines(node):
     """The two recipes of lockfs(7), step by step, for two pipelines on one runner."""
     def steps(title):
-        section = t.cat(t.REPOSITORY + "/client-tools/man/lockfs.7").partition(".Ss " + title)[2]
+        section = t.cat(t.REPOSITORY + "/docs/man/lockfs.7").partition(".Ss " + title)[2]
         block = section.partition("-offset indent\n")[2].partition(".Ed")[0]
         return re.split("^# .*\n", block.replace("\\e", "\\").replace("\\&", "").replace("/locks", node.mount), flags=re.M)[1:]
 

@@ -34,7 +34,7 @@ def must(*argv, **named):
 
 def recipe(title):
     """What lockfs(7) displays under that title."""
-    manual = t.cat(t.REPOSITORY + "/client-tools/man/lockfs.7")
+    manual = t.cat(t.REPOSITORY + "/docs/man/lockfs.7")
     block = re.search(r"^\.Ss %s\n.*?^\.Bd .*?\n(.*?)^\.Ed" % title, manual, re.M | re.S)[1]
     return block.replace("\\e", "\\")
 
