@@ -103,9 +103,10 @@ def cluster(node):
         t.fails(error, "writing %r to .lockfs/members" % line, t.put, path, line)
     t.same((t.status(node)["role"], t.status(node)["leader"]), ("leader", HOST),
            ".lockfs/status names the only node as the leader")
-    manual = t.cat(t.REPOSITORY + "/docs/man/lockfs.7")
-    explained = " ".join(re.findall(r"^\.It Cm (.+)", manual, re.M)).split()
-    t.same(sorted(set(t.status(node)) - set(explained)), [], "lockfs(7) explains each line of .lockfs/status")
+    manual = t.cat(t.REPOSITORY + "/docs/man/lockfs.5")
+    section = manual.split(".Ss The file status\n")[1].split("\n.Ss ")[0]
+    explained = " ".join(re.findall(r"^\.It Cm (.+)", section, re.M)).split()
+    t.same(sorted(set(t.status(node)) - set(explained)), [], "lockfs(5) explains each line of .lockfs/status")
 
 
 # ---- what events say
