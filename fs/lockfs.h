@@ -36,11 +36,11 @@
 #define LOCKFS_ON_LOSS_PAUSE 0x100
 
 /* Revoke every claim on this file, or the one with this token if it is not 0. Only for root and
- * the owner of the lock, else EPERM. ENODATA: there is no such claim. On the file `holders` of a
- * lock: revoke the claim of that lock with this token, whatever its file. It returns when the
- * claims have ended. EINPROGRESS: they are revoked, but a holder's node has not confirmed that in
- * time, so its claim stays until its TTL has passed. ENOLCK: the file has more than 4,096 claims,
- * which must be revoked by their tokens. */
+ * the owner of the lock, else EPERM; the owner of an ordinary file may name their own claims on it.
+ * ENODATA: there is no such claim. On the file `holders` of a lock: revoke the claim of that lock
+ * with this token, whatever its file. It returns when the claims have ended. EINPROGRESS: they are
+ * revoked, but a holder's node has not confirmed that in time, so its claim stays until its TTL has
+ * passed. ENOLCK: the file has more than 4,096 claims, which must be revoked by their tokens. */
 #define LOCKFS_IOC_FORCE _IOW('L', 4, __u64)
 
 /* On `holders`, LOCKFS_IOC_FORCE with this bit and an inode number removes that lockfile. Its owner

@@ -249,6 +249,15 @@ static void print_revoked(const struct breaking *breaking, const struct row *row
     print_message("%s: revoked the claim of %.*s", breaking->options->path, (int)text.len, words);
 }
 
+static int compare_others_first(const void *a, const void *b)
+{
+    const struct row *first = a;
+    const struct row *second = b;
+    const int by_user = (first->uid == geteuid()) - (second->uid == geteuid());
+
+    return by_user ? by_user : (first->token > second->token) - (first->token < second->token);
+}
+
 /* Returns 0 or a negative errno; -ENODATA if nothing was held. */
 static int revoke_claims(struct breaking *breaking)
 {
@@ -269,6 +278,10 @@ static int revoke_claims(struct breaking *breaking)
         error = -ENOMEM;
     else if ((breaking->holders = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)) < 0)
         error = -errno;
+    /* The caller may be allowed to break only their own claims. Those of others come first, so that
+     * a refusal leaves all as it was. */
+    if (rows.count > 1)
+        qsort(rows.rows, rows.count, sizeof *rows.rows, compare_others_first);
     for (size_t i = 0; i < rows.count && error == 0; i++) {
         const uint64_t token = rows.rows[i].token;
         breaking->is_delayed = breaking->is_delayed || rows.rows[i].kind == ROW_DELAY;

@@ -149,6 +149,34 @@ def who(node):
         agent.kill()
 
 
+def own_file(node):
+    """The directory of these files belongs to root."""
+    user, other = t.Agent(uid=NOBODY), t.Agent(uid=DAEMON)
+
+    def breaks(path):
+        return user.shell("'%s' break '%s'" % (t.for_all_users(t.BUILD + "/lockfs"), path)).returncode
+
+    for directory in (node.mount, node.path("files")):
+        mine, roots = directory + "/mine", directory + "/roots"
+        for path, owner in ((mine, NOBODY), (roots, 0)):
+            t.put(path, "", t.PLAIN)
+            os.chown(path, owner, owner)
+            os.chmod(path, 0o666)
+        for holder, path, status, name in ((user, mine, 0, "can break their own claim on their own file"),
+                                           (other, mine, 77, "cannot break another user's claim on their file"),
+                                           (user, roots, 77, "cannot break their own claim on root's file")):
+            fd = holder.flock_file(path, t.EXCLUSIVE)
+            t.same((breaks(path), t.outcome(holder.token_of, fd) == "ESTALE"), (status, status == 0), "a user " + name)
+            holder.close(fd)
+        shared = [(holder, holder.flock_file(mine, t.SHARED)) for holder in (user, other)]
+        t.same((breaks(mine), [t.outcome(holder.token_of, fd) == "ESTALE" for holder, fd in shared]), (77, [False, False]),
+               "a break that is refused for one holder leaves the user's own claim alone too")
+        for holder, fd in shared:
+            holder.close(fd)
+    for agent in (user, other):
+        agent.kill()
+
+
 def several(node):
     """Force revokes one token of several, or all claims of a file. Other files of a semaphore stay."""
     lock = Lock(node, "several")
@@ -266,7 +294,7 @@ def ioctl_force(fd):
 def test():
     t.ACTS.update(acquire_rw=acquire_rw, fcntl_file=fcntl_file, ioctl_force=ioctl_force)
     node = t.Node("--drain-timeout", "5").start()
-    for part in (of_all_kinds, of_token, who, nothing_there, several, waits_of_the_lost):
+    for part in (of_all_kinds, of_token, who, own_file, nothing_there, several, waits_of_the_lost):
         t.note(part.__name__)
         part(node)
 
