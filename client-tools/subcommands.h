@@ -11,7 +11,9 @@ struct subcommand {
     const char *name;
     subcommand_main *main;
     const struct syntax *syntax;
-    const char *summary; /* NULL for an older name, which is not listed */
+    const char *summary;  /* NULL for an older name, which is not listed */
+    const char *heading;  /* the line of the help above this row, if it begins a group */
+    const char *synonyms; /* words that users may try instead, separated by blanks */
 };
 
 subcommand_main run_main, lock_main, unlock_main, wait_main, ls_main, status_main, top_main,

@@ -121,7 +121,7 @@ static void print_rows(const struct option_row *rows, bool are_options)
     }
 }
 
-static int print_help(const struct syntax *syntax)
+int syntax_print_help(const struct syntax *syntax)
 {
     fputs(syntax->usage, stdout);
     print_rows(syntax->actions, false);
@@ -151,7 +151,7 @@ int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *targ
     while ((code = getopt_long(argc, argv, syntax->options_come_first ? letters : letters + 1,
                                names, NULL)) != -1) {
         if (code == 'h')
-            return print_help(syntax);
+            return syntax_print_help(syntax);
         const struct option_row *row = code >= FIRST_CODE
                                            ? &syntax->options[code - FIRST_CODE]
                                            : syntax_find(syntax, (char[]){'-', (char)code, '\0'});
@@ -159,7 +159,7 @@ int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *targ
             return usage_error(argv[0]);
     }
     if (syntax->argument != NULL && optind + 1 < argc)
-        print_message("one %s at a time", syntax->argument);
+        print_message("too many arguments: give only one %s", syntax->argument);
     else if (syntax->argument != NULL && optind == argc && !syntax->argument_is_optional)
         print_message("the %s is missing", syntax->argument);
     else

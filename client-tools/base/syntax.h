@@ -39,7 +39,7 @@ option_taker option_take_flag, option_take_string, option_take_duration;
 option_taker option_take_path; /* copies into a char[PATH_MAX] */
 
 /* The row of --mount, to be ended by its taker. */
-#define MOUNT_OPTION "mount", 0, "DIR", "where lockfs is mounted; else the only mount there is"
+#define MOUNT_OPTION "mount", 0, "DIR", "the lockfs mount point (needed only if there are several)"
 
 #define SYNTAX_OPTIONS_MAX 64
 
@@ -59,6 +59,9 @@ struct syntax {
 /* Applies the options to `target`, and leaves `optind` at the first argument. It answers -h and
  * --help itself. Returns the exit code, or -1 to continue. */
 int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *target);
+
+/* Prints what --help shows, and returns the exit code. */
+int syntax_print_help(const struct syntax *syntax);
 
 /* The number of rows in a table, which may be NULL. */
 int option_count(const struct option_row *rows);

@@ -123,10 +123,11 @@ int complete_main(const struct subcommand *subcommands, int count, char *words[]
     } else if (count == 2 && completion.current[0] == '-') {
         offer_syntax(&completion, &(struct syntax){.options = own_options});
     } else {
+        const bool wants_subcommand = count == 2 || (count == 3 && strcmp(words[1], "help") == 0);
         for (const struct subcommand *each = subcommands; each->name != NULL; each++) {
-            if (count == 2 && each->summary != NULL)
+            if (wants_subcommand && each->summary != NULL)
                 offer(&completion, each->name, strlen(each->name), each->summary);
-            else if (count > 2 && strcmp(words[1], each->name) == 0)
+            else if (!wants_subcommand && strcmp(words[1], each->name) == 0)
                 offer_syntax(&completion, each->syntax);
         }
     }

@@ -27,6 +27,8 @@ CASES = [
     ("lockfs member add --valid u", "nlimited "),
     ("lockfs member remove nigh", ""),
     ("lockfs rel", ""),
+    ("lockfs vers", "ion "),
+    ("lockfs help unl", "ock "),
     ("lockfs --v", "ersion "),
     ("lockfs token --h", "elp "),
     ("lockfs log --si", "nce "),

@@ -38,6 +38,13 @@ def helps(_):
         t.ok(max(map(len, lines)) <= 80, name + " --help fits into 80 columns")
         t.ok(lines[0].startswith("Usage: " + name), "--help begins with the usage")
         t.same(lockfs(*args, "-h").stdout, result.stdout, name + " -h prints the same as --help")
+        asked = lockfs("help", *args)
+        t.same((asked.returncode, asked.stdout), (0, result.stdout), " ".join(("lockfs help", *args)) + " prints the same as --help")
+    alone = lockfs()
+    t.same((alone.returncode, alone.stdout, alone.stderr), (0, lockfs("--help").stdout, ""), "lockfs alone prints the help")
+    t.ok(re.search(r"\n\nUse locks:\n  run .*\n\nManage the cluster:\n  init ", alone.stdout, re.S),
+         "the help groups the commands under headings")
+    t.same(lockfs("version").stdout, lockfs("--version").stdout, "lockfs version prints the same as --version")
     page = t.cat(t.REPOSITORY + "/docs/man/lockfs.1")
     variables = set(re.findall(r"LOCKFS_\w+", page[:page.index(".Sh HOLDING")]))
     t.same(set(re.findall(r"LOCKFS_\w+", lockfs("run", "--help").stdout)), variables,
@@ -49,8 +56,20 @@ def helps(_):
         t.same(lockfs("--help", stdout=full).returncode, 71, "lockfs exits with 71 if its output cannot be written")
 
 
+def suggestions(node):
+    for typed, meant in (("stauts", "status"), ("rnu", "run"), ("lokc", "lock"), ("unlok", "unlock"), ("docter", "doctor"),
+                         ("LS", "ls"), ("mem", "member"), ("list", "ls"), ("members", "member"), ("logs", "log"),
+                         ("nodes", "member"), ("locks", "ls"), ("frobnicate", None), ("rm", None), ("", None), ("x" * 5000, None)):
+        said = "lockfs: unknown command '%s'; did you mean 'lockfs %s'?" % (typed, meant)
+        for args in ((typed,), ("help", typed)):
+            result = lockfs(*args)
+            t.same((result.returncode, result.stdout, said in result.stderr, "did you mean" in result.stderr),
+                   (64, "", meant is not None, meant is not None), "lockfs %.20s suggests %s" % (" ".join(args), meant or "nothing"))
+    t.same((code("craete", node.path("guess")), os.path.exists(node.path("guess"))), (64, False), "a suggested command is not run")
+
+
 def wrong_usage(node):
-    for args in ((), ("unknown",), ("--unknown",), ("status", "--unknown"), ("status", "a", "b"),
+    for args in (("unknown",), ("version", "a"), ("help", "--unknown"), ("--unknown",), ("status", "--unknown"), ("status", "a", "b"),
                  ("token",), ("token", "x"), ("token", "-1"), ("token", "1", "2"),
                  ("token", "99999999999"), ("token", "77"), ("check",), ("check", node.mount),
                  ("check", node.mount, "x"), ("check", node.mount, "1", "2"), ("release",),
@@ -679,7 +698,7 @@ def installs(_):
 
 def test():
     node = t.Node().start()
-    for part in (helps, wrong_usage, elsewhere, dead, hangs, status, reserved, token_and_check, create,
+    for part in (helps, suggestions, wrong_usage, elsewhere, dead, hangs, status, reserved, token_and_check, create,
                  set_settings, release, break_lock, wait, ls, ended_holder, living_holder, lockfiles,
                  ended_lockfiles, ordinary_names,
                  installs):
