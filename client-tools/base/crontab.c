@@ -257,8 +257,8 @@ bool crontab_parse(const char *text, struct crontab *ret_crontab, char *ret_prob
             parser.at = words[i].fields;
     }
     if (*parser.at == '@')
-        return refuse(&parser, "only @hourly, @daily, @midnight, @weekly, @monthly, @yearly and "
-                               "@annually name a time");
+        return refuse(&parser, "the only named schedules are @hourly, @daily, @midnight, @weekly, "
+                               "@monthly, @yearly and @annually");
     if (!take_fields(&parser, &crontab))
         return false;
     crontab.longest_gap_s = longest_gap(&crontab);

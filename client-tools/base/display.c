@@ -89,7 +89,7 @@ struct words display_end(const struct fields *run)
     static const char *const plain_ends[][2] = {{"running", "running"},
                                                 {"expired", "expired"},
                                                 {"lock_lost", "lock lost"},
-                                                {"machine_lost", "machine lost"},
+                                                {"machine_lost", "node lost"},
                                                 {"killed", "killed"}};
     struct words words = {"unknown"};
     uint64_t code = 0;
@@ -99,7 +99,7 @@ struct words display_end(const struct fields *run)
     if (run_is_ok(run))
         strcpy(words.text, "ok");
     else if (fields_has(run, "overtime", "1"))
-        strcpy(words.text, "too long");
+        strcpy(words.text, "timed out");
     else if (has_code && fields_has(run, "end", "exit"))
         snprintf(words.text, sizeof words.text, "exit %" PRIu64, code);
     else if (fields_has(run, "end", "signal") && signal_name != NULL)

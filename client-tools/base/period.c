@@ -70,7 +70,7 @@ static const char *parse(const char *text, struct period *ret_period)
         snprintf(reason, sizeof reason, "it is longer than %d bytes", LIMIT_EXPRESSION_BYTES);
     else if (crontab_parse(ret_period->expression, &ret_period->crontab, reason, sizeof reason))
         return NULL;
-    snprintf(problem, sizeof problem, "is no schedule: %s", reason);
+    snprintf(problem, sizeof problem, "is not a valid schedule: %s", reason);
     return problem;
 }
 

@@ -106,34 +106,36 @@ const char *explain(int error)
     case ENOTCONN:
     case ECONNABORTED:
     case EROFS:
-        return "lockfsd is not running there (lockfs doctor tells what to do)";
+        return "lockfsd is not running; start it, or run 'lockfs doctor' to find out why";
     case NO_CLUSTER_ERROR:
         return NO_CLUSTER_REASON;
     case ENOTTY:
-        return "this is not on a lockfs";
+        return "not on a lockfs filesystem";
     case PART_ONLY_ERROR:
-        return "only a part of this lockfs is mounted here: run this where all of it is";
+        return "only part of this lockfs is mounted here; run the command where all of it is "
+               "mounted";
     case ETIMEDOUT:
-        return "no majority of the nodes, or no disk, has answered in time; nothing was done "
-               "(lockfs doctor tells why)";
+        return "timed out: there is no quorum, or a disk is too slow; nothing was done. Run "
+               "'lockfs "
+               "doctor' to find out why";
     case ENOLCK:
-        return "this node is being stopped or removed (lockfs status tells), or lockfsd or this "
-               "user has reached a limit";
+        return "no locks available: this node is being stopped or removed, or lockfsd or this user "
+               "has reached a limit; check 'lockfs status'";
     case ESTALE:
-        return "the claim was lost, perhaps by a parent process that still has the file open, or "
-               "the lock was removed";
+        return "the lock was lost or removed; if a parent process still has the file open, close "
+               "it there";
     case EPERM:
         return "Operation not permitted. Even for root, " LEARNER_REFUSAL;
     case ENODATA:
-        return "nothing is held";
+        return "the lock is not held";
     case EOPNOTSUPP:
-        return "this version of lockfsd cannot do that";
+        return "not supported by this version of lockfsd; upgrade it";
     case EDQUOT:
-        return "this user has his share of the cluster, or this learner has its share "
-               "(.lockfs/users tells who has what)";
+        return "quota exceeded for this user or this learner; .lockfs/users shows who uses how "
+               "much";
     case ENOSPC:
-        return "lockfsd has no room for it: the leader's disk is full, or there are too many locks "
-               "(lockfs top tells)";
+        return "no space left: the leader's disk is full, or there are too many locks; check "
+               "'lockfs top'";
     default:
         return strerror(error);
     }
@@ -143,14 +145,15 @@ const char *explain_change(int error)
 {
     switch (error) {
     case ETIMEDOUT:
-        return "no majority of the nodes, or no disk, has answered in time; it may still be done "
-               "later (lockfs doctor tells why)";
+        return "timed out: there is no quorum, or a disk is too slow; the change may still take "
+               "effect "
+               "later. Run 'lockfs doctor' to find out why";
     case EACCES:
-        return "only the owner of the lock, and root, may do that";
+        return "permission denied: only the owner of the lock or root may do that";
     case EPERM:
-        return geteuid() == 0
-                   ? explain(error)
-                   : "only the owner of the lock, and root, may do that; and " LEARNER_REFUSAL;
+        return geteuid() == 0 ? explain(error)
+                              : "permission denied: only the owner of the lock or root may do "
+                                "that; if this node is a learner, try a voter";
     default:
         return explain(error);
     }
@@ -169,7 +172,7 @@ static void *wait_for_answers(void *context)
     } while (atomic_exchange(&progressed, false));
     if (atomic_load(&answered))
         return NULL;
-    print_message("lockfsd does not answer");
+    print_message("lockfsd does not answer; run 'lockfs doctor' to find out why");
     _exit(EXIT_UNAVAILABLE);
 }
 

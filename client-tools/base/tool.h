@@ -39,7 +39,7 @@ const char *explain(int error);
 const char *explain_change(int error);
 /* While there is no leader every path into the mount waits, even that of `.lockfs`, for up to
  * --op-timeout. Until then the tool cannot tell these causes apart. */
-#define NO_ANSWER_CAUSES "an election, no majority, or lockfsd hangs"
+#define NO_ANSWER_CAUSES "an election, no quorum, or a hung lockfsd"
 
 /* lockfs_clock_ns() in milliseconds. The tool uses it for its deadlines. */
 int64_t now_ms(void);

@@ -959,7 +959,7 @@ static void judge_layers(struct judge *judge)
     judge_exports(judge);
     if (facts->exports_are_hidden)
         add(judge, SEVERITY_UNCHECKED, "the exports of NFS and Samba: needs root");
-    add(judge, SEVERITY_OK, "nothing was found above %s", mount->point);
+    add(judge, SEVERITY_OK, "no other filesystem is layered over %s", mount->point);
 }
 
 /* ---- Fencing */

@@ -40,13 +40,13 @@ bool cluster_date_check(const struct lock_path *lock_path, const char *path,
         return true;
     if (status.date == NODE_DATE_DISPUTED)
         fail(ret_failure, EXIT_NOT_DONE,
-             "%s: not run: the clocks of %s and %s disagree, and no majority of the voters tells "
-             "which is right",
+             "%s: not run: the clocks of %s and %s disagree, and too few voters agree on the time "
+             "to tell which is right; synchronize the clocks",
              path, status.node, status.wrong_dates);
     else /* The time is rounded, since a day would be shown as 23h59m. */
         fail(ret_failure, EXIT_NOT_DONE,
-             "%s: not run: the clock of this machine, %s, is %s %s the voters' median ('lockfs "
-             "doctor' tells more)",
+             "%s: not run: the clock of this node, %s, is %s %s the voters' median; correct it, "
+             "and check with 'lockfs doctor'",
              path, status.node, display_duration(llabs(status.date_ahead_ms) + 500).text,
              status.date_ahead_ms > 0 ? "ahead of" : "behind");
     return false;

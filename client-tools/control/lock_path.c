@@ -97,8 +97,10 @@ int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct fai
         lock_path.route = ROUTE_BY_WHOLE;
     } else if (!is_in_ordinary_part(lock_path.directory)) {
         /* Only its directory could show that the file still has the name which others lock. */
-        return fail(ret_failure, EXIT_UNAVAILABLE,
-                    "%s: only this file of a lockfs is mounted here: mount its directory", path);
+        return fail(
+            ret_failure, EXIT_UNAVAILABLE,
+            "%s: only this one file of a lockfs is mounted here; mount its directory instead",
+            path);
     }
     *ret_lock_path = lock_path;
     return 0;
@@ -190,8 +192,8 @@ static int split(const char *path, struct lock_path *lock_path, struct failure *
                    : fail_by_errno(ret_failure, path, errno);
     /* Other links to files are refused, because their target would exist only while it is held. */
     if (is_link)
-        return fail(ret_failure, EXIT_NO_LOCK, "%s: is a symbolic link; name the lockfile itself",
-                    path);
+        return fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: is a symbolic link; give the path of the lockfile itself", path);
     return split_file(path, lock_path, ret_failure);
 }
 
@@ -215,9 +217,10 @@ static int fail_as_elsewhere(const char *path, struct failure *ret_failure)
         lock_path_find_mount(mount, sizeof mount, ret_failure);
     if (mount[0] != '\0')
         return fail(ret_failure, EXIT_UNAVAILABLE,
-                    "%s: this is not on a lockfs: give the whole path, such as %s/%s", path, mount,
-                    path);
-    return fail(ret_failure, EXIT_UNAVAILABLE, "%s: this is not on a lockfs (is lockfsd running?)",
+                    "%s: not on a lockfs filesystem; give the full path, such as %s/%s", path,
+                    mount, path);
+    return fail(ret_failure, EXIT_UNAVAILABLE,
+                "%s: not on a lockfs filesystem; check the path, and that lockfsd is running",
                 path);
 }
 
@@ -250,7 +253,8 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
         return 0; /* claiming needs no read permission, and checks for a lockfs itself */
     if (fd < 0 && errno == ENOENT && is_of_node(lock_path))
         return fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: no lock: .lockfs tells of the node and the cluster, see lockfs(5)", path);
+                    "%s: not a lock: .lockfs holds the control files of the node and the cluster",
+                    path);
     if (fd < 0 && errno == ENOENT) {
         fail_by_errno(ret_failure, path, ENOTTY);
         return NO_SETTINGS;
@@ -292,8 +296,8 @@ int lock_path_refuse_reserved(const char *path, const struct lock_path *lock_pat
 {
     if (lock_path->file[0] == '\0' || !lock_path_is_reserved(lock_path))
         return 0;
-    return fail(ret_failure, EXIT_NO_LOCK, "%s: the name '%s' is reserved, see lockfs(5)", path,
-                lock_path->file);
+    return fail(ret_failure, EXIT_NO_LOCK, "%s: the name '%s' is reserved; choose another name",
+                path, lock_path->file);
 }
 
 int lock_path_refuse_many(const char *path, const struct lock_path *lock_path,
@@ -302,7 +306,9 @@ int lock_path_refuse_many(const char *path, const struct lock_path *lock_path,
     if (lock_path->file[0] != '\0' || !lock_path->unlimited)
         return 0;
     return fail(ret_failure, EXIT_NO_LOCK,
-                "%s: each file in it is a lock of its own; name one, which need not exist", path);
+                "%s: this directory is not a lock, but each file in it is; name a file in it (it "
+                "need not exist)",
+                path);
 }
 
 /* Counts the daemons that have a mount here, and writes the best mount point of the last one. */
@@ -341,10 +347,11 @@ int lock_path_find_mount(char *ret_path, size_t size, struct failure *ret_failur
     mount_table_free(&table);
     if (count == 0)
         return fail(ret_failure, EXIT_UNAVAILABLE,
-                    "no lockfs is mounted here: is lockfsd running?");
+                    "no lockfs is mounted here; start lockfsd, or run 'lockfs doctor'");
     if (count > 1)
-        return fail(ret_failure, EXIT_USAGE, "%zu lockfs are mounted here: name one, such as %s",
-                    count, ret_path);
+        return fail(ret_failure, EXIT_USAGE,
+                    "%zu lockfs filesystems are mounted here; name one, such as %s", count,
+                    ret_path);
     return 0;
 }
 
@@ -410,14 +417,16 @@ const char *lock_path_advice(const struct lock_path *lock_path, bool may_break)
     if (!lock_path_join(lock_path, lock_path->file, path, sizeof path) || lstat(path, &status) != 0)
         return NULL;
     if (strncmp(strrchr(path, '/') + 1, SET_ASIDE_PREFIX, strlen(SET_ASIDE_PREFIX)) == 0)
-        return "it is a lost machine's lockfile, set aside since it may be data; lockfs log has "
-               "its former name";
+        return "it is the lockfile of a node that went down, set aside because it may contain "
+               "data; 'lockfs log' shows its former name";
     if (S_ISDIR(status.st_mode))
-        return "it is an ordinary directory; if it shuts a script out, look at it and remove it";
+        return "it is an ordinary directory; if it blocks a script, check its contents and remove "
+               "it";
     /* rm would also remove a file that somebody has locked meanwhile. */
     if (may_break && status.st_size == 0)
-        return "it is an empty file; if it shuts a script out, remove it by lockfs break";
-    return "it is an ordinary file; if it shuts a script out, look at it and remove it by rm";
+        return "it is an empty file; if it blocks a script, remove it with 'lockfs break'";
+    return "it is an ordinary file; if it blocks a script, check its contents and remove it with "
+           "rm";
 }
 
 bool file_has_role(const char *path, int fd, const char *role)

@@ -29,14 +29,14 @@ const char *manual_explain(int error)
 {
     switch (error) {
     case EOPNOTSUPP:
-        return "what is in a directory for files cannot be locked by hand: name a file in the root "
-               "of the mount, or a lock's directory";
+        return "a manual lock cannot be in a directory of ordinary files; use a file in the top "
+               "directory of the mount, or a lock directory";
     case EPERM:
-        return "this node is a learner, which may not change what a voter has locked, nor anything "
-               "outside its path: try it on a voter";
+        return "this node is a learner, so it may not change a voter's locks or anything outside "
+               "its path; run the command on a voter";
     case EACCES:
-        return "permission denied: locking by hand needs write permission, which the owner can "
-               "give by chmod";
+        return "permission denied: a manual lock needs write permission, which the owner can grant "
+               "with chmod";
     case ETIMEDOUT:
         return explain_change(error);
     default:
@@ -131,7 +131,9 @@ int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock
                     lock_path->directory, explain(error));
     snprintf(name, sizeof name, "%s@%s", user_name(geteuid()), machine.name);
     if (!set_holder(claim, name, machine.tags))
-        return fail(ret_failure, EXIT_USAGE, "the names of user and node are long: use --holder");
+        return fail(
+            ret_failure, EXIT_USAGE,
+            "the user and node names are too long for a holder name; choose one with --holder");
     error = resume_holder(claim, lock_path, name, machine.tags);
     if (error != 0)
         return fail_by_errno(ret_failure, lock_path->directory, error);
@@ -150,9 +152,10 @@ int manual_refuse_ambiguous(const struct lockfs_manual *claim, const struct lock
         count += row_has_holder(&holders.rows[i], claim->holder) &&
                  row_is_of_user(&holders.rows[i], geteuid());
     rows_free(&holders);
-    return count < 2 ? 0
-                     : fail(ret_failure, EXIT_USAGE, "%s: '%s' has %zu slots: name one by --token",
-                            lock_path->directory, claim->holder, count);
+    return count < 2
+               ? 0
+               : fail(ret_failure, EXIT_USAGE, "%s: '%s' holds %zu slots; choose one with --token",
+                      lock_path->directory, claim->holder, count);
 }
 
 bool manual_parse_token(const char *option, const char *text, struct lockfs_manual *claim)
@@ -160,7 +163,7 @@ bool manual_parse_token(const char *option, const char *text, struct lockfs_manu
     uint64_t token = 0;
 
     if (!parse_number(text, &token) || token == 0)
-        return option_refuse(option, text, "is not a token that 'lockfs lock' has printed");
+        return option_refuse(option, text, "is not a token printed by 'lockfs lock'");
     claim->token = token;
     return true;
 }

@@ -10,7 +10,9 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define NESTING_HELD "held by a caller of this command, so the wait would never end"
+#define NESTING_HELD                                                                               \
+    "already held by a process that started this command, so waiting would deadlock; do not take " \
+    "the same lock twice"
 
 /* The pause before each nesting_check(). */
 #define NESTING_CHECK_MS 200

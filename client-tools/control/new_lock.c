@@ -21,14 +21,13 @@ static int find_group(const char *name, gid_t *ret_group, struct failure *ret_fa
     uint64_t number = entry != NULL ? entry->gr_gid : 0;
 
     if (entry == NULL && (!parse_number(name, &number) || number >= (gid_t)-1))
-        return fail(
-            ret_failure, EXIT_USAGE,
-            "--group: there is no group '%s'. For one that is not in /etc/group, give its number",
-            name);
+        return fail(ret_failure, EXIT_USAGE,
+                    "--group: there is no group '%s'; if it is not in /etc/group, give its GID",
+                    name);
     if (geteuid() != 0)
         return fail(ret_failure, EXIT_NO_PERMISSION,
-                    "--group: only root can do this, because the owner of a lock could let the "
-                    "other members' commands run twice or never");
+                    "--group needs root, because the owner of a lock could make the other members' "
+                    "commands run twice or not at all");
     *ret_group = (gid_t)number;
     return 0;
 }
@@ -44,7 +43,7 @@ static void remove_again(const char *path)
         setting_write(&lock_path, "release", "close", true, &ignored) == 0)
         error = rmdir(path) == 0 ? 0 : errno;
     if (error != 0)
-        print_message("%s: cannot be removed again: %s", path, explain(error));
+        print_message("%s: cannot remove the incomplete lock: %s", path, explain(error));
 }
 
 int lock_create(const struct new_lock *options, struct failure *ret_failure)
@@ -75,7 +74,7 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
                                              : 0777) != 0) {
         int error = errno;
         return fail(ret_failure, exit_code_of(error), "%s: %s", path,
-                    error == EEXIST ? "it exists, or the name is taken" : explain(error));
+                    error == EEXIST ? "the name already exists or is in use" : explain(error));
     }
     int code = set_all(options, group, ret_failure);
     if (code != 0)
@@ -89,7 +88,8 @@ static int set_all(const struct new_lock *options, gid_t group, struct failure *
     int code = lock_path_find(options->lock, &lock_path, ret_failure);
 
     if (code == 0 && lock_path.file[0] != '\0')
-        code = fail(ret_failure, EXIT_NO_LOCK, "%s: a directory for files has no locks in it",
+        code = fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: cannot create a lock directory inside a directory of ordinary files",
                     options->lock);
     for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
         if (options->settings[i] != NULL)

@@ -85,15 +85,14 @@ bool record_lines_next(struct record_lines *lines, struct fields *ret_fields)
 int record_lines_print(const struct record_lines *lines, const char *file)
 {
     if (lines->unknown > 0)
-        print_message(".lockfs/%s: left out %zu line%s of a kind that this version does not know",
+        print_message(".lockfs/%s: skipped %zu line%s of a kind that this version does not know",
                       file, lines->unknown, text_plural(lines->unknown));
     if (lines->damaged > 0)
-        print_message(".lockfs/%s: left out %zu damaged line%s, beginning with line %zu", file,
+        print_message(".lockfs/%s: skipped %zu damaged line%s, beginning with line %zu", file,
                       lines->damaged, text_plural(lines->damaged), lines->first_damaged);
     if (lines->is_stale)
-        print_message(
-            "no majority answers, so this may be out of date: it is what this node knew %s ago",
-            display_duration(lines->stale_ms).text);
+        print_message("no quorum, so this may be out of date: it is what this node knew %s ago",
+                      display_duration(lines->stale_ms).text);
     if (lines->is_stale)
         return EXIT_UNAVAILABLE;
     return lines->damaged > 0 ? EXIT_DAMAGED : 0;
@@ -127,7 +126,7 @@ const char *record_spared_text(const char *cause)
     static const char *const texts[][2] = {
         {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
         {"shell", "it is an interactive shell or a terminal server"},
-        {"system", "it is lockfsd or process 1"},
+        {"system", "it is lockfsd or PID 1"},
         {"hidden", "/proc hides it from lockfsd (hidepid)"},
         {"not_found", "no process of the holder was found"}};
 
@@ -158,7 +157,8 @@ int record_file_read(const char *mount, const char *name, const char *request, c
 int record_file_fail(const char *mount, const char *name, int error)
 {
     if (error == -ENOENT || error == -ENOTDIR) {
-        print_message("%s: there is no .lockfs/%s: is lockfsd running there?", mount, name);
+        print_message("%s: there is no .lockfs/%s; check that lockfsd is running there", mount,
+                      name);
         return EXIT_UNAVAILABLE;
     }
     print_message("%s/.lockfs/%s: %s", mount, name, explain(-error));

@@ -329,16 +329,16 @@ void row_describe(const struct row *row, struct text *text)
     text_string(text, " (user ");
     text_string(text, row_user(row));
     if (!row_is_manual(row)) {
-        text_string(text, ", process ");
+        text_string(text, ", PID ");
         text_string(text, row->columns[COLUMN_PID]);
     }
     text_string(text, " on node ");
     text_string(text, row->node);
     if (row->ended)
-        text_string(text, ", which has ended");
+        text_string(text, ", which has exited");
     /* After `exec 9<LOCK; flock 9` the shell holds the lock, which must not look abandoned. */
     if (row->ended && !row_is_lockfile(row))
-        text_string(text, "; another may have its descriptor");
+        text_string(text, "; another process may have inherited the lock");
     text_string(text, ")");
 }
 
@@ -375,16 +375,16 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
     if (holders->count == 0) {
         text_string(&text, presence->type != NULL ? "free, but exists as a " : "free");
         text_string(&text, presence->type != NULL ? presence->type : "");
-        text_string(&text, presence->maker[0] != '\0' ? " made on node " : "");
+        text_string(&text, presence->maker[0] != '\0' ? " created on node " : "");
         text_string(&text, presence->maker);
     } else if (row->note != NULL) {
         text_string(&text, row->note);
     } else if (row->kind == ROW_DELAY) {
-        text_string(&text, "delayed after a loss, for ");
+        text_string(&text, "in its delay after a lost holder, for ");
         text_string(&text, display_seconds(row->seconds).text);
         text_string(&text, " so far");
     } else if (row_is_manual(row)) {
-        text_string(&text, "held by hand by ");
+        text_string(&text, "held manually by ");
         row_describe(row, &text);
         row_describe_times(row, &text);
         if (holders->count > 1) {

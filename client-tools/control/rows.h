@@ -136,7 +136,9 @@ const char *row_decode_file(const struct row *row, char ret_name[ROW_FILE_BYTES]
 const char *row_user(const struct row *row);
 
 /* What to do about a lockfile whose holder has ended. */
-#define ENDED_ADVICE "lockfs break removes the lockfile, but check first that no child still runs"
+#define ENDED_ADVICE                                                                               \
+    "check that none of its children is still running, then remove the lockfile with 'lockfs "     \
+    "break'"
 
 /* Room for the words of the following functions. */
 enum { ROWS_WORDS_BYTES = 2048 };

@@ -17,9 +17,9 @@ const char *const settings_names[SETTINGS_KNOWN] = {"limit", "ttl", "release", "
 static const char *const values[SETTINGS_KNOWN] = {
     "1 to 1048576, or unlimited",
     "5s to 1h",
-    "close or never, and only while it is empty; the root and its 'files' stay as they are",
+    "close or never, and only while it is empty; the top directory and 'files' cannot be changed",
     "0 to 1d",
-    "off, or on for the setting of the cluster",
+    "off, or on to follow the cluster's setting",
 };
 
 static const char *values_of(const char *name)
@@ -78,33 +78,34 @@ int setting_write(const struct lock_path *lock_path, const char *name, const cha
     const bool is_fence = strcmp(name, "fence") == 0;
     if (is_fence && is_hidden(path))
         return fail(ret_failure, EXIT_NO_LOCK,
-                    "%s is not the setting, but hides it: remove it first", path);
+                    "%s is an ordinary file that hides the setting; remove it first", path);
     int length = snprintf(text, sizeof text, "%s\n", value);
     int error = length < (int)sizeof text ? write_file(path, text) : -EINVAL;
     if (is_fence &&
         (error == -EOPNOTSUPP || (error == -ENOENT && access(lock_path->directory, F_OK) == 0)))
         return fail(ret_failure, EXIT_UNAVAILABLE,
-                    "fence=%s: all machines must be upgraded first: see 'lockfs member'", value);
-    if (error == -EINVAL && strcmp(name, "release") == 0 && is_former_release(value))
-        return fail(ret_failure, EXIT_USAGE,
-                    "release=%s: claims end with their descriptor; for a lock that outlasts it, "
-                    "create a lockfile NAME.lock in the root or in /locks/files",
+                    "fence=%s: all nodes must be upgraded first; 'lockfs member' lists them",
                     value);
+    if (error == -EINVAL && strcmp(name, "release") == 0 && is_former_release(value))
+        return fail(
+            ret_failure, EXIT_USAGE,
+            "release=%s: a claim always ends when its descriptor is closed; for a lock that "
+            "outlasts it, create a lockfile NAME.lock in the top directory or in /locks/files",
+            value);
     if (error == -EINVAL)
-        return fail(ret_failure, EXIT_USAGE, "%s=%s: refused by %s: %s%s", name, value,
-                    lock_path->directory, values_of(name),
+        return fail(ret_failure, EXIT_USAGE, "%s=%s: not accepted for %s; valid values are %s%s",
+                    name, value, lock_path->directory, values_of(name),
                     strcmp(name, "limit") == 0 && !is_new
-                        ? "; not below what is held, and while anything is held or waited for "
-                          "not between a number and unlimited"
+                        ? ". The limit cannot drop below the number of holders, or change to or "
+                          "from unlimited while the lock is in use"
                         : "");
     /* A caller without write permission fails at the open. So EPERM here means the root directory,
      * or that this node is a learner. */
     if (error == -EPERM && strcmp(name, "limit") == 0 && is_root(lock_path))
-        return fail(
-            ret_failure, EXIT_NO_PERMISSION,
-            "limit=%s: %s is the root, whose limit is fixed; that of a lock below it is not "
-            "(lockfs create makes one)",
-            value, lock_path->directory);
+        return fail(ret_failure, EXIT_NO_PERMISSION,
+                    "limit=%s: %s is the top directory, whose limit is fixed; create a lock in it "
+                    "with 'lockfs create', and set the limit there",
+                    value, lock_path->directory);
     if (error != 0)
         return fail(ret_failure, exit_code_of(-error), "%s=%s: %s: %s", name, value,
                     lock_path->directory, explain_change(-error));

@@ -41,7 +41,7 @@ static int find_holders(const struct lock_path *lock_path, char *ret_text, size_
          * process. */
         size_t used = strlen(ret_text);
         if (holders.count > 0 && holders.rows[0].ended && !row_is_lockfile(holders.rows))
-            snprintf(ret_text + used, size - used, "; lockfs status tells who has the file open");
+            snprintf(ret_text + used, size - used, "; 'lockfs status' shows who has the file open");
         rows_free(&waiters);
     }
     rows_free(&holders);

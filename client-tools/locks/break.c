@@ -35,12 +35,12 @@ static bool take_token(const char *option, const char *value, void *target)
 }
 
 static const struct option_row option_rows[] = {
-    {"token", 0, "TOKEN", "only the holder with this token", .take = take_token},
-    {"timeout", 'w', "TIME", "wait so long for the lock to be free, such as 2h",
+    {"token", 0, "TOKEN", "break only the claim with this token", .take = take_token},
+    {"timeout", 'w', "TIME", "how long to wait for the lock to become free, such as 2h",
      SETS_DURATION(struct options, wait_ms)},
     {"dead", 0, NULL,
-     "the holder's machine is dead: free the lock at once. If it lives, two hold the lock. For "
-     "root on a machine that votes",
+     "declare the holder's machine dead, and free the lock at once. If it is in fact running, the "
+     "lock will have two holders. Needs root on a voter or a spare",
      SETS_FLAG(struct options, dead)},
     {"force", SETS_FLAG(struct options, force)}, /* the older `lockfs release` needs it */
     {0},
@@ -48,19 +48,21 @@ static const struct option_row option_rows[] = {
 
 const struct syntax break_syntax = {
     .usage = "Usage: lockfs break [options] PATH\n"
-             "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
-             "not notice at once: only a resource that compares tokens is safe from\n"
-             "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
-             "Where fencing is on, they are killed first, and this command names them.\n"
-             "A lockfile that is not fenced, or a lock of 'lockfs lock', ends at once, and\n"
-             "nobody is told.\n"
-             "A file that nobody holds is removed if it is empty, as after flock; else use rm.\n"
-             "If a holder's machine does not answer, the lock is free only after its TTL and\n"
-             "delay. This command waits if that is a minute at most, and says how long it is.\n",
+             "Take a lock away from its holders. PATH is a lock directory or a file.\n"
+             "\n"
+             "With fencing, the holders are killed first, and this command names them.\n"
+             "Without it their open files fail, but they may keep working, so only a resource\n"
+             "that checks tokens is safe from them. A manual lock, or a lockfile that is not\n"
+             "fenced, ends at once, and its holder is not told.\n"
+             "\n"
+             "If a holder's node is down, the lock becomes free only after its TTL and delay.\n"
+             "This command prints how long that takes, and waits if it is a minute or less.\n"
+             "An empty file that nobody holds is removed. 'lockfs log' shows who broke a lock.\n",
     .options = option_rows,
-    .notes = "Exit status: 0 done, 64 wrong usage, 66 no such lock, or nothing is held, 69 no\n"
-             "lockfs or daemon gone, 75 not free yet, 77 permission denied (a lock's owner and\n"
-             "root may).\n",
+    .notes = "Example: lockfs break /locks/nightly.lock\n"
+             "\n"
+             "Exit status: 0 done, 64 usage error, 66 no such lock or not held, 69 lockfs\n"
+             "unavailable, 75 not free yet, 77 permission denied (needs the owner or root).\n",
     .argument = "path",
 };
 
@@ -150,16 +152,15 @@ static int print_error(const struct breaking *breaking, int error)
     if (error == -ENODATA && options->token != 0)
         print_message("%s: no holder with the token %" PRIu64, options->path, options->token);
     else if (error == -ENODATA && breaking->is_delayed)
-        print_message(
-            "%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
-            options->path);
+        print_message("%s: the lock is not held, but nobody can take it until its delay is over; "
+                      "the delay cannot be shortened",
+                      options->path);
     else if (error == -ENODATA && breaking->advice != NULL)
-        print_message("%s: nothing is held, and %s", options->path, breaking->advice);
+        print_message("%s: the lock is not held, and %s", options->path, breaking->advice);
     else if (error == -EBUSY)
         print_message("%s: a lockfile in it is held; break that first", options->path);
     else if (error == -EPERM && options->dead)
-        print_message("%s: only root on a voter or a spare may declare a machine dead",
-                      options->path);
+        print_message("%s: only root on a voter or a spare may use --dead", options->path);
     else
         print_message("%s: %s", options->path, explain_change(-error));
     return exit_code_of(-error);
@@ -173,7 +174,7 @@ static int parse(int argc, char *argv[], struct options *options)
     if (code >= 0)
         return code;
     if (!options->force) {
-        print_message("a lock is released by its holder: to take it away, use 'lockfs break'");
+        print_message("only its holder can release a lock; to take it away, use 'lockfs break'");
         return usage_error(argv[0]);
     }
     options->path = argv[optind];
@@ -231,7 +232,7 @@ static int remove_file(struct breaking *breaking, __u64 kind)
     if (error != 0 && kind == LOCKFS_IDLE_FILE && setting_keeps_files(&breaking->lock_path))
         breaking->advice = lock_path_advice(&breaking->lock_path, false);
     if (error == 0 && kind == LOCKFS_IDLE_FILE)
-        print_message("%s: nothing was held; removed the empty file", breaking->options->path);
+        print_message("%s: the lock was not held; removed the empty file", breaking->options->path);
     return error;
 }
 
@@ -414,12 +415,11 @@ static void print_how_long(const struct breaking *breaking)
     else
         snprintf(duration, sizeof duration, "%" PRIu64 " h", minutes / 60);
     if (breaking->node[0] != '\0')
-        print_message(
-            "%s: not free for up to %s: the holder on %s (%s) has not confirmed its loss; if it is "
-            "surely dead, root can use --dead",
-            breaking->options->path, duration, breaking->node, breaking->holder);
+        print_message("%s: not free for up to %s: the holder on %s (%s) has not confirmed that it "
+                      "lost the lock; if you are sure that its machine is dead, use --dead as root",
+                      breaking->options->path, duration, breaking->node, breaking->holder);
     else
-        print_message("%s: not free for up to %s: nobody gets it before its delay is over",
+        print_message("%s: not free for up to %s: nobody can take it until its delay is over",
                       breaking->options->path, duration);
 }
 
@@ -446,6 +446,6 @@ static int wait_for_end(struct breaking *breaking)
     if (error == -EBUSY)
         return EXIT_NOT_ACQUIRED;
     if (error == 0 && has_told)
-        print_message("%s: the wait is over, and the lock is broken", breaking->options->path);
+        print_message("%s: the lock is now broken", breaking->options->path);
     return error == 0 ? 0 : print_error(breaking, error);
 }

@@ -9,10 +9,12 @@
 
 const struct syntax check_syntax = {
     .usage = "Usage: lockfs check LOCK TOKEN\n"
-             "Asks whether the holder with this TOKEN still holds LOCK. The answer may be\n"
-             "out of date as soon as it is given.\n",
-    .notes = "Exit status: 0 held, 1 not held, 64 wrong usage, 66 no such lock, 69 no lockfs\n"
-             "or daemon gone, 77 permission denied.\n",
+             "Check whether the holder that was given TOKEN still holds LOCK. The lock can be\n"
+             "lost at any moment afterwards, so the answer may already be out of date.\n",
+    .notes = "Example: lockfs check /locks/db 42 && echo 'still held'\n"
+             "\n"
+             "Exit status: 0 held, 1 not held, 64 usage error, 66 no such lock, 69 lockfs\n"
+             "unavailable, 77 permission denied.\n",
 };
 
 /* Checks that the token belongs to a claim on this very file. In an unlimited directory `token`

@@ -25,18 +25,18 @@ static bool take_mode(const char *option, const char *value, void *target)
 }
 
 static const struct option_row option_rows[] = {
-    {"files", 0, NULL, "a directory of ordinary files, as on a local disk",
+    {"files", 0, NULL, "create a directory of ordinary files instead of a lock",
      SETS_FLAG(struct options, files)},
-    {"limit", 0, "N|unlimited", "so many may hold the lock at once (default 1)",
+    {"limit", 0, "N|unlimited", "the number of holders allowed at once (default 1)",
      SETS_STRING(struct options, lock.settings[0])},
     {"ttl", 0, "TIME", "the length of a holder's lease",
      SETS_STRING(struct options, lock.settings[1])},
-    {"delay", 0, "TIME", "so long nobody gets it after an unclean end",
+    {"delay", 0, "TIME", "how long the lock stays unavailable after a holder is lost",
      SETS_STRING(struct options, lock.settings[3])},
-    {"fence", 0, "off|on", "off: its holders are never paused or killed",
+    {"fence", 0, "off|on", "with off, holders are never paused or killed",
      SETS_STRING(struct options, lock.settings[4])},
-    {"mode", 0, "MODE", "permissions, in octal, whatever the umask", .take = take_mode},
-    {"group", 0, "GROUP", "for root: the members share the lock and its job",
+    {"mode", 0, "MODE", "permissions in octal; the umask is ignored", .take = take_mode},
+    {"group", 0, "GROUP", "share the lock and its job with a group (needs root)",
      SETS_STRING(struct options, lock.group)},
     /* `--release never` is the older spelling of --files. */
     {"release", 0, "MODE", SETS_STRING(struct options, lock.settings[2])},
@@ -45,13 +45,15 @@ static const struct option_row option_rows[] = {
 
 const struct syntax create_syntax = {
     .usage = "Usage: lockfs create [options] LOCK\n"
-             "Makes the lock LOCK, a directory, as mkdir does, and sets what the options say.\n"
-             "An empty file that flock or 'lockfs run' has left under that name makes way.\n"
-             "Where a setting is refused, the lock is removed again.\n"
-             "To remove a directory for files: lockfs set LOCK release=close; rmdir LOCK\n",
+             "Create the lock directory LOCK, like mkdir, and apply the given settings. If a\n"
+             "setting is refused, the lock is removed again. An empty file of the same name,\n"
+             "as left by flock or 'lockfs run', is replaced.\n"
+             "To remove a --files directory: lockfs set LOCK release=close; rmdir LOCK\n",
     .options = option_rows,
-    .notes = "Exit status: 0 done, 64 wrong usage or value, 66 LOCK cannot be named so, 69 no\n"
-             "lockfs or daemon gone, 75 LOCK exists, 77 permission denied.\n",
+    .notes = "Example: lockfs create --limit 3 /locks/builds\n"
+             "\n"
+             "Exit status: 0 done, 64 usage error or invalid value, 66 invalid name, 69 lockfs\n"
+             "unavailable, 75 LOCK exists, 77 permission denied.\n",
     .argument = "lock",
 };
 

@@ -36,7 +36,7 @@ static bool take_duration(const char *option, const char *value, void *target)
     if (!parse_duration(option, value, &ms))
         return false;
     if (ms == 0) {
-        print_message("--for: '%s' is no time; without --for it is held until 'lockfs unlock'",
+        print_message("--for: '%s' is too short; omit --for to hold the lock until 'lockfs unlock'",
                       value);
         return false;
     }
@@ -66,42 +66,45 @@ static bool take_like_run(const char *option, const char *value, void *target)
 }
 
 static const struct option_row option_rows[] = {
-    {"reason", 0, "TEXT", "why; those who are kept out see it", .take = take_reason},
-    {"for", 0, "TIME", "unlock by itself after so long, such as 30m, 8h or 2d",
+    {"reason", 0, "TEXT", "why you take the lock; shown to anyone who is blocked",
+     .take = take_reason},
+    {"for", 0, "TIME", "unlock automatically after TIME, such as 30m, 8h or 2d",
      .take = take_duration},
     {"holder", 0, "TEXT",
-     "whose it is (default: USER@MACHINE); with the same TEXT this user can renew or unlock it on "
-     "any machine",
+     "the holder's name (default: USER@NODE); with the same TEXT you can renew or unlock it from "
+     "any node",
      .take = take_holder},
-    {"renew", 0, NULL, "only replace reason and time; exit with 70 if the lock was lost",
+    {"renew", 0, NULL, "only update the reason and the time; exit with 70 if the lock was lost",
      .take = take_renew},
     {"token", 0, "TOKEN", "renew only the claim with this token", .take = take_token},
-    {"try", 'n', NULL, "if the lock is held, say by whom and exit with 75", .take = take_like_run},
-    {"timeout", 'w', "TIME", "the same, after waiting for so long (default: for ever)",
+    {"try", 'n', NULL, "if the lock is held, print by whom and exit with 75",
      .take = take_like_run},
-    {"slots", 0, "N", "N hold it at once; LOCK is a directory, made if missing",
+    {"timeout", 'w', "TIME", "wait at most TIME, then exit with 75 (default: no limit)",
      .take = take_like_run},
-    {"retry-every", 0, "TIME", "wait also for a lockfile, or for lockfsd to answer",
+    {"slots", 0, "N", "allow N holders; LOCK is a directory, created if missing",
      .take = take_like_run},
-    {"any-owner", 0, NULL, "use LOCK although it belongs to another ordinary user",
-     .take = take_like_run},
+    {"retry-every", 0, "TIME",
+     "keep trying while a lockfile is in the way or lockfsd is unavailable", .take = take_like_run},
+    {"any-owner", 0, NULL, "use LOCK even if another ordinary user owns it", .take = take_like_run},
     {0},
 };
 
 const struct syntax lock_syntax = {
     .usage = "Usage: lockfs lock LOCK --reason TEXT [options]\n"
-             "Takes LOCK by hand, and prints its token. It stays held when this command ends\n"
-             "or machines reboot, until 'lockfs unlock LOCK'. A job under LOCK is paused for\n"
-             "so long. LOCK is a file in the root of the mount, which need not exist, or a\n"
-             "lock's directory. If it is held, the command waits, even for the same user.\n"
-             "Only with --renew or the same --holder, reason and time are replaced instead.\n",
+             "Take a manual lock, and print its token. The lock stays held after this command\n"
+             "exits, and across reboots, until 'lockfs unlock LOCK'. A job that uses LOCK is\n"
+             "paused meanwhile. LOCK is a lock directory, or a file in the top directory of\n"
+             "the mount; the file need not exist.\n"
+             "\n"
+             "If the lock is held, even by you, the command waits. To change the reason or\n"
+             "time of your own lock, use --renew or the same --holder.\n",
     .options = option_rows,
     .notes = "Example: lockfs lock /locks/deploy --reason 'release freeze' --for 2d\n"
-             "If several users share it, root first runs: lockfs create --group GROUP LOCK\n"
+             "To share a lock between users, first run as root: lockfs create --group G LOCK\n"
              "\n"
-             "Exit status: 0 locked, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-             "gone, 70 lost, 75 held by somebody else, 77 permission denied. If it fails or\n"
-             "is interrupted, it has taken nothing unless it says so.\n",
+             "Exit status: 0 locked, 64 usage error, 66 no such lock, 69 lockfs unavailable,\n"
+             "70 lock lost, 75 held by someone else, 77 permission denied. After a failure or\n"
+             "an interruption you do not hold the lock, unless a message says otherwise.\n",
 };
 
 /* Returns the exit code, or -1 to continue. */
@@ -112,12 +115,13 @@ static int parse(int argc, char *argv[], struct options *options, struct lockfs_
     if (code >= 0)
         return code;
     const char *problem =
-        optind == argc             ? "the lock is missing"
-        : optind + 1 < argc        ? "one lock at a time; a reason of several words needs quotes"
-        : claim->reason[0] == '\0' ? "--reason is missing: tell those who are kept out why"
-        : claim->token != 0 && options->renewal != RENEWAL_ONLY
-            ? "--token is for --renew, which is missing"
-            : run_options_clash(options);
+        optind == argc ? "the lock is missing"
+        : optind + 1 < argc
+            ? "too many arguments: give only one lock, and quote a reason of several words"
+        : claim->reason[0] == '\0'
+            ? "--reason is missing: say why you take the lock, so that others can see it"
+        : claim->token != 0 && options->renewal != RENEWAL_ONLY ? "--token needs --renew"
+                                                                : run_options_clash(options);
     if (problem != NULL) {
         print_message("%s", problem);
         return usage_error(argv[0]);
@@ -150,11 +154,11 @@ int lock_main(int argc, char *argv[])
     printf("%" PRIu64 "\n", acquisition.token);
     code = finish_output();
     if (acquisition.slot != 0 && (options->slots > 1 || acquisition.slot > 1))
-        print_message("%s: this is slot %u", options->lock, acquisition.slot);
+        print_message("%s: you hold slot %u", options->lock, acquisition.slot);
     if (code != 0 || isatty(STDERR_FILENO))
-        print_message("%s: %s; 'lockfs unlock' gives it back%s", options->lock,
-                      acquisition.renewed ? "was yours already, and has the new reason and time"
+        print_message("%s: %s; release it with 'lockfs unlock'%s", options->lock,
+                      acquisition.renewed ? "you already held it; the reason and time were updated"
                                           : "locked",
-                      claim.holder[0] != '\0' ? ", with the same --holder" : "");
+                      claim.holder[0] != '\0' ? " and the same --holder" : "");
     return code;
 }

@@ -8,22 +8,25 @@
 #include "client-tools/subcommands.h"
 
 static const struct option_row setting_rows[] = {
-    {"limit=", 0, "N", .help = "so many may hold the lock at once (1: a mutex)"},
-    {"limit=unlimited", .help = "each file name is a lock of its own"},
-    {"ttl=", 0, "TIME", .help = "the length of the lease of later holders"},
-    {"release=close", .help = "creating a file takes the lock until it is closed"},
-    {"release=never", .help = "creating takes no lock: a directory of ordinary files"},
-    {"delay=", 0, "TIME", .help = "so long nobody gets the lock after an unclean end"},
-    {"fence=off", .help = "later holders are never paused or killed"},
-    {"fence=on", .help = "they are, as far as the cluster's setting says"},
+    {"limit=", 0, "N", .help = "the number of holders allowed at once (1: a mutex)"},
+    {"limit=unlimited", .help = "each file in the directory is a separate lock"},
+    {"ttl=", 0, "TIME", .help = "the length of the lease, for future holders"},
+    {"release=close", .help = "creating a file takes the lock; closing releases it"},
+    {"release=never", .help = "make it a directory of ordinary files"},
+    {"delay=", 0, "TIME", .help = "how long it stays unavailable after a holder is lost"},
+    {"fence=off", .help = "future holders are never paused or killed"},
+    {"fence=on", .help = "future holders are fenced as the cluster's setting says"},
     {0},
 };
 
 const struct syntax set_syntax = {
     .usage = "Usage: lockfs set LOCK NAME=VALUE...\n"
-             "Changes settings of LOCK, one after the other; the first failure ends it.\n",
-    .notes = "Exit status: 0 done, 64 wrong usage or value, 66 no such lock, 69 no lockfs or\n"
-             "daemon gone, 77 permission denied (a lock's owner and root may).\n",
+             "Change the settings of a lock directory. They are applied in order, and the\n"
+             "command stops at the first one that fails.\n",
+    .notes = "Example: lockfs set /locks/builds limit=5 ttl=30s\n"
+             "\n"
+             "Exit status: 0 done, 64 usage error or invalid value, 66 no such lock, 69 lockfs\n"
+             "unavailable, 77 permission denied (needs the owner or root).\n",
     .settings = setting_rows,
 };
 
@@ -65,7 +68,8 @@ int set_main(int argc, char *argv[])
     if (lock_path_find(lock, &lock_path, &failure) != 0)
         return failure_print(&failure);
     if (lock_path.file[0] != '\0') {
-        print_message("%s: settings belong to a lock that is a directory", lock);
+        print_message("%s: only a lock directory has settings; create one with 'lockfs create'",
+                      lock);
         return EXIT_NO_LOCK;
     }
     for (int i = optind; i < argc; i++) {

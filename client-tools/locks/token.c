@@ -10,11 +10,11 @@
 
 const struct syntax token_syntax = {
     .usage = "Usage: lockfs token FD\n"
-             "Prints the token of the lock that the open descriptor FD holds:\n"
+             "Print the fencing token of the lock that is held through file descriptor FD.\n",
+    .notes = "Example: command exec 9> /locks/backup/web1 && token=$(lockfs token 9)\n"
              "\n"
-             "    command exec 9> /locks/backup/web1 && token=$(lockfs token 9)\n",
-    .notes = "Exit status: 0 printed, 64 wrong usage, 66 FD holds nothing, 69 FD is on no\n"
-             "lockfs, 70 the lock was lost, also because lockfsd was stopped.\n",
+             "Exit status: 0 printed, 64 usage error, 66 FD holds no lock, 69 FD is not on a\n"
+             "lockfs, 70 the lock was lost (for example because lockfsd was stopped).\n",
     .argument = "descriptor",
 };
 
@@ -27,7 +27,7 @@ int token_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (!parse_number(argv[optind], &fd) || fd > INT_MAX) {
-        print_message("'%s' is not the number of a descriptor", argv[optind]);
+        print_message("'%s' is not a file descriptor number", argv[optind]);
         return usage_error(argv[0]);
     }
     if (ioctl((int)fd, LOCKFS_IOC_TOKEN, &token) != 0) {
@@ -37,8 +37,8 @@ int token_main(int argc, char *argv[])
             return EXIT_USAGE;
         }
         if (error == ENODATA && file_has_role(NULL, (int)fd, "lockfile")) {
-            print_message("descriptor %s is of a lockfile, which has no token: use flock, or a "
-                          "lock that mkdir has made",
+            print_message("descriptor %s refers to a lockfile, which has no token; use flock or a "
+                          "lock directory",
                           argv[optind]);
             return EXIT_NO_LOCK;
         }
@@ -46,8 +46,7 @@ int token_main(int argc, char *argv[])
             error = ENOTTY; /* the error of other filesystems and devices */
         if (error == ENOTCONN || error == ECONNABORTED) {
             print_message(
-                "descriptor %s is of a lockfsd that has ended, or was restarted since: its claim "
-                "is lost",
+                "descriptor %s: the lock was lost, because lockfsd has stopped or was restarted",
                 argv[optind]);
             return EXIT_LOST;
         }

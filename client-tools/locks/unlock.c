@@ -23,23 +23,26 @@ static bool take_token(const char *option, const char *value, void *target)
 }
 
 static const struct option_row option_rows[] = {
-    {"token", 0, "TOKEN", "only the claim with this token, which 'lockfs lock' has printed",
+    {"token", 0, "TOKEN", "release only the claim with this token from 'lockfs lock'",
      .take = take_token},
     {"holder", 0, "TEXT",
-     "as 'lockfs ls' shows it (default: USER@MACHINE); root may name the holder of another user",
+     "the holder's name, as in 'lockfs ls' (default: USER@NODE); root may name another user's "
+     "holder",
      .take = take_holder},
     {0},
 };
 
 const struct syntax unlock_syntax = {
     .usage = "Usage: lockfs unlock LOCK [--token TOKEN | --holder TEXT]\n"
-             "Gives back what 'lockfs lock' has taken for this user and holder. It never ends\n"
-             "the lock of another holder or of a program, so a script may repeat it;\n"
-             "'lockfs break' ends those.\n",
+             "Release a manual lock that you took with 'lockfs lock'. This never releases the\n"
+             "lock of another holder or of a program, so it is safe to repeat. To take a lock\n"
+             "away from someone else, use 'lockfs break'.\n",
     .options = option_rows,
-    .notes = "Exit status: 0 unlocked, 1 it was free already, 75 only others hold it. After\n"
-             "these three this holder holds nothing. Else: 64 wrong usage, 66 no such lock,\n"
-             "69 no lockfs, daemon gone or no majority, 77 permission denied.\n",
+    .notes = "Example: lockfs unlock /locks/deploy\n"
+             "\n"
+             "Exit status: 0 unlocked, 1 already free, 75 held only by others; in all three\n"
+             "cases you no longer hold it. Errors: 64 usage error, 66 no such lock, 69 lockfs\n"
+             "unavailable or no quorum, 77 permission denied.\n",
     .argument = "lock",
 };
 
@@ -92,7 +95,7 @@ static int warn_of_others(const char *path, const struct lockfs_manual *claim,
         print_message("%s: nothing to unlock: it is free%s", path,
                       stat_by_lookup(AT_FDCWD, path, &(struct stat){.st_ino = 0}) == 0
                           ? ""
-                          : ", and there is no such file ('lockfs ls' tells what is held)");
+                          : ", and there is no such file ('lockfs ls' lists the locks)");
         return EXIT_NOT_HELD;
     }
     rows_describe(holders, &none, &presence, text, sizeof text);
@@ -107,7 +110,7 @@ static int warn_of_others(const char *path, const struct lockfs_manual *claim,
         print_message("to unlock that claim, add --holder '%s', or use 'lockfs break'",
                       strpbrk(row->holder, "'\\") == NULL ? row->holder : "ITS HOLDER");
     else
-        print_message("the owner of the lock, and root, can take it away by 'lockfs break'");
+        print_message("the owner of the lock or root can take it away with 'lockfs break'");
     return EXIT_NOT_ACQUIRED;
 }
 

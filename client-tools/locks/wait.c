@@ -13,18 +13,20 @@
 #include "fs/lockfs.h"
 
 static const struct option_row option_rows[] = {
-    {"timeout", 'w', "TIME", "wait so long at most, such as 10s; 0: only look",
+    {"timeout", 'w', "TIME", "wait at most TIME, such as 10s; with 0, only check",
      .take = option_take_duration},
     {0},
 };
 
 const struct syntax wait_syntax = {
     .usage = "Usage: lockfs wait [--timeout TIME] LOCK\n"
-             "Waits until nobody holds LOCK, without acquiring it. Somebody else may get it\n"
-             "at any time after that: a command that needs the lock belongs in 'lockfs run'.\n",
+             "Wait until LOCK is free, without taking it. Someone else may take it right\n"
+             "afterwards, so use 'lockfs run' for a command that needs the lock.\n",
     .options = option_rows,
-    .notes = "Exit status: 0 free, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-             "gone, 75 still held after the timeout, 77 permission denied.\n",
+    .notes = "Example: lockfs wait --timeout 10m /locks/backup.lock\n"
+             "\n"
+             "Exit status: 0 free, 64 usage error, 66 no such lock, 69 lockfs unavailable,\n"
+             "75 still held after the timeout, 77 permission denied.\n",
     .argument = "lock",
 };
 

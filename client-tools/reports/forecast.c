@@ -19,23 +19,23 @@ static const struct {
     const char *why;
     const char *text;
 } reasons[] = {
-    {"unknown", "would stop nobody, for a reason that only a later version knows"},
+    {"unknown", "would stop nobody, for a reason that this version of lockfs does not know"},
     {"off", "would stop nobody: it is off for this lock"},
     {"earlier", "would stop nobody: it did not apply when this lock was taken"},
-    {"no_fencer", "would stop nobody: lockfsd could not set it up, as its log says"},
-    {"on_loss", "would stop nobody: the holder has asked for a signal at a loss instead"},
-    {"invisible", "would stop nobody: the holder is outside the pid namespace of lockfsd"},
-    {"unsigned", "would stop nobody: the lockfile does not contain its holder's process number, "
-                 "and the setting is not 'all'"},
-    {"data", "would stop nobody: the lockfile looks like data, and has no process number"},
-    {"manual", "would stop nobody: a lock that is held by hand has no process"},
+    {"no_fencer", "would stop nobody: lockfsd could not set it up; see its log"},
+    {"on_loss", "would stop nobody: the holder asked for a signal instead"},
+    {"invisible", "would stop nobody: the holder is outside the PID namespace of lockfsd"},
+    {"unsigned", "would stop nobody: the lockfile does not contain its holder's PID, and the "
+                 "setting fence is not 'all'"},
+    {"data", "would stop nobody: the lockfile looks like data, and contains no PID"},
+    {"manual", "would stop nobody: a manual lock has no process"},
     {"ended", "would stop nobody: no process of the holder was found"},
     {"shell", "interactive shells and terminal servers, such as tmux, are not stopped"},
-    {"system", "lockfsd and process 1 are never stopped"},
+    {"system", "lockfsd and PID 1 are never stopped"},
     {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
     {"private", "applies; root and the holder's user can see whom it would stop"},
     {"hidden", "applies; /proc hides processes of the holder from this user (hidepid)"},
-    {"container", "applies; run this in the pid namespace of lockfsd to see whom it would stop"},
+    {"container", "applies; run this in the PID namespace of lockfsd to see whom it would stop"},
     {"elsewhere", "is on for this lock; run this on the holder's node to see whom it would stop"},
 };
 

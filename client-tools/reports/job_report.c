@@ -89,7 +89,7 @@ static void list_job(struct table *table, const struct job *job, int64_t now_ms)
 
 static void list_jobs(struct table *table, const struct jobs *jobs, int64_t now_ms)
 {
-    static const char *const heads[] = {"JOB",  "PER", "LAST START", "MACHINE",
+    static const char *const heads[] = {"JOB",  "PER", "LAST START", "NODE",
                                         "TOOK", "END", "LAST OK"};
 
     table_line(table, heads, sizeof heads / sizeof *heads);
@@ -168,7 +168,7 @@ static void list_run(struct table *table, const struct fields *run, int64_t now_
 
 static void print_runs(FILE *out, const struct job *job, const struct strip *strip, int64_t now_ms)
 {
-    static const char *const heads[] = {"START", "MACHINE", "USER", "TOOK", "END", "COMMAND"};
+    static const char *const heads[] = {"START", "NODE", "USER", "TOOK", "END", "COMMAND"};
     struct table table = {.out = NULL};
     size_t next = 0;
 
@@ -237,7 +237,7 @@ static void print_summary(FILE *out, const struct job *job, int64_t now_ms)
     const enum job_state state = job_state_at(job, now_ms);
     fputs(state == JOB_OVERDUE ? ". OVERDUE\n" : "\n", out);
     if (state == JOB_PAUSED)
-        fputs("Paused by 'lockfs lock'; 'lockfs status' tells by whom, and why\n", out);
+        fputs("Paused by a manual lock; 'lockfs status' shows who took it, and why\n", out);
 }
 
 void job_print(FILE *out, const struct job *job, const struct strip *strip, int64_t now_ms)

@@ -19,9 +19,9 @@ struct options {
 };
 
 static const struct option_row option_rows[] = {
-    {"json", 0, NULL, "print an array of jobs, or an object for NAME",
+    {"json", 0, NULL, "print JSON: an array of jobs, or an object for NAME",
      SETS_FLAG(struct options, as_json)},
-    {"forget", 0, NULL, "remove the record of NAME, so that it may run again in this period",
+    {"forget", 0, NULL, "delete the record of NAME, so that it can run again in this period",
      SETS_FLAG(struct options, forgets)},
     {"for-web", 0, NULL, NULL, SETS_FLAG(struct options, for_web)},
     {MOUNT_OPTION, SETS_STRING(struct options, mount)},
@@ -31,18 +31,22 @@ static const struct option_row option_rows[] = {
 const struct syntax jobs_syntax = {
     .usage = "Usage: lockfs jobs [--json] [--mount DIR] [NAME]\n"
              "       lockfs jobs --forget NAME\n"
-             "Shows the last run of each job of 'lockfs run --once-per' or '--record', from\n"
-             "all machines. With NAME, a path or a name as listed: its last runs, and a mark\n"
-             "for each period, in the job's time zone.\n",
+             "Show the last run of each job in the cluster. A job is a command that is started\n"
+             "by 'lockfs run' with --once-per or --record. With NAME (a path, or a name from\n"
+             "the list), show that job's recent runs and a mark for each period, in the job's\n"
+             "time zone.\n",
     .options = option_rows,
-    .notes = "END is running, ok, exit N, signal NAME, too long (--max-time), lock lost,\n"
-             "machine lost, killed (lockfs run itself was), or expired (its node is silent;\n"
-             "the run may still resume). A job is OVERDUE when a due run has not succeeded,\n"
-             "and paused while 'lockfs lock' holds its lock.\n"
+    .notes = "The column END shows running, ok, exit N, signal NAME, timed out (--max-time),\n"
+             "lock lost, node lost, killed ('lockfs run' itself was killed), or expired (its\n"
+             "node is down, but the run may still resume). A job is OVERDUE if a due run has\n"
+             "not succeeded, and paused while a manual lock holds its lock.\n"
              "\n"
-             "Exit status: 0 shown, 1 NAME is overdue or has failed, 64 usage, 65 damaged\n"
-             "record, 66 no such job, 69 no lockfs, or no majority (what this machine knows\n"
-             "is shown), 75 the job to forget is running, 77 permission denied.\n",
+             "Example: lockfs jobs /locks/nightly.lock\n"
+             "\n"
+             "Exit status: 0 shown, 1 NAME is overdue or has failed, 64 usage error,\n"
+             "65 damaged record, 66 no such job, 69 lockfs unavailable or no quorum (the\n"
+             "output may be out of date), 75 cannot forget a running job, 77 permission\n"
+             "denied.\n",
     .argument = "job",
     .argument_is_optional = true,
 };
@@ -73,9 +77,9 @@ static int forget(const struct mount_path *where)
         return no_such_job(where);
     const char *why = explain_change(error);
     if (error == EBUSY)
-        why = "the job is running, and is not forgotten; 'lockfs break' ends a run";
+        why = "cannot forget a job while it is running; wait, or end the run with 'lockfs break'";
     else if (error == EACCES || (error == EPERM && geteuid() != 0))
-        why = "only the owner of the job, and root, may forget it";
+        why = "permission denied: only the owner of the job or root may forget it";
     print_message("%s%s: %s", where->mount, where->path, why);
     return exit_code_of(error);
 }
@@ -92,7 +96,7 @@ static void show_all(const struct jobs *jobs, int64_t now, bool as_json)
     } else if (jobs->count > 0) {
         jobs_print(stdout, jobs, now);
     } else if (jobs->lines.damaged == 0) {
-        printf("No job%s is recorded yet. Each of these records one:\n"
+        printf("No job%s is recorded yet. To record one, start it in one of these ways:\n"
                "  lockfs run --once-per day LOCK -- COMMAND\n"
                "  lockfs run --record LOCK -- COMMAND\n",
                geteuid() == 0 ? "" : " that you may see");
@@ -107,7 +111,7 @@ static void make_strip(const struct job *job, int64_t now, struct strip *ret_str
     bool has_period = period_parse(fields_text(&job->line, "period", ""), &period);
 
     if (time_zone != NULL && !time_zone_use(time_zone)) {
-        print_message("this machine does not know the time zone of the job (is tzdata installed?)");
+        print_message("this machine does not know the time zone of the job; install tzdata");
         has_period = false;
     }
     job_strip(job, has_period ? &period : NULL, now, ret_strip);
@@ -142,7 +146,7 @@ static void show_one(const struct job *job, int64_t now, bool as_json)
 static int exit_code_of_state(enum job_state state)
 {
     if (state == JOB_UNKNOWN) {
-        print_message("lockfsd on this machine does not tell whether a job is overdue: upgrade it");
+        print_message("lockfsd on this node is too old to report overdue jobs; upgrade it");
         return EXIT_UNAVAILABLE;
     }
     return state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_UNWELL : 0;
@@ -196,7 +200,7 @@ int jobs_main(int argc, char *argv[])
         return code;
     const char *problem = !options.forgets  ? NULL
                           : optind == argc  ? "--forget needs the name of a job"
-                          : options.as_json ? "--forget prints no JSON"
+                          : options.as_json ? "--forget cannot be combined with --json"
                                             : NULL;
     if (problem != NULL) {
         print_message("%s", problem);

@@ -23,11 +23,11 @@ struct options {
 };
 
 static const struct option_row option_rows[] = {
-    {"since", 0, "TIME", "begin then: 30m, 1d, yesterday, 03:00, '2026-10-25 02:30'",
+    {"since", 0, "TIME", "start at TIME: 30m, 1d, yesterday, 03:00, '2026-10-25 02:30'",
      SETS_STRING(struct options, since)},
-    {"follow", 'f', NULL, "go on showing new events, also across restarts of lockfsd",
+    {"follow", 'f', NULL, "keep printing new events, even across restarts of lockfsd",
      SETS_FLAG(struct options, follows)},
-    {"json", 0, NULL, "print an object on each line, with Unix milliseconds",
+    {"json", 0, NULL, "print one JSON object per line; times are Unix milliseconds",
      SETS_FLAG(struct options, as_json)},
     {"for-web", 0, NULL, NULL, SETS_FLAG(struct options, for_web)},
     {MOUNT_OPTION, SETS_STRING(struct options, mount)},
@@ -36,17 +36,20 @@ static const struct option_row option_rows[] = {
 
 const struct syntax log_syntax = {
     .usage = "Usage: lockfs log [--since TIME] [--follow] [--json] [--mount DIR] [LOCK]\n"
-             "Shows the history of the whole cluster, oldest first: who held what and for how\n"
-             "long, who lost it and why, who broke it, how jobs ended, and changes of machines\n"
-             "and settings. With LOCK, a path or a name as shown: only that and what is below\n"
-             "it, also if it was removed. Grants and releases are dropped before the rest.\n",
+             "Show the history of the cluster, oldest first: who held, lost or broke each\n"
+             "lock, how jobs ended, and changes to nodes and settings. With LOCK (a path, or a\n"
+             "name from the output), show only that lock and those below it, even if it has\n"
+             "been removed. When the history is full, grants and releases are dropped first.\n",
     .options = option_rows,
-    .notes = "Times are local. Users other than root see only what they may read. A job has\n"
-             "run only where it says 'ran' or 'FAILED': others take its lock to find it done.\n"
+    .notes = "Times are local. Users other than root see only locks that they may read. A job\n"
+             "ran only where the log says 'ran' or 'FAILED'; other nodes take its lock briefly\n"
+             "to see whether it is done.\n"
              "\n"
-             "Exit status: 0 shown, 64 wrong usage, 65 a line is damaged, 66 LOCK neither\n"
-             "exists nor has a history, 69 no lockfs, or no majority (what this machine knows\n"
-             "is shown), 77 permission denied.\n",
+             "Example: lockfs log --since yesterday /locks/nightly.lock\n"
+             "\n"
+             "Exit status: 0 shown, 64 usage error, 65 damaged line, 66 no such lock in the\n"
+             "mount or the history, 69 lockfs unavailable or no quorum (the output may be out\n"
+             "of date), 77 permission denied.\n",
     .argument = "lock",
     .argument_is_optional = true,
 };
@@ -74,10 +77,10 @@ static int fetch(const char *mount, uint64_t after, char **ret_text,
 static void print_reach(const struct log_reading *reading, int64_t since_ms)
 {
     if (reading->plain_ms > 0 && reading->plain_ms > since_ms)
-        print_message("the history has all grants and releases only since %s",
+        print_message("the history of grants and releases is complete only since %s",
                       display_time(DISPLAY_SECOND, reading->plain_ms).text);
     if (reading->notable_ms > 0 && reading->notable_ms > since_ms)
-        print_message("the history has all losses, breaks and changes only since %s",
+        print_message("the history of losses, breaks and changes is complete only since %s",
                       display_time(DISPLAY_SECOND, reading->notable_ms).text);
 }
 
@@ -131,7 +134,8 @@ static int read_news(const char *mount, struct log_reader *reader, struct log_re
     const bool is_usable = continues || !ret_reading->lines.is_stale;
     if (!continues && is_usable && is_another(ret_reading, last, *origin_ms)) {
         print_message(
-            "%s has another history now, as after a restore; it follows from its beginning", mount);
+            "%s: the history was replaced, probably by a restore; showing it from the beginning",
+            mount);
         reader->seq = 0;
         reader->time_ms = 0;
         *origin_ms = origin_of(ret_reading);
@@ -147,7 +151,7 @@ static int read_news(const char *mount, struct log_reader *reader, struct log_re
 static void print_missed(int64_t before_ms, int64_t dropped_ms, int64_t known_ms)
 {
     if (dropped_ms > before_ms && dropped_ms > known_ms)
-        print_message("the history has dropped events up to %s before they were read",
+        print_message("events up to %s were dropped from the history before they could be read",
                       display_time(DISPLAY_SECOND, dropped_ms).text);
 }
 
@@ -197,11 +201,11 @@ static int print_nothing(const struct mount_path *where, const struct log_reader
 
     snprintf(path, sizeof path, "%s%s", where->mount, where->path[1] != '\0' ? where->path : "");
     if (reader->matches == 0 && lstat(path, &status) != 0 && errno == ENOENT) {
-        print_message("%s: there is no such lock, and the history has nothing of it", path);
+        print_message("%s: no such lock, and no events for it in the history", path);
         return EXIT_NO_LOCK;
     }
-    print_message("%s: the history has nothing%s%s", path,
-                  reader->matches > 0 ? " of that time" : "",
+    print_message("%s: the history has no events%s%s", path,
+                  reader->matches > 0 ? " in that time" : "",
                   geteuid() == 0 ? "" : " that you may see");
     return 0;
 }

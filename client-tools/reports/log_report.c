@@ -140,13 +140,13 @@ static const struct sentence {
     {"lockfile_removed", "lease", "LOST",
      "{path}" HELD ", a lockfile: {why}[; set aside as {value}]"},
     {"lockfile_removed", "killed", "LOST",
-     "{path}" HELD ", a lockfile: its job was killed[; set aside as {value}]"},
+     "{path}" HELD ", a lockfile: its processes were killed[; set aside as {value}]"},
     {"lockfile_removed", NULL, "BROKEN", "{path}[ by {by}], a lockfile[ of {who}]"},
     {"killed", NULL, "KILLED", "{path}:[ {who}][ after a pause of {value_ms}][: {why}]" JOB},
     {"spared", "not_found", "SPARED", "{path}: nobody was killed[ on {node}]: {why}" DETAILS},
     {"spared", NULL, "SPARED", "{path}:[ {who}] was not killed[: {why}]" DETAILS},
     {"resumed", NULL, "resumed", "{path}:[ {who}][ after a pause of {value_ms}]" JOB},
-    {"kept", NULL, "locked", "{path} by hand[ by {who}][ for {value_ms}]" DETAILS},
+    {"kept", NULL, "locked", "{path} manually[ by {who}][ for {value_ms}]" DETAILS},
     {"ran", NULL, "ran", "{path}: {outcome}[ after {held}][, {who}]" DETAILS},
     {"forgot", NULL, "forgot", "the record of {path}[, by {actor}]"},
     {"mkdir", NULL, "created", "{path}[ by {actor}]"},
@@ -195,7 +195,7 @@ static bool print_actor(FILE *out, const struct fields *event, const char *prefi
         display_text(out, values[NODE]);
     }
     if (has_place && values[PID][0] != '\0' && strcmp(values[PID], "0") != 0)
-        fprintf(out, ", pid %s", values[PID]);
+        fprintf(out, ", PID %s", values[PID]);
     fputs(name[0] != '\0' && has_place ? ")" : "", out);
     return true;
 }
@@ -204,7 +204,7 @@ static bool print_actor(FILE *out, const struct fields *event, const char *prefi
 static const char *in_words(const char *value)
 {
     static const char *const texts[][2] = {
-        {"lease", "its machine was silent or cut off for too long"},
+        {"lease", "its node was down or cut off for too long"},
         {"restart", "its daemon was restarted"},
         {"unlinked", "its file was removed"},
         {"lost", "the lock was lost"},
@@ -213,13 +213,13 @@ static const char *in_words(const char *value)
         {"untraceable", "the lock was in doubt, and it could not be paused"},
         {"crash", "the lock ended with its daemon"},
         {"fencer", "the lock was in doubt, and the fencer of its daemon died"},
-        {"invited", "invitation made"},
-        {"uninvited", "invitation revoked"},
-        {"leaves", "begins to leave"},
-        {"expired", "was away for too long, and leaves"},
-        {"replaced", "is replaced"},
+        {"invited", "join token created"},
+        {"uninvited", "join token revoked"},
+        {"leaves", "is leaving"},
+        {"expired", "was down for too long, and is being removed"},
+        {"replaced", "is being replaced"},
         {"moved", "has a new address"},
-        {"lead", "is asked to lead"}};
+        {"lead", "was asked to become the leader"}};
 
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (strcmp(value, texts[i][0]) == 0)

@@ -14,21 +14,23 @@
 #include "fs/base/json.h"
 
 static const struct option_row option_rows[] = {
-    {"json", 0, NULL, "print an array with an object for each lock", .take = option_take_flag},
+    {"json", 0, NULL, "print a JSON array with one object per lock", .take = option_take_flag},
     {0},
 };
 
 const struct syntax ls_syntax = {
     .usage = "Usage: lockfs ls [--json] [PATH]\n"
-             "Lists all locks below PATH, one on each line: lock directories, lockfiles, and\n"
-             "files that somebody has locked or waits for. Without PATH: those of the only\n"
-             "lockfs that is mounted. Of another file it says which machine has made it.\n"
-             "It says so if the process that a lockfile names has ended, on any machine.\n",
+             "List the locks below PATH with their holders, one per line: lock directories,\n"
+             "lockfiles, and files that are locked or waited for. PATH defaults to the mount.\n"
+             "A lockfile is marked if the process whose PID it contains has exited. If PATH is\n"
+             "any other file, show which node created it.\n",
     .options = option_rows,
-    .notes = "Odd characters are shown as \\ooo; in JSON, those of the lock's path are not.\n"
+    .notes = "Unprintable characters are shown as \\ooo, except in a lock's path in JSON.\n"
              "\n"
-             "Exit status: 0 all were listed, 64 wrong usage, 66 no such lock, 69 no lockfs or\n"
-             "daemon gone, 77 permission denied, perhaps of some only.\n",
+             "Example: lockfs ls /locks\n"
+             "\n"
+             "Exit status: 0 all listed, 64 usage error, 66 no such lock, 69 lockfs\n"
+             "unavailable, 77 permission denied for some or all locks.\n",
     .argument = "path",
     .argument_is_optional = true,
 };
@@ -57,7 +59,7 @@ int ls_main(int argc, char *argv[])
     /* A file need not exist, but a mistyped mount point must be reported. */
     const bool is_found = lock_path_find(path, &lock_path, &failure) == 0;
     if (!is_found && access(path, F_OK) != 0 && errno == ENOENT) {
-        print_message("%s: there is no such file or directory", path);
+        print_message("%s: no such file or directory", path);
         return failure.code;
     }
     if (!is_found || lock_path_refuse_reserved(path, &lock_path, &failure) != 0)

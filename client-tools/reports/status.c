@@ -16,35 +16,45 @@
 #include "fs/base/no_cluster.h"
 #include "summary.h"
 
+struct status_options {
+    bool as_json;
+    bool verbose;
+};
+
 static const struct option_row option_rows[] = {
-    {"json", 0, NULL, "print a JSON object", .take = option_take_flag},
+    {"verbose", 0, NULL, "also show the node's internal counters, from .lockfs/status",
+     SETS_FLAG(struct status_options, verbose)},
+    {"json", 0, NULL, "print the lock, or the node's counters, as a JSON object",
+     SETS_FLAG(struct status_options, as_json)},
     {0},
 };
 
 const struct syntax status_syntax = {
-    .usage = "Usage: lockfs status [--json] [PATH]\n"
-             "Without PATH, or if it is the mount: shows whether locking works here, the\n"
-             "machines, how much is held and waited for, failing jobs, and then details.\n"
-             "Otherwise shows the lock PATH with its settings, holders and waiters.\n"
-             "For each holder it says which processes fencing would stop, or why none.\n",
+    .usage = "Usage: lockfs status [--verbose] [--json] [PATH]\n"
+             "Without PATH, or with the mount point, show whether locking works on this node,\n"
+             "and summarize the nodes, holders, waiters and jobs.\n"
+             "With the path of a lock, show its settings, holders and waiters, and which\n"
+             "processes fencing would stop.\n",
     .options = option_rows,
-    .notes = "Odd characters in names are shown as \\ooo, in JSON, too.\n"
+    .notes = "Unprintable characters are shown as \\ooo, also in JSON.\n"
              "\n"
-             "Exit status: 0 shown, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-             "gone, 77 permission denied.\n",
+             "Example: lockfs status /locks/nightly.lock\n"
+             "\n"
+             "Exit status: 0 shown, 64 usage error, 66 no such lock, 69 lockfs unavailable,\n"
+             "77 permission denied.\n",
     .argument = "path",
     .argument_is_optional = true,
 };
 
-static int show_node(const char *path, char *text, const struct summary *summary);
+static int show_node(const char *path, char *text, const struct summary *summary, bool verbose);
 static int show_lock(const char *path, bool as_json, struct failure *ret_failure);
 
 int status_main(int argc, char *argv[])
 {
     char mount[PATH_MAX];
     struct failure failure = {.code = 0};
-    bool as_json = false;
-    int code = syntax_parse(&status_syntax, argc, argv, &as_json);
+    struct status_options options = {.as_json = false};
+    int code = syntax_parse(&status_syntax, argc, argv, &options);
 
     if (code >= 0)
         return code;
@@ -54,30 +64,30 @@ int status_main(int argc, char *argv[])
     char *text = NULL;
     const int error = control_file_read(given, "status", &text);
     if (error == -ENOLCK) {
-        print_message(
-            "%s: too many control files are open: this user has his share of them, or lockfsd has "
-            "reached a limit",
-            given);
+        print_message("%s: too many control files are open: this user's quota or a limit of "
+                      "lockfsd is reached; close some, and try again",
+                      given);
         return EXIT_UNAVAILABLE;
     }
     if (error == 0) {
         struct node_status status;
         struct summary summary;
-        if (!as_json)
+        if (!options.as_json)
             summary_read(given, &text, &summary);
         node_status_parse(text, &status);
-        code = show_node(given, text, as_json ? NULL : &summary);
+        code = show_node(given, text, options.as_json ? NULL : &summary, options.verbose);
         free(text);
         if (status.state != NODE_NO_CLUSTER)
             return code;
         print_message(NO_CLUSTER_REASON);
         return EXIT_UNAVAILABLE;
     }
-    return show_lock(given, as_json, &failure) == 0 ? finish_output() : failure_print(&failure);
+    return show_lock(given, options.as_json, &failure) == 0 ? finish_output()
+                                                            : failure_print(&failure);
 }
 
-/* The file has a line "KEY VALUE" for each thing. Without a summary, JSON is printed. */
-static int show_node(const char *path, char *text, const struct summary *summary)
+/* `text` has the "KEY VALUE" lines of .lockfs/status. Without a summary, JSON is printed. */
+static int show_node(const char *path, char *text, const struct summary *summary, bool verbose)
 {
     const bool as_json = summary == NULL;
     struct json json = json_to_stdout();
@@ -98,7 +108,7 @@ static int show_node(const char *path, char *text, const struct summary *summary
             continue;
         if (as_json)
             json_number_or_string(&json, key, line);
-        else
+        else if (verbose)
             printf("%-20s %s\n", key, line);
     }
     if (as_json)
@@ -197,7 +207,7 @@ static int read_lock(const struct lock_path *lock_path, struct lock *lock,
 
 static void print_ended(const struct row *row)
 {
-    printf("    process %s has ended; ", row->columns[COLUMN_PID]);
+    printf("    PID %s has exited; ", row->columns[COLUMN_PID]);
     if (row_is_lockfile(row))
         fputs(ENDED_ADVICE, stdout);
     else if (row->openers_count == 0)
@@ -215,7 +225,7 @@ static void print_manual(const struct row *row)
     struct text text = {words, sizeof words, 0};
 
     row_describe_times(row, &text);
-    printf("    holder: %s, by hand%.*s\n", row->holder, (int)text.len, words);
+    printf("    holder: %s, held manually%.*s\n", row->holder, (int)text.len, words);
 }
 
 /* Prints the headings if `row` is NULL. */
@@ -271,7 +281,7 @@ static void print_lock(const struct lock *lock)
     if (lock->presence.type != NULL)
         printf("%-8s as a %s\n", "exists", lock->presence.type);
     if (lock->presence.maker[0] != '\0')
-        printf("%-8s %s\n", "maker", lock->presence.maker);
+        printf("%-8s %s\n", "creator", lock->presence.maker);
     if (lock->advice != NULL)
         printf("%-8s %s\n", "note", lock->advice);
     for (size_t i = 0; i < SETTINGS_COUNT; i++)

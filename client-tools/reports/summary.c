@@ -1,4 +1,4 @@
-/* The first lines of `lockfs status`. See summary.h. */
+/* The summary of `lockfs status`. See summary.h. */
 #include "summary.h"
 
 #include <errno.h>
@@ -15,7 +15,7 @@
 #include "client-tools/control/member_list.h"
 #include "client-tools/control/node_status.h"
 
-const char *const summary_keys[SUMMARY_LINES] = {"locking", "machines", "held", "waiting", "jobs"};
+const char *const summary_keys[SUMMARY_LINES] = {"locking", "nodes", "held", "waiting", "jobs"};
 
 enum { COUNTED_HOLDERS_MAX = 10000 };
 
@@ -56,17 +56,17 @@ static void say_locking(struct summary *summary, const struct node_status *statu
         say(summary, SUMMARY_LOCKING, "unknown");
     else
         say(summary, SUMMARY_LOCKING,
-            status->leader[0] != '\0' ? "works" : "waits for an election");
+            status->leader[0] != '\0' ? "works" : "waiting for a leader to be elected");
 }
 
-static void say_machines(struct summary *summary, const char *mount)
+static void say_nodes(struct summary *summary, const char *mount)
 {
     static struct member_list members;
 
     if (member_list_read(mount, &members) == 0 && members.count > 0)
-        member_list_describe(&members, summary->values[SUMMARY_MACHINES], sizeof *summary->values);
+        member_list_describe(&members, summary->values[SUMMARY_NODES], sizeof *summary->values);
     else
-        say(summary, SUMMARY_MACHINES, "unknown");
+        say(summary, SUMMARY_NODES, "unknown");
 }
 
 static void say_held(struct summary *summary, int holders, const struct node_status *status)
@@ -77,7 +77,7 @@ static void say_held(struct summary *summary, int holders, const struct node_sta
         say(summary, SUMMARY_HELD, "%d%s%s", holders, geteuid() == 0 ? "" : " that you may see",
             holders > 0 ? " (see lockfs ls)" : "");
     else if (holders == -ENOENT) /* a daemon of version 0.9.0 */
-        say(summary, SUMMARY_HELD, "%lld, apart from lockfiles", (long long)status->claims);
+        say(summary, SUMMARY_HELD, "%lld, not counting lockfiles", (long long)status->claims);
     else
         say(summary, SUMMARY_HELD, "unknown");
 }
@@ -129,7 +129,7 @@ void summary_read(const char *mount, char **status_text, struct summary *ret_sum
 
     node_status_parse(*status_text, &status);
     const bool may_ask = status.state != NODE_STALLED && status.state != NODE_NO_CLUSTER;
-    /* An idle node learns only by such a read that it has no majority. */
+    /* An idle node learns only by such a read that it has no quorum. */
     const int holders = may_ask ? count_holders(mount) : -ENOTCONN;
     expect_more_answers();
     if (holders == -ETIMEDOUT && control_file_read(mount, "status", &later) == 0) {
@@ -138,7 +138,7 @@ void summary_read(const char *mount, char **status_text, struct summary *ret_sum
         node_status_parse(later, &status);
     }
     say_locking(ret_summary, &status);
-    say_machines(ret_summary, mount);
+    say_nodes(ret_summary, mount);
     say_held(ret_summary, holders, &status);
     say_waiting(ret_summary, mount, &status);
     say_jobs(ret_summary, mount, &status);

@@ -1,10 +1,10 @@
-/* The first lines of `lockfs status` for a machine: what a user wants to know. */
+/* The summary that `lockfs status` prints for a node. */
 #ifndef SUMMARY_H
 #define SUMMARY_H
 
 enum summary_line {
     SUMMARY_LOCKING,
-    SUMMARY_MACHINES,
+    SUMMARY_NODES,
     SUMMARY_HELD,
     SUMMARY_WAITING,
     SUMMARY_JOBS,

@@ -283,7 +283,7 @@ static void add_head(struct page *page, const struct top *top, const char *probl
         status->node[0] != '\0' ? status->node : "-", status->state_name,
         has_leader ? status->leader : "-", top->members);
     if (status->state == NODE_STALLED || status->state == NODE_DISK_FULL) {
-        snprintf(rates, sizeof rates, ", as far as this node knows: that may be %s old",
+        snprintf(rates, sizeof rates, ", as far as this node knows (up to %s old)",
                  display_seconds(top->age_ms / 1000).text);
     } else {
         add_rate(rates, sizeof rates, "grants", top->rates[TOP_GRANTS]);
@@ -298,7 +298,7 @@ static void add_head(struct page *page, const struct top *top, const char *probl
         add(page, TOP_REVERSE, "NO NEW LOCKS HERE: %s", explain_state(status->state));
     else if (!has_leader)
         add(page, TOP_REVERSE,
-            "The nodes elect a leader: locks are granted again when it is known.");
+            "The nodes are electing a leader. Locking resumes when they have one.");
     else
         add(page, TOP_PLAIN, "%s", "");
 }
@@ -321,9 +321,9 @@ static int name_width(const struct top *top, size_t shown, int width)
 static void print_manual(char *ret_text, size_t size, const struct row *row)
 {
     if (row->left_s != 0)
-        snprintf(ret_text, size, "by hand, %s left: ", display_seconds(row->left_s).text);
+        snprintf(ret_text, size, "manual, %s left: ", display_seconds(row->left_s).text);
     else
-        snprintf(ret_text, size, "%s", row_is_manual(row) ? "by hand: " : "");
+        snprintf(ret_text, size, "%s", row_is_manual(row) ? "manual: " : "");
 }
 
 static void add_lock(struct page *page, const struct top *top, const struct top_lock *lock,
@@ -349,15 +349,15 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
     if (lock->token == 0 && !is_lockfile)
         add(page, selected ? TOP_REVERSE : TOP_PLAIN, "%6s %5zu %6s  %-*s  (%s)", waited.text,
             lock->waiters, held.text, width, name,
-            lock->holders == 0 ? "only waited for" : "delayed after a loss");
+            lock->holders == 0 ? "only waited for" : "in its delay after a lost holder");
     else
         add(page, selected ? TOP_REVERSE : TOP_PLAIN,
             "%6s %5zu %6s  %-*s  %-12.12s %7s %s%s (%s)%s%s%s", waited.text, lock->waiters,
             held.text, width, name, row->node, row->columns[COLUMN_PID],
             lock->deadlock ? "deadlock: "
-            : is_lockfile  ? (row->ended ? "ended lockfile: " : "lockfile: ")
+            : is_lockfile  ? (row->ended ? "exited lockfile: " : "lockfile: ")
             : row->expired ? "expired: "
-            : row->ended   ? "ended: "
+            : row->ended   ? "exited: "
                            : manual,
             name_of(row), row_user(row), more, row->reason != NULL ? ": " : "",
             row->reason != NULL ? row->reason : "");
@@ -369,8 +369,8 @@ static void add_queue(struct page *page, const struct top *top, const struct top
     int token_width = 6;
     for (size_t i = lock->begin; i < lock->begin + lock->holders; i++)
         token_width = MAX(token_width, (int)strlen(top->claims[i].row.columns[COLUMN_TOKEN]));
-    add(page, TOP_BOLD, "%-7s %6s %-9s  %-12s %7s %-8s %*s  %s", "", "SINCE", "MODE", "MACHINE",
-        "PID", "USER", token_width, "TOKEN", "COMMAND");
+    add(page, TOP_BOLD, "%-7s %6s %-9s  %-12s %7s %-8s %*s  %s", "", "SINCE", "MODE", "NODE", "PID",
+        "USER", token_width, "TOKEN", "COMMAND");
     for (size_t i = lock->begin;
          i < lock->begin + lock->holders + lock->waiters && page->count < end; i++) {
         const struct listed_claim *claim = &top->claims[i];
@@ -384,7 +384,7 @@ static void add_queue(struct page *page, const struct top *top, const struct top
             claim->row.deadlock  ? " deadlock"
             : claim->row.standby ? " standby"
             : claim->row.expired ? " expired"
-            : claim->row.ended   ? " ended"
+            : claim->row.ended   ? " exited"
                                  : "");
         if (claim->row.reason != NULL && page->count < end)
             add(page, TOP_PLAIN, "%-7s reason: %s", "", claim->row.reason);
@@ -421,10 +421,10 @@ static void add_foot(struct page *page, const struct top_view *view)
     static const char *const sorts[TOP_SORTS] = {"wait", "age", "queue", "name"};
 
     if (view->asking)
-        add(page, TOP_REVERSE, "Take %s away from its holders? They may go on working. y/n",
+        add(page, TOP_REVERSE, "Take %s away from its holders? They may keep working. y/n",
             view->selected);
     else if (view->filtering)
-        add(page, TOP_REVERSE, "Show names, holders and reasons with: %s_", view->filter);
+        add(page, TOP_REVERSE, "Filter by name, holder or reason: %s_", view->filter);
     else if (view->message[0] != '\0')
         add(page, TOP_REVERSE, "%s", view->message);
     else if (view->queue)
@@ -454,7 +454,7 @@ size_t top_draw(struct top *top, struct top_view *view, const char *problem, int
         add_queue(&page, top, lock, page.max - 1);
     } else {
         add(&page, TOP_BOLD, "%6s %5s %6s  %-*s  %-12s %7s %s", "WAIT", "QUEUE", "HELD",
-            page.name_width, "LOCK", "MACHINE", "PID", "HOLDER");
+            page.name_width, "LOCK", "NODE", "PID", "HOLDER");
         for (size_t i = view->first; i < shown && i < view->first + room; i++)
             add_lock(&page, top, &top->locks[i], height > 0 && i == at);
     }
@@ -525,7 +525,7 @@ enum top_action top_press(const struct top *top, struct top_view *view, int key)
         /* Without a token, the answer might remove a later lockfile than the one on the screen. */
         if (lock != NULL && row_is_lockfile(&top->claims[lock->begin].row))
             snprintf(view->message, sizeof view->message,
-                     "This is a lockfile: lockfs break removes it");
+                     "This is a lockfile: remove it with 'lockfs break'");
         break;
     case TOP_KEY_ENTER:
         view->queue = !view->queue && lock != NULL;

@@ -27,14 +27,16 @@ static const struct option_row option_rows[] = {
 
 const struct syntax top_syntax = {
     .usage = "Usage: lockfs top [--mount DIR]\n"
-             "Shows the locks that you may see, the longest wait first, with their holders,\n"
-             "and the state of the cluster, every second. In a pipe it prints them once.\n"
+             "Show the state of the cluster and the locks that you may see, with the longest\n"
+             "wait first, and refresh every second. In a pipe, print them once and exit.\n"
              "\n"
-             "  up, down, k, j  select a lock       /  show only what has this text\n"
+             "  up, down, k, j  select a lock       /  filter by text\n"
              "  Enter           show its queue      s  sort by wait, age, queue, name\n"
              "  b               break it            q  quit\n",
     .options = option_rows,
-    .notes = "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 77 permission\n"
+    .notes = "Example: lockfs top --mount /locks\n"
+             "\n"
+             "Exit status: 0 done, 64 usage error, 69 lockfs unavailable, 77 permission\n"
              "denied.\n",
 };
 
@@ -266,7 +268,7 @@ static int break_claim(const char *path, const char *token, struct top_view *vie
 static void break_lock(const char *mount, const struct top *top, struct top_view *view)
 {
     const struct top_lock *lock = top_selected(top, view);
-    const char *result = "its holders have left, and nothing was taken away";
+    const char *result = "its holders have already released it; nothing was broken";
     char path[PATH_MAX];
     char name[sizeof view->selected];
 
@@ -330,7 +332,7 @@ static const char *find_problem(const struct reader *reader, char *buffer, size_
     int64_t age_ms = now_ms() - reader->read_ms;
 
     if (reader->error != 0)
-        snprintf(buffer, size, "%s. This is of %lld s ago.", explain(-reader->error),
+        snprintf(buffer, size, "%s. This view is %lld s old.", explain(-reader->error),
                  (long long)age_ms / 1000);
     else if (age_ms > 3 * INTERVAL_MS)
         snprintf(buffer, size, "No answer for %lld s: " NO_ANSWER_CAUSES ". See its log.",
@@ -366,14 +368,14 @@ static int run_screen(struct reader *reader, struct top *top, struct top_texts *
     int error = start_reader(reader);
 
     if (error != 0) {
-        print_message("cannot make a process: %s", strerror(error));
+        print_message("cannot start a process: %s", strerror(error));
         return EXIT_SYSTEM;
     }
     /* Curses shows UTF-8 only in such a locale, and the user's may not be installed. */
     if (setlocale(LC_CTYPE, "") == NULL)
         setlocale(LC_CTYPE, "C.UTF-8");
     if (!open_terminal()) {
-        print_message("cannot use this terminal; `lockfs top | cat` prints the locks once");
+        print_message("cannot use this terminal; use 'lockfs top | cat' to print the locks once");
         return EXIT_SYSTEM;
     }
     cbreak();
@@ -443,19 +445,19 @@ int top_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (optind != argc) {
-        print_message("it takes no path; --mount names a lockfs");
+        print_message("top takes no path; use --mount to choose a mount");
         return usage_error(argv[0]);
     }
     if (mount_path_choose(mount, &failure) != 0)
         return failure_print(&failure);
     int error = read_texts(mount, &texts);
     if (error != 0) {
-        print_message("%s: %s", mount,
-                      error == -ENOENT ? "this is not on a lockfs"
-                      : error == -EACCES
-                          ? "you may not read it, or its lockfsd is of version 0.9.0, which "
-                            "shows this only to root"
-                          : explain(-error));
+        print_message(
+            "%s: %s", mount,
+            error == -ENOENT ? "not on a lockfs filesystem"
+            : error == -EACCES
+                ? "permission denied, or lockfsd is too old to show this to users other than root"
+                : explain(-error));
         return error == -ENOENT ? EXIT_UNAVAILABLE : exit_code_of(-error);
     }
     have_answers();

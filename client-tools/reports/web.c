@@ -14,7 +14,8 @@ struct options {
 };
 
 static const struct option_row option_rows[] = {
-    {"listen", 0, "HOST:PORT", "listen there, such as [::1]:8080; else on a free port of 127.0.0.1",
+    {"listen", 0, "HOST:PORT",
+     "the address to listen on, such as [::1]:8080 (default: a free port on 127.0.0.1)",
      SETS_STRING(struct options, listen)},
     {MOUNT_OPTION, .take = option_take_path, .offset = offsetof(struct options, mount)},
     {0},
@@ -22,14 +23,15 @@ static const struct option_row option_rows[] = {
 
 const struct syntax web_syntax = {
     .usage = "Usage: lockfs web [--listen HOST:PORT] [--mount DIR]\n"
-             "Serves a page that follows the cluster live: holders and their queues, a\n"
-             "timeline, jobs and machines. It prints the address of the page, and runs until a\n"
-             "signal ends it. The page changes nothing.\n",
+             "Serve a live, read-only web page with the cluster's locks, queues, timeline,\n"
+             "jobs and nodes. The command prints the URL, and runs until you interrupt it.\n",
     .options = option_rows,
-    .notes = "The address has a secret, which is new at each start. Whoever knows it sees all\n"
-             "that you may see. Nothing is encrypted: from another machine, use ssh -L.\n"
+    .notes = "The URL contains a secret that changes at each start. Anyone who has it can see\n"
+             "everything that you can. Nothing is encrypted, so use ssh -L for remote access.\n"
              "\n"
-             "Exit status: 64 wrong usage, 69 no lockfs, or it cannot listen there.\n",
+             "Example: lockfs web --listen 127.0.0.1:8080\n"
+             "\n"
+             "Exit status: 64 usage error, 69 lockfs unavailable or cannot listen.\n",
 };
 
 /* The server lies beside the tool where both were built, and in libexec where they are installed.
@@ -50,7 +52,7 @@ static int execute_server(const struct options *options)
                  places[i]);
         execl(server, "lockfs-web", tool, options->mount, options->listen, (char *)NULL);
     }
-    print_message("cannot start the server of the page, %s: %s", server, strerror(errno));
+    print_message("cannot start the web server %s: %s", server, strerror(errno));
     return EXIT_UNAVAILABLE;
 }
 
@@ -64,7 +66,7 @@ int web_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (optind < argc) {
-        print_message("unexpected argument '%s'; --mount names the mount", argv[optind]);
+        print_message("unexpected argument '%s'; use --mount to choose a mount", argv[optind]);
         return usage_error(argv[0]);
     }
     if (mount_path_choose(options.mount, &failure) != 0)

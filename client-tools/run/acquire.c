@@ -21,8 +21,10 @@
 #include "fs/os/compat.h"
 #include "timeouts.h"
 
-static const char no_answer[] = "no answer: " NO_ANSWER_CAUSES " (lockfs doctor tells)";
-static const char busy[] = "not reached in time: lockfsd answers, but other calls were ahead";
+static const char no_answer[] =
+    "no answer from the cluster (possible causes: " NO_ANSWER_CAUSES "); run 'lockfs doctor'";
+static const char busy[] =
+    "timed out because lockfsd is busy with other requests; try again, or allow more time";
 
 /* A shorter --timeout shortens ANSWER_MS, though not so far that a busy machine looks like a daemon
  * that hangs. */
@@ -39,10 +41,9 @@ static const char busy[] = "not reached in time: lockfsd answers, but other call
 
 static int warn_of_doubt(const struct acquisition *acquisition)
 {
-    print_message(
-        "%s: the lock may have been taken all the same: see 'lockfs status', and use 'lockfs "
-        "unlock' if it has",
-        acquisition->options.lock);
+    print_message("%s: the lock may have been taken anyway; check with 'lockfs status', and "
+                  "release it with 'lockfs unlock'",
+                  acquisition->options.lock);
     return EXIT_UNAVAILABLE;
 }
 
@@ -202,12 +203,13 @@ static void warn_of_sleep(struct acquisition *acquisition, enum once_per_reason 
     if (decision->reason == before)
         return;
     if (verbose && decision->reason == REASON_OUTAGE)
-        print_message("%s; it is tried again", failure->text);
+        print_message("%s; retrying", failure->text);
     else if (verbose && decision->reason == REASON_PAUSE)
-        print_message("%s: attempt %u of %u begins in %s, here unless another machine takes it",
-                      acquisition->options.lock, acquisition->job->state.attempt,
-                      acquisition->job->state.rules.attempts,
-                      display_duration(decision->sleep_ms + 500).text);
+        print_message(
+            "%s: attempt %u of %u begins in %s, on this node unless another one starts it first",
+            acquisition->options.lock, acquisition->job->state.attempt,
+            acquisition->job->state.rules.attempts,
+            display_duration(decision->sleep_ms + 500).text);
     /* A lockfile stays for ever if its holder has ended. */
     else if (decision->reason != REASON_NONE &&
              (verbose || acquisition->job->report.facts.holder == HOLDER_LOCKFILE))
@@ -308,7 +310,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
             return code;
         }
         if (options->verbose && strcmp(told, failure.text) != 0)
-            print_message("%s; it is tried again", failure.text);
+            print_message("%s; retrying", failure.text);
         strcpy(told, failure.text);
         /* A lockfile has the name, and stays for ever if its holder has ended. */
         if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
@@ -450,7 +452,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     acquisition->awaited = 0;
     int error = keeper_start(&acquisition->keeper, &request);
     if (error != 0)
-        return fail(ret_failure, EXIT_SYSTEM, "cannot make a process: %s", strerror(-error));
+        return fail(ret_failure, EXIT_SYSTEM, "cannot start a process: %s", strerror(-error));
     fail_for_lateness(acquisition, TIMEOUTS_NO_ANSWER, ret_failure);
 
     if (next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
@@ -485,7 +487,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         if (message.failure.code != 0)
             failure_print(&message.failure);
         if (options->wait_ms > 0)
-            fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: not acquired in time",
+            fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: timed out waiting for the lock",
                  awaited_path(acquisition));
         if (options->verbose || (options->wait_ms != WAIT_NOT && acquisition->job == NULL))
             acquisition->report_ms = now_ms() + REPORT_FIRST_MS;
@@ -559,10 +561,11 @@ static int fail_to_open(const struct acquisition *acquisition, const char *path,
     if (was_lockfile(&acquisition->lock_path, path, error))
         return fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
     if (error != EACCES)
-        return fail(ret_failure, EXIT_NO_LOCK, "%s: this %s cannot be locked: name a file", path,
+        return fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: this %s cannot be locked; give the path of a file", path,
                     error == EISDIR ? "directory" : "symbolic link");
     return fail(ret_failure, EXIT_NO_PERMISSION,
-                "%s: permission denied: you need %s, which its owner can give by chmod",
+                "%s: permission denied: you need %s, which its owner can grant with chmod",
                 acquisition->options.lock,
                 access(path, F_OK) == 0 ? "read permission on the file"
                                         : "write permission on the lock's directory");
@@ -575,7 +578,7 @@ static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failu
     char host[HOST_NAME_MAX + 1] = "host";
 
     if (lock_path->file[0] != '\0' && acquisition->options.name != NULL)
-        return fail(ret_failure, EXIT_USAGE, "--name is for a lock that is a directory, not for %s",
+        return fail(ret_failure, EXIT_USAGE, "--name needs a lock directory, and %s is not one",
                     acquisition->options.lock);
     if (lock_path->file[0] != '\0') {
         strcpy(host, "");
@@ -590,7 +593,7 @@ static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failu
     }
     if (lock_path_is_reserved(lock_path))
         return fail(ret_failure, acquisition->options.name != NULL ? EXIT_USAGE : EXIT_NO_LOCK,
-                    "%s: the name '%s' is reserved, see lockfs(5)", acquisition->options.lock,
+                    "%s: the name '%s' is reserved; choose another name", acquisition->options.lock,
                     lock_path->file);
     if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", acquisition->options.lock,

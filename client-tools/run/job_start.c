@@ -7,7 +7,7 @@
 
 #include "client-tools/base/display.h"
 
-#define BY_HAND_ADVICE "'lockfs run --by-hand' runs it all the same"
+#define BY_HAND_ADVICE "use 'lockfs run --by-hand' to run it anyway"
 
 static struct moment now(void)
 {
@@ -43,10 +43,10 @@ void job_start_explain_period(const struct job_start *job, const struct options 
         (options->verbose || job->report.facts.period.end <= options->schedule.started))
         print_message("%s: this run counts for %s", options->lock, job->report.period_words);
     if (job->report.is_due_in_other_time_zone && job->state.period.end == 0)
-        print_message(
-            "%s: '%s' is due now in this machine's time zone, but not in the job's, so this start "
-            "counts for %s. Give all machines one zone, and name it by --time-zone",
-            options->lock, options->schedule.period.expression, job->report.period_words);
+        print_message("%s: '%s' is due now in this machine's time zone, but not in the job's, so "
+                      "this run counts for %s. Use the same --time-zone on all nodes, and set "
+                      "their clocks to that zone",
+                      options->lock, options->schedule.period.expression, job->report.period_words);
 }
 
 bool job_start_may_queue(const struct job_start *job)
@@ -80,10 +80,10 @@ void job_start_note_failure(struct job_start *job, const struct options *options
 
     job->status = is_ambiguous ? EXIT_NOT_DONE : status;
     if (is_ambiguous)
-        print_message("%s: the command has failed with status %d, which is reported as %d",
+        print_message("%s: the command failed with status %d, which is reported as %d",
                       options->lock, status, job->status);
     else if (options->verbose)
-        print_message("%s: attempt %u has failed with status %d", options->lock, job->state.attempt,
+        print_message("%s: attempt %u failed with status %d", options->lock, job->state.attempt,
                       status);
 }
 
@@ -112,17 +112,15 @@ static void warn_of_other_job(const char *path, const struct job_report *job,
     const char *outcome = is_done ? "has succeeded in this period" : "is running";
 
     if (reason == REASON_OTHER_LENGTH)
-        print_message(
-            "%s: not run: what runs once per %s %s; if that is another job, give each a lock of "
-            "its own",
-            path, job->recorded_length, outcome);
+        print_message("%s: not run: a job that runs once per %s %s under this lock; if that is a "
+                      "different job, give each its own lock",
+                      path, job->recorded_length, outcome);
     else
-        print_message(
-            "%s: not run: a command with other arguments or another name%s%s%s %s. Give each job "
-            "a lock of its own%s; if both are one job, give them the same --label",
-            path, job->done_by[0] != '\0' ? ", '" : "", job->done_by,
-            job->done_by[0] != '\0' ? "'," : "", outcome,
-            job->shares_directory ? " (all names in this directory are one lock)" : "");
+        print_message("%s: not run: a different command%s%s%s %s under this lock. Give each job "
+                      "its own lock%s; if both are the same job, give them the same --label",
+                      path, job->done_by[0] != '\0' ? ", '" : "", job->done_by,
+                      job->done_by[0] != '\0' ? "'," : "", outcome,
+                      job->shares_directory ? " (all names in this directory are one lock)" : "");
 }
 
 static void print_why_not(const char *path, const struct job_report *job,
@@ -132,56 +130,54 @@ static void print_why_not(const char *path, const struct job_report *job,
 
     switch (reason) {
     case REASON_DONE:
-        print_message("%s: done already for %s", path, period);
+        print_message("%s: not run: already done for %s", path, period);
         break;
     case REASON_RUNNING:
-        print_message("%s: the job is running elsewhere", path);
+        print_message("%s: not run: the job is running elsewhere", path);
         break;
     case REASON_SUPERSEDED:
-        print_message("%s: %s is over, and the job has been started for a later one", path, period);
+        print_message("%s: not run: %s is over, and the job has been started for a later one", path,
+                      period);
         break;
     case REASON_FROZEN:
-        print_message("%s: not run: the job is paused by 'lockfs lock'", path);
+        print_message("%s: not run: the job is paused by a manual lock; 'lockfs status' shows who "
+                      "took it, and 'lockfs unlock' resumes the job",
+                      path);
         break;
     case REASON_OTHER_JOB:
     case REASON_OTHER_LENGTH:
         warn_of_other_job(path, job, reason);
         break;
     case REASON_DONE_EARLY:
-        print_message(
-            "%s: not run: %s is recorded as done, but a clock was wrong, so that run may have "
-            "come too early ('lockfs jobs' shows its machine, and --forget lets the job run "
-            "again)",
-            path, period);
+        print_message("%s: not run: %s is recorded as done, but a clock was wrong, so that run may "
+                      "have come too early; check it with 'lockfs jobs', and use --forget there to "
+                      "let the job run again",
+                      path, period);
         break;
     case REASON_USED_UP:
-        print_message(
-            "%s: not run: the attempts for %s are used up (--attempts %u), and none has succeeded "
-            "('lockfs jobs' tells how they ended; " BY_HAND_ADVICE ")",
-            path, period, start->rules.attempts);
+        print_message("%s: not run: all attempts have failed for %s (--attempts %u); see 'lockfs "
+                      "jobs' for how they ended, and " BY_HAND_ADVICE,
+                      path, period, start->rules.attempts);
         break;
     case REASON_BROKEN:
-        print_message("%s: not run: the run for %s was ended by 'lockfs break' (" BY_HAND_ADVICE
-                      ")",
+        print_message("%s: not run: the run for %s was ended by 'lockfs break'; " BY_HAND_ADVICE,
                       path, period);
         break;
     case REASON_PAUSE:
         print_message(
-            "%s: not run: an attempt has failed less than %s ago (--pause), and this start may "
-            "not wait so long",
+            "%s: not run: the last attempt failed less than %s ago (--pause), and this run cannot "
+            "wait that long",
             path, display_duration(once_per_pause_ms(start->rules.pause_ms, start->period)).text);
         break;
     case REASON_HELD:
-        print_message(
-            "%s: not run: the lock is held, but not by a run of this job ('lockfs status' tells "
-            "who has it)",
-            path);
+        print_message("%s: not run: the lock is held, but not by a run of this job; 'lockfs "
+                      "status' shows the holder",
+                      path);
         break;
     case REASON_TOO_LATE:
-        print_message(
-            "%s: not run: %s was over before the lock was free or the cluster answered ('lockfs "
-            "status' tells who has the lock)",
-            path, period);
+        print_message("%s: not run: %s was over before the lock was free or the cluster answered; "
+                      "'lockfs status' shows the holder",
+                      path, period);
         break;
     case REASON_NONE:
     case REASON_OUTAGE:

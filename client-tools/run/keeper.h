@@ -70,7 +70,9 @@ struct also_locks {
     size_t count;
 };
 
-#define KEEPER_HELD_BY_LOCKFILE "held by a lockfile, for which only --retry-every waits"
+#define KEEPER_HELD_BY_LOCKFILE                                                                    \
+    "a lockfile is in the way; use --retry-every to wait for it, or 'lockfs status' to see who "   \
+    "created it"
 
 /* The messages of the keeper. Each comment begins with the members of keeper_message that are set.
  * KEEPER_DONE, USED_UP, FAILED, ENDLESS, REPLACED, RENEWED and UNSURE are the last before the

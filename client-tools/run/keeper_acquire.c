@@ -78,7 +78,8 @@ static int check_slots(const struct keeper_request *request, const struct lock_p
             return 0;
         if (now_ms() >= end_ms || strcmp(limit, "1") != 0)
             return fail(ret_failure, EXIT_USAGE,
-                        "%s: it has %s slots, and not %llu ('lockfs set' changes the limit)",
+                        "%s: --slots differs from the lock's limit, which is %s, not %llu; use "
+                        "that value, or change the limit with 'lockfs set'",
                         request->path, limit, (unsigned long long)request->slots);
         nanosleep(&pause, NULL);
     }
@@ -140,9 +141,8 @@ static int find_lock(struct watch *watch, const struct keeper_request *request,
         code = find_trusted(watch, request, ret_failure);
     }
     if (code == 0 && (lock_path->file[0] != '\0' || lock_path->unlimited))
-        code = fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: --slots needs a lock that is a directory of its own%s", request->path,
-                    lock_path->file[0] != '\0' ? ", but a file has this name" : "");
+        code = fail(ret_failure, EXIT_NO_LOCK, "%s: --slots needs a lock directory%s",
+                    request->path, lock_path->file[0] != '\0' ? ", but a file has this name" : "");
     return code != 0 ? code : check_slots(request, lock_path, ret_failure);
 }
 
@@ -164,7 +164,8 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
     struct keeper_message message = {.news = KEEPER_FAILED};
 
     if (error == EWOULDBLOCK)
-        keeper__refuse(watch, EXIT_NOT_ACQUIRED, "%s: held by somebody else", path);
+        keeper__refuse(watch, EXIT_NOT_ACQUIRED,
+                       "%s: held by someone else; 'lockfs status' shows the holder", path);
     if (fail_by_errno(&message.failure, path, error) == EXIT_NOT_ACQUIRED)
         schedule_report(&watch->schedule, LOCK_REFUSED, &message.job, &message.failure);
     exit_with(watch, &message);
@@ -260,17 +261,16 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
     if (ttl_ms == 0 || ioctl(watch->lock, LOCKFS_IOC_TTL, &ttl_ms) == 0)
         return;
     if (errno == EINVAL)
-        keeper__refuse(
-            watch, EXIT_USAGE,
-            "--ttl: that is shorter than ten election timeouts of this cluster, which are 5s by "
-            "default");
+        keeper__refuse(watch, EXIT_USAGE,
+                       "--ttl is too short: it must be at least ten election timeouts, which is 5s "
+                       "by default");
     if (errno == EACCES)
         keeper__refuse(watch, EXIT_NO_PERMISSION, "%s: --ttl needs write permission on the file",
                        request->path);
     if (errno == EPERM)
         keeper__refuse(
             watch, EXIT_NO_PERMISSION,
-            "%s: --ttl cannot replace the TTL that is set for %s ('lockfs set' changes it)",
+            "%s: --ttl cannot override the TTL that is set for %s; change that with 'lockfs set'",
             request->path, watch->lock_path.directory);
     keeper__fail_to_lock(watch, request->path, errno);
 }
@@ -304,9 +304,10 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
         fail_to_acquire(watch, request->path, errno);
     if (request->slots == 0 || slot <= request->slots)
         return slot;
-    keeper__refuse(watch, EXIT_USAGE,
-                   "%s: not run: its limit was raised above --slots %llu meanwhile", request->path,
-                   (unsigned long long)request->slots);
+    keeper__refuse(
+        watch, EXIT_USAGE,
+        "%s: not run: the lock's limit was raised above --slots %llu while this command waited",
+        request->path, (unsigned long long)request->slots);
 }
 
 /* Sends a message with the job's record. Exits if that cannot be read, since only the record tells
@@ -528,10 +529,9 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
     if (request->options->renewal != RENEWAL_NEVER || claim.token != 0)
         renew_manual(watch);
     if (request->options->renewal == RENEWAL_ONLY)
-        keeper__refuse(
-            watch, EXIT_LOST,
-            "%s: not renewed: '%s' does not hold it%s ('lockfs log' tells what has happened)",
-            request->path, claim.holder, claim.token != 0 ? " with this token" : "");
+        keeper__refuse(watch, EXIT_LOST,
+                       "%s: not renewed: '%s' does not hold it%s; 'lockfs log' shows what happened",
+                       request->path, claim.holder, claim.token != 0 ? " with this token" : "");
     if ((request->flock_operation & LOCK_NB) == 0)
         wait_for_manual(watch, request);
     else

@@ -129,13 +129,15 @@ static const struct member *find_same(const struct member *member)
     char limit[32];
 
     if (member->identity.device != members->identity.device)
-        refuse(members, member, "are on different lockfs, but --also needs one: nest two runs");
+        refuse(members, member,
+               "are on different lockfs mounts, so --also cannot take both; nest two 'lockfs run' "
+               "commands instead");
     for (const struct member *earlier = members; earlier < member; earlier++) {
         if (earlier->same != NULL || !is_same(&earlier->identity, &member->identity))
             continue;
         if (!lock_path->unlimited &&
             (setting_read(lock_path, "limit", limit, sizeof limit) != 0 || strcmp(limit, "1") != 0))
-            refuse(earlier, member, "are one lock, of which a run takes only one slot");
+            refuse(earlier, member, "are the same lock, and a run can take only one of its slots");
         return earlier;
     }
     return NULL;

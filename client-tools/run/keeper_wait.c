@@ -14,7 +14,7 @@
 
 /* A script that ends by starting its successor in the background is gone before this is said. */
 #define REPORT_AFTER_CHECKS 10
-#define NESTING_WAITS       "waiting for a caller of this command to release it"
+#define NESTING_WAITS       "waiting for a process that started this command to release the lock"
 
 struct wait {
     const struct watch *watch;

@@ -28,8 +28,9 @@ static _Noreturn void execute(const struct launch *launch)
     execvp(command[0], command);
     const int error = errno;
     const bool may_be_lock = command[1] != NULL && strcmp(command[1], "--") == 0;
-    print_message("%s: %s%s", command[0], strerror(error),
-                  may_be_lock ? " (it was taken for the command; a second lock needs --also)" : "");
+    print_message(
+        "%s: %s%s", command[0], strerror(error),
+        may_be_lock ? " (it was treated as the command; to take a second lock, use --also)" : "");
     _exit(error == ENOENT ? EXIT_NO_COMMAND : EXIT_CANNOT_EXECUTE);
 }
 

@@ -103,7 +103,7 @@ static bool take_on_loss(const char *option, const char *value, void *target)
     else if (strcmp(value, "stop") == 0)
         options->on_loss = ON_LOSS_STOP;
     else
-        return option_refuse(option, value, "is neither pause nor stop");
+        return option_refuse(option, value, "must be pause or stop");
     return true;
 }
 
@@ -137,7 +137,7 @@ static bool take_slots(const char *option, const char *value, void *target)
     struct options *options = target;
 
     return (parse_number(value, &options->slots) && options->slots > 0) ||
-           option_refuse(option, value, "is not a number from 1 on");
+           option_refuse(option, value, "is not a positive number");
 }
 
 static bool take_retry_every(const char *option, const char *value, void *target)
@@ -168,7 +168,7 @@ static bool take_name(const char *option, const char *value, void *target)
 
     options->name = value;
     return (value[0] != '\0' && strchr(value, '/') == NULL && strlen(value) <= NAME_MAX) ||
-           option_refuse(option, value, "is no name for a file");
+           option_refuse(option, value, "is not a valid file name");
 }
 
 static bool take_also(const char *option, const char *value, void *target)
@@ -176,7 +176,7 @@ static bool take_also(const char *option, const char *value, void *target)
     struct also_locks *also = &((struct options *)target)->also;
 
     if (also->count == KEEPER_ALSO_MAX) {
-        print_message("%s may be given %d times at most", option, KEEPER_ALSO_MAX);
+        print_message("%s may be given at most %d times", option, KEEPER_ALSO_MAX);
         return false;
     }
     also->paths[also->count++] = value;
@@ -185,55 +185,55 @@ static bool take_also(const char *option, const char *value, void *target)
 
 static const struct option_row option_rows[] = {
     {"try", 'n', NULL, "exit with 75 if the lock is held, instead of waiting", .take = take_try,
-     .heading = "Getting the lock:"},
-    {"timeout", 'w', "TIME", "the same, after waiting for so long, such as 10s",
+     .heading = "Taking the lock:"},
+    {"timeout", 'w', "TIME", "wait at most TIME, such as 10s, then exit with 75",
      SETS_DURATION(struct options, wait_ms)},
-    {NULL, 'E', "STATUS", "exit with STATUS instead of 75 or 80", .take = take_held_code},
-    {"retry-every", 0, "TIME", "wait also for a lockfile, or for lockfsd to answer",
+    {NULL, 'E', "STATUS", "exit with STATUS for 75 (held) and 80 (paused job)",
+     .take = take_held_code},
+    {"retry-every", 0, "TIME", "retry during an outage, or if a lockfile is in the way",
      .take = take_retry_every},
-    {"shared", 's', NULL, "share the lock with others that do the same",
+    {"shared", 's', NULL, "take a shared lock instead of an exclusive one",
      SETS_FLAG(struct options, shared)},
-    {"slots", 0, "N", "let N run at a time, each with a number of its own", .take = take_slots},
-    {"also", 0, "LOCK", "hold this lock too: all of them, or none", .take = take_also},
-    {"any-owner", 0, NULL, "use LOCK although it belongs to another ordinary user",
+    {"slots", 0, "N", "allow N holders at a time, each with a slot number", .take = take_slots},
+    {"also", 0, "LOCK", "take this lock too; either all are taken or none", .take = take_also},
+    {"any-owner", 0, NULL, "use LOCK even if another ordinary user owns it",
      SETS_FLAG(struct options, any_owner)},
-    {"verbose", 0, NULL, "say why it waits or does not run, as on a terminal",
+    {"verbose", 0, NULL, "explain waits and skipped runs (default on a terminal)",
      SETS_FLAG(struct options, verbose)},
 
-    {"max-time", 0, "TIME", "end COMMAND and all that it has started after so long",
-     .take = take_max_time, .heading = "Holding it:"},
-    {"grace", 0, "TIME", "from SIGTERM to SIGKILL (default 10s; less at a loss)",
+    {"max-time", 0, "TIME", "stop COMMAND and its descendants after TIME", .take = take_max_time,
+     .heading = "While the lock is held:"},
+    {"grace", 0, "TIME", "SIGTERM to SIGKILL (default 10s; less if lock is lost)",
      SETS_DURATION(struct options, grace_ms)},
     {"on-loss", 0, "ACTION", "in an outage: pause (default), or stop with SIGTERM",
      .take = take_on_loss, .choices = "pause|stop"},
-    {"wait-all", 0, NULL, "hold the lock for COMMAND's background processes, too",
+    {"wait-all", 0, NULL, "keep the lock until background processes exit, too",
      SETS_FLAG(struct options, wait_all)},
-    {"ttl", 0, "TIME", "if this machine dies, the lock is free after so long", .take = take_ttl},
-    {"label", 0, "TEXT", "what others see instead of the program's name", .take = take_label},
+    {"ttl", 0, "TIME", "how long the lock stays held if this node goes down", .take = take_ttl},
+    {"label", 0, "TEXT", "the name that others see (default: the program's)", .take = take_label},
     {"reason", 0, "TEXT", "tell others why the lock is held", .take = take_reason},
-    {"name", 0, "NAME", "the file that is created in a directory LOCK", .take = take_name},
+    {"name", 0, "NAME", "the file to create if LOCK is a lock directory", .take = take_name},
 
     {"once-per", 0, "PERIOD", "succeed once per hour, day, week, 15m, '0 3 * * 1-5'",
      .take = take_period, .choices = "minute|hour|day|week|month",
-     .heading = "Jobs, which cron starts ('lockfs jobs' shows them, 'lockfs lock' pauses one):"},
-    {"time-zone", 0, "ZONE", "the zone of the periods, such as Europe/Berlin",
+     .heading = "Cron jobs (list them with 'lockfs jobs', pause one with 'lockfs lock'):"},
+    {"time-zone", 0, "ZONE", "the time zone of the periods, such as Europe/Berlin",
      .take = take_time_zone},
-    {"attempts", 0, "N", "N tries in a period (default 2), also in this process",
-     .take = take_attempts},
+    {"attempts", 0, "N", "try up to N times in each period (default 2)", .take = take_attempts},
     {"pause", 0, "TIME", "the time between attempts (default 1m for a day)",
      SETS_DURATION(struct options, schedule.pause_ms)},
-    {"by-hand", 0, NULL, "catch up now, unless the job is done for this period",
+    {"by-hand", 0, NULL, "run now, unless the job is done for this period",
      SETS_FLAG(struct options, schedule.is_by_hand)},
     {"record", 0, NULL, "record this run for 'lockfs jobs', without a period",
      SETS_FLAG(struct options, schedule.records)},
 
-    {"standby", 0, NULL, "stand by for the lock, and tell systemd so",
+    {"standby", 0, NULL, "wait as a standby, and report the state to systemd",
      SETS_FLAG(struct options, standby),
-     .heading = "Services (lockfs(7) has the lines for a unit):"},
-    {"check", 0, "SCRIPT", "end COMMAND if SCRIPT fails 3 times in a row", .take = take_check},
+     .heading = "Services (see \"A service with standbys\" in the lockfs guide):"},
+    {"check", 0, "SCRIPT", "stop COMMAND if SCRIPT fails 3 times in a row", .take = take_check},
     {"check-every", 0, "TIME", "the interval and time limit of checks (default 10s)",
      .take = take_check_every},
-    {"start-up", 0, "TIME", "checks may fail for so long at first (default 90s)",
+    {"start-up", 0, "TIME", "ignore failed checks for TIME at first (default 90s)",
      SETS_DURATION(struct options, check.start_up_ms)},
 
     /* The rest are the spellings of flock(1). */
@@ -250,18 +250,18 @@ static const struct option_row option_rows[] = {
 const struct syntax run_syntax = {
     .usage = "Usage: lockfs run [options] LOCK -- COMMAND [ARGUMENT...]\n"
              "       lockfs run [options] LOCK -c 'SHELL COMMAND'\n"
-             "Waits for LOCK, runs COMMAND, and ends it if the lock is lost. See lockfs(1).\n"
-             "A daily job, with the very same line in the crontab of every machine:\n"
+             "Wait for LOCK, and run COMMAND while holding it. Stop COMMAND if LOCK is lost.\n"
+             "Example: to run a job once a day, put this line in the crontab of every node:\n"
              "  0 3 * * *  lockfs run --once-per day /locks/nightly.lock -- ./nightly.sh\n",
     .options = option_rows,
-    .notes = "COMMAND gets LOCKFS_LOCK, and LOCKFS_TOKEN, which grows with each holder. With\n"
+    .notes = "COMMAND gets LOCKFS_LOCK and the fencing token LOCKFS_TOKEN. In addition:\n"
              "  --slots     LOCKFS_SLOT, from 1 to N\n"
              "  --also      LOCKFS_LOCK_1, LOCKFS_TOKEN_1, and so on\n"
              "  --once-per  LOCKFS_ATTEMPT; LOCKFS_DUE and LOCKFS_LAST_SUCCESS in Unix seconds\n"
              "Exit status: that of COMMAND (128 + N if signal N ended it), or\n"
-             "  64 wrong usage   71 out of resources            79 --check has failed\n"
+             "  64 usage error   71 out of resources            79 --check failed\n"
              "  66 no such lock  75 lock held, or job done      80 job paused\n"
-             "  69 no lockfs     76 job not done in its period  124 --max-time has passed\n"
+             "  69 unavailable   76 job not done in its period  124 --max-time exceeded\n"
              "  70 lock lost     77 permission denied           126, 127 COMMAND cannot be run\n",
     .options_come_first = true,
 };
@@ -284,20 +284,20 @@ bool run_options_take(const char *option, const char *value, struct options *opt
 const char *run_options_clash(const struct options *options)
 {
     if (options->retry_ms > 0 && options->wait_ms == WAIT_NOT)
-        return "--retry-every and --try do not go together: try --timeout";
+        return "--retry-every cannot be combined with --try; use --timeout instead";
     if (!options->schedule.has_period &&
         (options->schedule.attempts > 0 || options->schedule.time_zone != NULL ||
          options->schedule.pause_ms != PAUSE_NOT_GIVEN))
-        return "--attempts, --pause and --time-zone are for --once-per, which is missing";
+        return "--attempts, --pause and --time-zone need --once-per";
     if (options->schedule.has_period && (options->slots > 1 || options->shared))
-        return "with --once-per only one runs at a time: no --slots, no --shared";
+        return "--once-per cannot be combined with --slots or --shared";
     if (options->standby && (options->wait_ms == WAIT_NOT || options->schedule.has_period))
-        return "--standby is for a service that waits for its turn: no --try, no --once-per";
+        return "--standby cannot be combined with --try or --once-per";
     if (options->check.command == NULL && options->check.every_ms != TIME_NOT_GIVEN)
-        return "--check-every is for --check, which is missing";
+        return "--check-every needs --check";
     if (options->check.command == NULL && !options->standby &&
         options->check.start_up_ms != TIME_NOT_GIVEN)
-        return "--start-up is for --check or --standby, which are missing";
+        return "--start-up needs --check or --standby";
     return NULL;
 }
 
@@ -342,7 +342,7 @@ static void warn_of_missing_quotes(const struct options *options, int words_left
 
     if (seconds > 0 && seconds < 60 && words_left > CRONTAB_FIELDS - 2 &&
         options->lock[strspn(options->lock, "0123456789*,-/")] == '\0')
-        print_message("the fields of a crontab need quotes, as in --once-per '0 3 * * 1-5'");
+        print_message("a crontab schedule needs quotes, as in --once-per '0 3 * * 1-5'");
 }
 
 static bool is_shell_option(const char *word)
@@ -396,7 +396,7 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
     } else if (optind < argc && strcmp(argv[optind], "--") == 0) {
         optind++;
     } else if (optind < argc && argv[optind][0] == '-') {
-        print_message("options stand before the lock, and '--' before the command: '%s'",
+        print_message("unexpected '%s': put options before the lock, and '--' before the command",
                       argv[optind]);
         return usage_error(argv[0]);
     }

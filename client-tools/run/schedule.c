@@ -119,14 +119,14 @@ static int choose_time_zone(struct schedule *schedule, const struct record *reco
                  is_remembered ? record->time_zone : request->time_zone);
     else if (!time_zone_of_machine("/etc", time_zone, sizeof record->time_zone))
         return fail(ret_failure, EXIT_UNAVAILABLE,
-                    "%s: neither TZ nor /etc/localtime tells the time zone: give --time-zone",
+                    "%s: cannot find the time zone in TZ or /etc/localtime; give --time-zone",
                     schedule->path);
     if (time_zone_use(time_zone) ||
         (is_remembered && period_ignores_time_zone(&schedule->period) && time_zone_use("UTC")))
         return 0;
     return fail(ret_failure, EXIT_UNAVAILABLE,
-                "%s: the time zone of %s is '%s', which is not known here: install tzdata, or give "
-                "--time-zone on all machines",
+                "%s: the time zone of %s is '%s', which is not known here; install tzdata, or give "
+                "--time-zone on all nodes",
                 schedule->path, is_remembered ? "the job" : "this machine", time_zone);
 }
 
@@ -300,8 +300,8 @@ static int refuse_users_job(const struct schedule *schedule, const struct record
     if (read_record(&shared, &record) != 0 || record.owner == 0)
         return 0;
     return fail(ret_failure, EXIT_NO_PERMISSION,
-                "%s: not run: this is a job of the user %s: run it as that user, or give "
-                "--any-owner so that root's run counts for it",
+                "%s: not run: this job belongs to the user %s; run it as that user, or pass "
+                "--any-owner to make root's run count for it",
                 schedule->path, user_name(record.owner));
 }
 
@@ -341,17 +341,18 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
     schedule->period = request->period;
     if (request->takes_period && !period_parse(record.period, &schedule->period))
         return fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: you have no job with a period under this lock: run it as the user whose "
-                    "crontab has it, and give its --once-per if it has never run",
+                    "%s: you have no periodic job under this lock; run it as the user whose "
+                    "crontab starts it, and add its --once-per if it has never run",
                     schedule->path);
     if (choose_time_zone(schedule, &record, ret_failure) != 0)
         return ret_failure->code;
     run->due = due_time(schedule, &record);
     const struct interval period = period_around(&schedule->period, (time_t)run->due);
     if (period.end == PERIOD_NEVER)
-        return fail(ret_failure, EXIT_USAGE,
-                    "%s: '%s' is never due, since summer time in %s always skips its hour",
-                    schedule->path, schedule->period.expression, run->zone);
+        return fail(
+            ret_failure, EXIT_USAGE,
+            "%s: '%s' is never due, because daylight saving time in %s always skips that hour",
+            schedule->path, schedule->period.expression, run->zone);
     run->period_begin = period.begin;
     run->period_end = period.end;
     run->attempts = request->attempts;
@@ -376,27 +377,26 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
     case ETIME:
         fail(ret_failure, EXIT_NOT_DONE,
              "%s: not run: the voters do not confirm the date, or the cluster no longer knows "
-             "whether %s was done; is this machine's clock right?",
+             "whether %s was done; check this machine's clock",
              path, period_words(schedule));
         if (cluster_date_may_be_unknown(schedule->lock_path))
             ret_failure->error = ETIMEDOUT;
         break;
     case EXDEV:
         fail(ret_failure, EXIT_UNAVAILABLE,
-             "%s: the job has another time zone than %s, which cannot be read: give --time-zone",
-             path, schedule->run.zone);
+             "%s: the job's time zone is not %s, and cannot be read; give --time-zone", path,
+             schedule->run.zone);
         break;
     case EPERM:
-        fail(
-            ret_failure, EXIT_NO_PERMISSION,
-            "%s: the job's record belongs to another user, or to a learner that may not change "
-            "it: remove it by 'lockfs jobs --forget', or share it by 'lockfs create --group' or by "
-            "--any-owner on both sides",
-            path);
+        fail(ret_failure, EXIT_NO_PERMISSION,
+             "%s: the job's record belongs to another user, or this learner may not change it; "
+             "remove it with 'lockfs jobs --forget', or share it with 'lockfs create --group' or "
+             "with --any-owner for both users",
+             path);
         break;
     case EMLINK:
         fail(ret_failure, EXIT_NO_LOCK,
-             "%s: not run: the file has a hard link, so it is not clear which job this is: remove "
+             "%s: not run: the file has a hard link, so it is not clear which job this is; remove "
              "one of its names",
              path);
         break;
@@ -407,8 +407,8 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
     case ENOSPC:
     case EDQUOT:
         fail(ret_failure, EXIT_UNAVAILABLE,
-             "%s: not run: there is no room to record it ('lockfs jobs --forget' removes old "
-             "jobs, and 'lockfs top' tells of full disks)",
+             "%s: not run: there is no room to record the run; remove old jobs with 'lockfs jobs "
+             "--forget', and check 'lockfs top' for full disks",
              path);
         break;
     default:

@@ -40,11 +40,11 @@ static int check_owner(const struct walk *walk, const char *path, uid_t owner,
 {
     if (is_trusted(walk, owner))
         return 0;
-    return fail(
-        ret_failure, EXIT_NO_PERMISSION,
-        "%s belongs to the user %s, who could let the command run twice or never: remove it, "
-        "let root share the name by 'lockfs create --group', or accept that by --any-owner",
-        path, user_name(owner));
+    return fail(ret_failure, EXIT_NO_PERMISSION,
+                "%s belongs to the user %s, who could make the command run twice or not at all; "
+                "run it as that user, remove the lock, have root share it with 'lockfs create "
+                "--group', or pass --any-owner",
+                path, user_name(owner));
 }
 
 /* Puts the target of the link at the end of `done` before the rest. Returns 0 or an errno. */
@@ -195,8 +195,8 @@ static int check_single_slot(const struct walk *walk, const struct lock_path *lo
     if (strcmp(limit, "1") == 0)
         return 0;
     return fail(ret_failure, EXIT_NO_PERMISSION,
-                "%s belongs to the user %s, and has %s slots: set its limit to 1 to freeze it, or "
-                "take one slot by --any-owner",
+                "%s belongs to the user %s, and has %s slots; set its limit to 1 to block all of "
+                "them, or pass --any-owner to take one slot",
                 lock_path->directory, user_name(status.st_uid), limit);
 }
 

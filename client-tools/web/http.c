@@ -244,9 +244,8 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
     (void)version;
     (void)upload;
     if (name == NULL)
-        return send_once(
-            connection, MHD_HTTP_FORBIDDEN,
-            sentence_response("Open the whole address that 'lockfs web' has printed.\n"));
+        return send_once(connection, MHD_HTTP_FORBIDDEN,
+                         sentence_response("Open the full URL that 'lockfs web' printed.\n"));
     if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
         return send_once(connection, MHD_HTTP_METHOD_NOT_ALLOWED,
                          with_header(sentence_response("Only GET and HEAD are served.\n"),

@@ -27,7 +27,7 @@ static int announce(int listener, const char *secret)
     if (getsockname(listener, (struct sockaddr *)&bound, &len) != 0 ||
         getnameinfo((struct sockaddr *)&bound, len, address.host, sizeof address.host, port,
                     sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
-        print_message("cannot find out where the page is served");
+        print_message("cannot determine the listening address");
         return EXIT_SYSTEM;
     }
     address.port = (uint16_t)strtoul(port, NULL, 10);
@@ -36,7 +36,7 @@ static int announce(int listener, const char *secret)
         gethostname(address.host, sizeof address.host - 1);
     peer_address_format(&address, text);
     if (!is_loopback)
-        print_message("nothing is encrypted: whoever can watch the network can read the page");
+        print_message("nothing is encrypted: anyone who can watch the network can read the page");
     else if (getenv("SSH_CONNECTION") != NULL)
         print_message("to open the page on your own machine, connect with: ssh -L %s:%s ...", port,
                       text);
@@ -83,7 +83,7 @@ int main(int argc, char *argv[])
     char message[600];
 
     if (argc != 4) {
-        print_message("this program is a part of 'lockfs web'");
+        print_message("this program is started by 'lockfs web'; run that instead");
         return usage_error("lockfs web");
     }
     const int listener =
@@ -96,7 +96,7 @@ int main(int argc, char *argv[])
     const int children = watch_children();
     /* A working directory in the mount would keep that busy. */
     if (children < 0 || chdir("/") != 0 || !http_start(&http, listener, &sources)) {
-        print_message("cannot start the server of the page: %s", strerror(errno));
+        print_message("cannot start the web server: %s", strerror(errno));
         return EXIT_SYSTEM;
     }
     const int code = announce(listener, http.secret);

@@ -54,7 +54,7 @@ def test_backup(cluster, directory):
     t.ok("backup_age_s" in one.state(), "the status on another node has the age of the backup")
 
     cluster.isolate_from_reads(three)
-    t.ok("no majority" in backup(three, path), "a backup fails on a node that is cut off")
+    t.ok("no quorum" in backup(three, path), "a backup fails on a node that is cut off")
     t.same((read(path), os.listdir(directory)), (lines, ["backup"]), "a failed backup leaves the last one unchanged")
     cluster.heal()
     cluster.wait_ready(three)

@@ -39,7 +39,7 @@ def short_ttl(cluster, one, two):
     t.same((result.returncode, one.cat("short", "holders")), (0, ""),
            "under a short TTL break waits until the claim and its delay have ended")
     t.ok("up to 6 s" in result.stderr, "break says how long it waits: " + result.stderr.strip())
-    t.ok("the wait is over" in result.stderr, "break says that it has succeeded after the wait")
+    t.ok("the lock is now broken" in result.stderr, "break says that it has succeeded after the wait")
     t.same(c.held(holder, fd), "ESTALE", "the holder that was cut off knows of its loss")
     cluster.heal()
     cluster.wait_ready(two)

@@ -201,7 +201,7 @@ def alerts(world):
 
 def screen(world):
     def without_ids(text):
-        return re.sub(r"(pid|token) \d+", r"\1 N", text)
+        return re.sub(r"(PID|token) \d+", r"\1 N", text)
 
     shown = re.search(r"```console\n(.*?)```", t.cat(t.REPOSITORY + "/examples/monitoring/README.md"), re.S)[1]
     printed = "".join("$ lockfs %s\n%s" % (words, report(world.machines[0], words))

@@ -109,7 +109,7 @@ def of_a_cluster():
         finds_on(node, where, r"^clocks +FAULT +the date of %s is more than" % one.name)
     code, said = one.eye().code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day", "--time-zone", "UTC",
                                             one.path("job"), "true"])
-    t.same((code, "the clock of this machine, %s, is" % one.name in said), (76, True), "lockfs run names the wrong clock")
+    t.same((code, "the clock of this node, %s, is" % one.name in said), (76, True), "lockfs run names the wrong clock")
     t.ok(t.wait_until(lambda: "the clock of node %s is" % one.name in leader.log()), "the log names the wrong clock")
     set_clock(one, 0)
 

@@ -255,7 +255,7 @@ def check_lockfile_break(node, other):
     t.ok(f.become("ended", job), "a break kills the job of a signed lockfile")
     t.ok(t.comes_true(lambda: not other.ls("files")), "the other lockfiles of the killed job go too")
     log = other.eye().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout
-    t.ok("its job was killed" in log, "lockfs log says why those have gone")
+    t.ok("its processes were killed" in log, "lockfs log says why those have gone")
 
 
 def check_dispatcher(node, other):

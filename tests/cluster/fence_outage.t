@@ -53,7 +53,7 @@ def check_outages(cluster):
         t.ok(t.outcome(agents[1].finish) != "EINTR", "%d s: the pause interrupts no call on the mount" % outage_s)
         t.same([read() for read in tokens], before, "%d s: the tokens stay" % outage_s)
         cluster.wait_ready()
-    t.ok("no majority" in t.cat(monitored.notes + ".errors"), "a monitor is told that the cluster does not answer")
+    t.ok("no quorum" in t.cat(monitored.notes + ".errors"), "a monitor is told that the cluster does not answer")
     t.ok(jobs[0].is_reported("resumed"), "the journal names the resumed process and its lock")
     return [job for job in jobs if ".lock" in job.name]
 

@@ -127,15 +127,15 @@ def no_majority(cluster):
                "down: " + ", ".join(other.name for other in dead)),
          "top says that there is no majority, who is down, and what to do")
     result = job.finish()
-    t.ok(result.returncode == 70 and "no majority" in result.stderr and "lockfs doctor tells" in result.stderr,
+    t.ok(result.returncode == 70 and "no quorum" in result.stderr and "lockfs doctor" in result.stderr,
          "run ends its command, and says where to look: " + result.stderr.strip())
     job.kill()
     for options in ("-n", "-w 3s"):
         code, said = run(node, options, node.path("free"), "true")
-        t.ok(code == 69 and "no majority" in said,
+        t.ok(code == 69 and "no quorum" in said,
              "run %s without a majority exits with 69, and says why: %s" % (options, said))
     code, said = run(node, "--verbose", "-w 2s", node.path("held"), "true")
-    t.ok(code in (69, 75) and "no majority" in said, "run on a held lock names the missing majority: " + said)
+    t.ok(code in (69, 75) and "no quorum" in said, "run on a held lock names the missing majority: " + said)
     patient = node.agent()
     patient.begin("shell", "%s run --retry-every 500ms %s -- echo ran" % (LOCKFS, node.path("patient")))
     t.ok(not patient.ready(1), "run --retry-every waits without a majority")
@@ -187,7 +187,7 @@ def run_and_top():
 
 
 def status(node):
-    code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "status", node.mount])
+    code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "status", "--verbose", node.mount])
     return code, dict(line.split(None, 1) for line in said.splitlines())
 
 

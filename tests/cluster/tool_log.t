@@ -70,10 +70,10 @@ def stale(cluster, two):
     cluster.isolate(two)
     t.wait_until(lambda: t.outcome(lambda: two.state()["state"]) == "stalled")
     result = log(two, two.path("db"))
-    t.same((result.returncode, "BROKEN" in result.stdout, "no majority" in result.stderr),
+    t.same((result.returncode, "BROKEN" in result.stdout, "no quorum" in result.stderr),
            (69, True, True), "without a majority the log is shown, and said to be stale")
     result = sh(two, "lockfs jobs --mount " + two.mount)
-    t.same((result.returncode, "no majority" in result.stderr), (69, True),
+    t.same((result.returncode, "no quorum" in result.stderr), (69, True),
            "without a majority lockfs jobs exits with 69, and says why")
     cluster.heal()
 
@@ -97,8 +97,8 @@ def reach():
     os.mkdir(t.base() + "/.lockfs")
     t.put(t.base() + "/.lockfs/history", "kind=begin plain=%d notable=%d\n" % (20 * 86400000, 10 * 86400000)
           + "kind=event seq=9 time=%d event=mkdir path=/a\n" % (30 * 86400000), t.PLAIN)
-    plain = "lockfs: the history has all grants and releases only since 1970-01-21 00:00:00 UTC\n"
-    notable = "lockfs: the history has all losses, breaks and changes only since 1970-01-11 00:00:00 UTC\n"
+    plain = "lockfs: the history of grants and releases is complete only since 1970-01-21 00:00:00 UTC\n"
+    notable = "lockfs: the history of losses, breaks and changes is complete only since 1970-01-11 00:00:00 UTC\n"
     for since, told in (("1970-01-05", plain + notable), ("1970-01-15", plain), ("1970-01-25", "")):
         result = lockfs("log", "--mount", t.base(), "--since", since, env=dict(os.environ, TZ="UTC0"))
         t.same((result.returncode, "created" in result.stdout, result.stderr), (0, True, told),
@@ -157,7 +157,7 @@ def other_clusters():
     for follower in followers:
         t.wait_until(lambda: t.cat(follower.out).endswith("\n") and "/newest" in t.cat(follower.out))
         events = [json.loads(line)["event"] for line in t.cat(follower.out).splitlines()]
-        t.same((events.count("restored"), t.cat(follower.err).count("another history")), (1, 2),
+        t.same((events.count("restored"), t.cat(follower.err).count("history was replaced")), (1, 2),
                "user %d is told of each new history, and not of an event that has become hidden" % follower.uid)
         follower.process.terminate()
         follower.process.wait()

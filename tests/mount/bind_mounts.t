@@ -37,7 +37,7 @@ def through_binds(node, app, whole):
     says(["run", "--once-per", "week", app + "/job", "echo", "ran"], "ran", when)
     for cwd, where in (("/", when), (app, "in a bound directory")):
         for command, text in (("member", "voter"), ("jobs", "files/app/job"), ("log", "files/app/job"),
-                              ("ls", "files/app/held"), ("status", "leader"), ("top", "held")):
+                              ("ls", "files/app/held"), ("status", "1 voter"), ("top", "held")):
             says([command], text, where, cwd=cwd)
         says(["doctor"], "one voter", where, (1, 69), cwd=cwd)
     for words in (["jobs", app + "/job"], ["log", app + "/job"], ["jobs", "--mount", app],
@@ -71,16 +71,16 @@ def only_a_part(node, app, whole):
     says(["run", "--try", app + "/held", "true"], "", when, (75,), hidden)
     for words in (["member"], ["jobs"], ["log", app + "/job"], ["ls"], ["status", app + "/held"],
                   ["wait", app + "/held"], ["check", app + "/held", "1"], ["break", app + "/held"]):
-        says(words, "only a part", when, (69,), hidden)
+        says(words, "only part of this lockfs", when, (69,), hidden)
 
 
 def two_daemons(app):
     other = t.Node().start()
-    says(["member"], "2 lockfs are mounted", "with two daemons", (64,))
+    says(["member"], "2 lockfs filesystems are mounted", "with two daemons", (64,))
     says(["jobs"], "files/app/job", "with two daemons, in a bound directory", cwd=app)
     says(["jobs", "--mount", other.mount, app + "/job"], "not on the lockfs", "with two daemons", (64,))
     other.pause()
-    says(["member"], "2 lockfs are mounted", "while one of two daemons hangs", (64,))
+    says(["member"], "2 lockfs filesystems are mounted", "while one of two daemons hangs", (64,))
     other.resume()
     must("mount", "-t", "tmpfs", "cover", other.mount)
     says(["member"], "voter", "while one of two mounts is covered")

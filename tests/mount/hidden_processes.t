@@ -109,7 +109,7 @@ def forecast(node):
     holder.flock_file(node.path("shown.lock"), t.EXCLUSIVE)
     holder.dumpable(0)
     said = t.run([*VIEWS["hidepid=2"], t.for_all_users(t.BUILD + "/lockfs"), "status", node.path("shown.lock")]).stdout
-    t.ok("/proc hides" in said and "has ended" not in said, "status says that a holder is hidden, not that it is gone")
+    t.ok("/proc hides" in said and "has exited" not in said, "status says that a holder is hidden, not that it is gone")
     holder.kill()
 
 
@@ -151,7 +151,7 @@ def the_daemon():
     t.wait_until(lambda: is_free(node.path("other.lock")))
 
     def has_ended():
-        return "has ended" in t.run([t.BUILD + "/lockfs", "status", path]).stdout
+        return "has exited" in t.run([t.BUILD + "/lockfs", "status", path]).stdout
     t.ok(not t.comes_true(has_ended, 0.5), "a new server does not take the hidden holder of a lockfile for ended")
     holder.stdin.close()
     t.ok(t.comes_true(has_ended), "the server notices when the hidden holder does end")

@@ -89,7 +89,7 @@ def expression(node):
          "the job remembers a long expression")
     t.same(run("2020-06-15 04:00:00", "0 3 * * 1-5"), (75, ""), "another spelling is the same schedule")
     t.ok(weekdays in run("2020-06-15 04:00:00", "0 3 * * *")[1], "another schedule on the same lock is reported")
-    says(Machine().run("--once-per", "30", "3", "*", "*", "*", node.path("bare.lock"), "--", "true"), 69, "need quotes",
+    says(Machine().run("--once-per", "30", "3", "*", "*", "*", node.path("bare.lock"), "--", "true"), 69, "needs quotes",
          "an expression without quotes gets a hint")
     says(run(NOON, "0 24 * * *"), 64, "in the hour, '24'", "a wrong expression is refused with its field")
     says(Machine(zone="Europe/Berlin").run("--once-per", "* 2 25-31 3 */7", node.path("never.lock"), "true"), 64,
@@ -106,7 +106,7 @@ def once(node):
         t.same(ends(node, name), ["exit 1", "exit 0"], name + ": both runs are recorded")
     job = (*DAY, node.path("file.lock"))
     holder = t.flock_file(job[-1], t.EXCLUSIVE)
-    says(machine.run("--verbose", "-E", "0", *job, *SECOND), 0, "done already",
+    says(machine.run("--verbose", "-E", "0", *job, *SECOND), 0, "already done",
          "the name is a file for flock, and a job that is done does not wait for it")
     os.close(holder)
     os.unlink(job[-1])
@@ -169,7 +169,7 @@ def unreadable_record(node):
     finish(first, "0")
     says(finish(second), 69, "record cannot be read",
          "a start that has waited does not take another job for its own if it cannot read the record")
-    says(machine_that_reads(1).run(*job, "true"), 76, "other arguments", "one read of the record tells that a job is done")
+    says(machine_that_reads(1).run(*job, "true"), 76, "a different command", "one read of the record tells that a job is done")
 
 
 def early(node):
@@ -182,7 +182,7 @@ def attempts(node):
     job = (*DAY, node.path("failing"))
     crowd = sorted(map(finish, [machine.start(*job, "false") for _ in range(4)]))
     t.same((crowd[0][0], crowd[2][0], ends(node, "failing")), (1, 76, ["exit 1"] * 2), "a failing job gets two attempts")
-    says(crowd[-1], 76, "used up", "later runs say that the attempts are used up")
+    says(crowd[-1], 76, "all attempts have failed", "later runs say that the attempts are used up")
     t.same(machine.run("-E", "0", *job, "true")[0], 76, "-E does not hide that the attempts are used up")
     t.same(machine.run(*DAY, "--attempts", "3", job[-1], "true"), (0, ""), "--attempts 3 gives a failed job another attempt")
 
@@ -305,7 +305,7 @@ def operators(node):
     t.same((finish(first)[0], ends(node, "broken")), (70, ["lock_lost"]), "a broken run is not repeated on its machine")
     t.same(machine.run("--by-hand", lock, "true"), (0, ""), "--by-hand runs a broken job, in the period of its record")
     t.same(machine.run(*DAY, lock, *hold), (75, ""), "a run by hand counts for its period, and is not taken for another job")
-    says(machine.run("--by-hand", lock, "true"), 75, "done already", "--by-hand says that the period is done")
+    says(machine.run("--by-hand", lock, "true"), 75, "already done", "--by-hand says that the period is done")
     says(machine.run("--by-hand", node.path("unknown"), "true"), 66, "--once-per", "--by-hand needs a period for a new job")
 
     show = ("-c", "echo ${LOCKFS_LAST_SUCCESS-none}")
@@ -355,7 +355,7 @@ def outages(_):
     says(machine.run("--try", *job, "true"), 69, "not running", "--try does not wait for a daemon")
     waiter = machine.start("--verbose", *DAY, node.path("down"), "echo", "ran")
     typo = machine.start("--verbose", *DAY, node.path("typo", "down"), "true")
-    t.ok(all("tried again" in run.stdout.readline() for run in (waiter, typo)), "a start waits while no daemon runs")
+    t.ok(all("retrying" in run.stdout.readline() for run in (waiter, typo)), "a start waits while no daemon runs")
     node.start()
     t.same(finish(waiter), (0, "ran\n"), "the job runs when the daemon is back")
     t.same(finish(typo)[0], 66, "a path that was mistyped fails when the daemon is back")
@@ -384,7 +384,7 @@ def outage_at_each_call(node):
                 break
             calls += 1
             # With 70, the call came after the grant, and each attempt has lost its lock.
-            if "tried again" not in said and start.returncode not in (0, 70):
+            if "retrying" not in said and start.returncode not in (0, 70):
                 wrong.append((call, number, start.returncode, said))
     t.same((calls > 4, wrong), (True, []), "a start goes on whichever of its calls finds the daemon gone")
 

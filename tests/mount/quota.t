@@ -89,8 +89,8 @@ def control_files(node, root, other):
     works(node, other, "another user")
     t.fails("ENOLCK", "another read of a control file beyond the user's share", greedy.cat, path)
     said = greedy.shell("'%s' status '%s'" % (t.for_all_users(t.BUILD + "/lockfs"), node.mount))
-    t.same((said.returncode, "share" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
-           "lockfs status names the user's share, and does not refer to itself")
+    t.same((said.returncode, "quota" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
+           "lockfs status names the user's quota, and does not refer to itself")
     line = "user %d has %d open control files" % (GREEDY, share(CONTROL_READERS))
     t.same(node.says(line) and node.log().count(line), 1, "the log reports the user's control files once a minute")
     greedy.kill()

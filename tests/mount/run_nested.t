@@ -6,7 +6,7 @@ import os
 
 import lockfs_test as t
 
-ENDLESS = "held by a caller of this command"
+ENDLESS = "already held by a process that started this command"
 USER = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 # In these scripts, X and Y stand for locks of their own. Each has its exit status.
 REFUSED = {
@@ -81,7 +81,7 @@ def test():
     tried, told = run_all(["$L run X -- $L run --try X true",
                            "$L run X -c '$L run X true 2>$D/X & until test -s $D/X; do sleep 0.1; done; cat $D/X'"], "c", "")
     t.same((tried.returncode, tried.stderr), (75, ""), "a nested run with --try exits silently with 75")
-    t.ok("waiting for a caller of this command" in told.stdout, "a run in the background says that it waits for its caller")
+    t.ok("waiting for a process that started this command" in told.stdout, "a run in the background says that it waits for its caller")
 
 
 t.main(test)

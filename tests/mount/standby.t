@@ -117,7 +117,7 @@ def failover(node):
         unit.process.send_signal(signal.SIGHUP)
     t.ok(first.has_noted("HUP") and lives(first.pid_of("worker")), "SIGHUP reaches only the main process of a service")
     t.same(first.stop(), -signal.SIGTERM, "a stop of a service is clean")
-    t.ok(first.tells("STATUS=stopping, then releases"), "a service that is told to stop reports that")
+    t.ok(first.tells("STATUS=stopping, then releasing"), "a service that is told to stop reports that")
     t.ok(not lives(first.pid_of("detached")) and "left" not in first.log(), "a stop ends all processes of a service")
     t.ok(second.has_noted("own"), "a standby outlasts SIGHUP, takes over, and hands sockets and watchdog to its command")
     t.ok(second.tells("WATCHDOG_USEC=5000000"), "the watchdog is turned on again after --start-up")
@@ -199,9 +199,9 @@ def checks(node):
     t.put(sick.path + ".sick", "", t.PLAIN)
     t.same((sick.wait(), after.wait()), (79, 0), "a sick service is ended before the lock is free, with the status 79")
     t.same(sick.told(), [], "a run without --standby reports no status")
-    t.ok(sick.notes().count("failed") >= 3 and "failed 3 times in a row; the last check had the status 7" in sick.log(),
+    t.ok(sick.notes().count("failed") >= 3 and "failed 3 times in a row; the last check exited with status 7" in sick.log(),
          "three failed checks make a service sick, and the message says so")
-    t.same((hanging.wait(), "took too long" in hanging.log()), (79, True),
+    t.same((hanging.wait(), "the last check timed out" in hanging.log()), (79, True),
            "checks that hang make a service sick, even if it then exits with 0")
     t.ok(not lives(hanging.pid_of("left")), "what a check has started is killed")
     t.same((ending.wait(), ending.log()), (3, ""), "a check that is under way is no process of the command")

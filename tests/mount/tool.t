@@ -119,7 +119,7 @@ def dead(node):
     node.kill()
     for when in ("has died", "was restarted"):
         result = lockfs("token", str(fd), pass_fds=[fd])
-        t.same((result.returncode, "claim is lost" in result.stderr, "not running" in result.stderr),
+        t.same((result.returncode, "lock was lost" in result.stderr, "not running" in result.stderr),
                (70, True, False), "token of a descriptor whose daemon %s: 70" % when)
         if when == "has died":
             node.start()
@@ -156,14 +156,18 @@ def pairs(text):
 
 
 def status(node):
+    summary = ["mount", "locking", "nodes", "held", "waiting", "jobs"]
     result = lockfs("status", node.mount)
+    t.same((result.returncode, list(pairs(result.stdout)), pairs(result.stdout)["locking"]), (0, summary, "works"),
+           "lockfs status shows only the summary")
+    result = lockfs("status", "--verbose", node.mount)
     t.same((result.returncode, pairs(result.stdout)["mount"], pairs(result.stdout)["state"]),
-           (0, node.mount, "serving"), "lockfs status shows the mount and the state of a node")
+           (0, node.mount, "serving"), "lockfs status --verbose shows the mount and the state of a node")
     shown = json.loads(lockfs("status", "--json", node.mount).stdout)
     t.same((shown["mount"], shown["state"], type(shown["term"])), (node.mount, "serving", int),
            "lockfs status --json shows the mount and the state of a node")
-    t.same(list(pairs(result.stdout)), ["mount", "locking", "machines", "held", "waiting", "jobs", *list(shown)[1:]],
-           "lockfs status has a summary, and then the same keys as its JSON")
+    t.same(list(pairs(result.stdout)), [*summary, *list(shown)[1:]],
+           "lockfs status --verbose has the summary, and then the same keys as its JSON")
 
     lock = node.path("shown")
     os.mkdir(lock)
@@ -303,7 +307,7 @@ def create(node):
     for setting, says in (("--ttl=4", "5s to 1h"), ("--delay=86401", "0 to 1d"),
                           ("--limit=1048577", "1 to 1048576"), ("--release=later", "never")):
         result = lockfs("create", setting, node.path("refused"))
-        t.ok(says in result.stderr and "waited" not in result.stderr,
+        t.ok(says in result.stderr and "number of holders" not in result.stderr,
              "create %s names the valid values: %s" % (setting, result.stderr.strip()))
     for setting in (("--limit", "x"), ("--limit", "0"), ("--ttl", "0"), ("--release", "later"),
                     ("--delay", "-1"), ("--delay", "1" * 70)):
@@ -365,7 +369,7 @@ def release(node):
     fd, fb = a.flock_file(lock + "/x", t.SHARED), b.flock_file(lock + "/x", t.SHARED)
     for path in (lock, lock + "/x"):
         result = lockfs("release", "--force", "--token", "999999", path)
-        t.same((result.returncode, "999999" in result.stderr, "nothing" in result.stderr),
+        t.same((result.returncode, "999999" in result.stderr, "not held" in result.stderr),
                (66, True, False), "release --token of another token exits with 66, and does not call the lock free")
     t.same(code("release", "--force", "--token", str(a.token_of(fd)), lock), 0, "release --force --token succeeds")
     t.fails("ESTALE", "the ioctl for the token after release --token", a.token_of, fd)
@@ -389,7 +393,7 @@ def release(node):
     started = t.time.monotonic()
     t.same(process.wait(30), 70, "a run whose lock is released by force exits with 70, whatever its command returned")
     t.ok(t.time.monotonic() - started < 2 * t.SLOW, "a run whose lock is released by force ends at once")
-    t.ok(lock + ": the claim was lost" in process.communicate()[1], "a run says which lock it has lost")
+    t.ok(lock + ": the lock was lost" in process.communicate()[1], "a run says which lock it has lost")
     for agent in (a, b, nobody):
         agent.kill()
 
@@ -458,7 +462,7 @@ def ls(_):
     t.same([line[0] for line in lines if line[1] == "free, but exists as a directory"],
            ["/db", "/odd\\012name", "/private"],
            "ls marks the free locks")
-    t.ok("process %d " % a.pid in lines[0][1] and lines[0][1].endswith(", 1 waiting"),
+    t.ok("PID %d " % a.pid in lines[0][1] and lines[0][1].endswith(", 1 waiting"),
          "ls names the holder, and counts the waiters")
     t.same(lockfs("ls", node.path("db")).stdout.splitlines(),
            [line for line in result.stdout.splitlines() if "/db" in line], "ls of a lock lists only what is below it")
@@ -488,29 +492,29 @@ def ended_holder(node):
     pid = int(result.stdout)
     t.wait_until(lambda: t.cat("/proc/%d/comm" % pid).startswith("odd"))
     said = lockfs("status", path).stdout
-    t.ok("has ended; the file is open in odd? (%d)" % pid in said,
+    t.ok("has exited; the file is open in odd? (%d)" % pid in said,
          "status names the process that keeps an ended holder's lock")
     holder = json.loads(lockfs("status", "--json", path).stdout)["holders"][0]
     t.same((holder["ended"], holder["open_in"]), (True, ["odd? (%d)" % pid]),
            "status --json names the process that keeps an ended holder's lock")
-    t.ok(", which has ended; another may have its descriptor)" in lockfs("ls", path).stdout,
+    t.ok(", which has exited; another process may have inherited the lock)" in lockfs("ls", path).stdout,
          "ls marks a holder that has ended, and says why its lock can still be in use")
     t.ok(json.loads(lockfs("ls", "--json", path).stdout)[0]["holders"][0].get("ended"),
          "ls --json marks a holder that has ended")
-    t.ok("ended: flock" in lockfs("top", "--mount", node.mount).stdout, "top marks a holder that has ended")
+    t.ok("exited: flock" in lockfs("top", "--mount", node.mount).stdout, "top marks a holder that has ended")
     said = lockfs("run", "-n", "--verbose", path, "true").stderr
-    t.ok(", which has ended;" in said and "lockfs status tells" in said,
+    t.ok(", which has exited;" in said and "'lockfs status' shows" in said,
          "run --verbose marks a holder that has ended: " + said.strip())
     nobody = t.Agent(uid=65534)
     said = nobody.shell("'%s' status '%s'" % (t.for_all_users(LOCKFS), path)).stdout
-    t.ok("has ended; root can see who has the file open" in said,
+    t.ok("has exited; root can see who has the file open" in said,
          "status tells an ordinary user that root can see who has the file open")
     nobody.kill()
     os.kill(pid, 9)
-    t.ok(t.comes_true(lambda: "has ended" not in lockfs("status", path).stdout),
+    t.ok(t.comes_true(lambda: "has exited" not in lockfs("status", path).stdout),
          "status shows no ended holder once the last process is killed")
     result = lockfs("ls", "/nope")
-    t.same((result.returncode, result.stderr), (69, "lockfs: /nope: there is no such file or directory\n"),
+    t.same((result.returncode, result.stderr), (69, "lockfs: /nope: no such file or directory\n"),
            "ls of a missing path exits with 69, and says so")
 
 
@@ -525,7 +529,7 @@ def living_holder(node):
             ("with hidepid", "unshare --mount sh -c 'mount -t proc -o hidepid=2 proc /proc && "
                              "setpriv --reuid 65534 --regid 65534 --clear-groups %s'")):
         said = t.shell(script % ("%s status %s" % (t.for_all_users(LOCKFS), path))).stdout
-        t.ok(" %d " % holder.pid in said and "has ended" not in said,
+        t.ok(" %d " % holder.pid in said and "has exited" not in said,
              "status does not call a living holder ended, run " + name)
     holder.kill()
 
@@ -576,16 +580,16 @@ def ended_lockfiles(node):
         name = os.path.basename(path) + ": "
         holder = t.Agent()
         holder.put(path, "%d\n" % holder.pid, t.CLAIM)
-        t.same(("ended" in lockfs("ls", path).stdout, path in lockfs("doctor", node.mount).stdout,
+        t.same(("exited" in lockfs("ls", path).stdout, path in lockfs("doctor", node.mount).stdout,
                 lockfs("run", "-n", path, "true").stderr), (False, False, ""),
                name + "ls, doctor and run do not complain of a living holder")
-        words = "process %d on node %s, which has ended)" % (holder.pid, t.status(node)["node"])
+        words = "PID %d on node %s, which has exited)" % (holder.pid, t.status(node)["node"])
         holder.kill()
         t.ok(t.comes_true(lambda: words in lockfs("ls", path).stdout), name + "ls says that the holder has ended")
         t.same(json.loads(lockfs("ls", "--json", path).stdout)[0]["holders"][0].get("ended"), True,
                name + "ls --json says that the holder has ended")
-        t.ok("has ended; lockfs break" in lockfs("status", path).stdout, name + "status gives the remedy")
-        t.ok(" ended lockfile: " in lockfs("top", "--mount", node.mount).stdout, name + "top marks the lockfile")
+        t.ok("remove the lockfile with 'lockfs break'" in lockfs("status", path).stdout, name + "status gives the remedy")
+        t.ok(" exited lockfile: " in lockfs("top", "--mount", node.mount).stdout, name + "top marks the lockfile")
         for options in ([], ["-n"], ["--verbose", "-n"]):
             result = lockfs("run", *options, path, "true")
             t.same((result.returncode, words in result.stderr, "lockfs break" in result.stderr), (75, True, True),
@@ -602,7 +606,7 @@ def ended_lockfiles(node):
         t.same(code("break", path), 0, name + "break removes the lockfile")
         t.same((waiter.wait(60 * t.SLOW), t.cat(messages).count("\n")), (0, 1),
                name + "run --retry-every runs its command after one message")
-        t.ok("remove it by lockfs break" in lockfs("status", path).stdout,
+        t.ok("remove it with 'lockfs break'" in lockfs("status", path).stdout,
              name + "status advises break for the file that run has left, since rm may hit a new holder")
         os.unlink(path)
     nobody.kill()
@@ -627,10 +631,10 @@ def ordinary_names(node):
     for name, kind in (("files/folder", "directory"), ("files/folder/link", "symbolic link"),
                        ("link", "symbolic link"), ("data", "file")):
         path = node.path(name)
-        t.same(lockfs("ls", path).stdout, "%s: free, but exists as a %s made on node %s\n" % (path, kind, maker),
+        t.same(lockfs("ls", path).stdout, "%s: free, but exists as a %s created on node %s\n" % (path, kind, maker),
                "ls shows kind and maker of " + name)
         shown = pairs(lockfs("status", path).stdout.split("\n\n")[0])
-        t.same((shown["exists"], shown["maker"]), ("as a " + kind, maker), "status shows kind and maker of " + name)
+        t.same((shown["exists"], shown["creator"]), ("as a " + kind, maker), "status shows kind and creator of " + name)
         t.same((code("break", path), os.path.lexists(path)), (66, True), "break leaves " + name)
         t.same(code("run", "-n", path, "true"), 0 if kind == "file" else 66,
                "run -n locks only a file, and refuses other kinds " + name)
@@ -648,7 +652,7 @@ def ordinary_names(node):
     for args in (("status", path), ("check", path, "1"), ("run", path, "true"),
                  ("release", "--force", path)):
         result = lockfs(*args)
-        t.same((result.returncode, "tells of the node" in result.stderr), (66, True),
+        t.same((result.returncode, "holds the control files" in result.stderr), (66, True),
                ".lockfs is no lock: lockfs %s: 66" % args[0])
 
 

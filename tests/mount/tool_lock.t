@@ -68,7 +68,7 @@ def life(node, path, *options):
            ("manual", None, me, WHY, True), name + "status --json has holder, reason and the seconds left")
     for command in ("ls", "status"):
         says(lockfs(command, path), 0, (me, WHY, " left"), name + command + " shows by whom, why and how long")
-    says(lockfs("top", "--mount", node.mount), 0, ("by hand", me), name + "top shows by whom")
+    says(lockfs("top", "--mount", node.mount), 0, ("manual", me), name + "top shows by whom")
     says(lockfs("run", "--try", path, "true"), 75, (me, WHY), name + "run --try says by whom and why, also in a script")
     says(lockfs("wait", "-w", "0", path), 75, (me, WHY), name + "wait says by whom and why, also in a script")
     says(lock(path, "--try", "--holder", "other"), 75, (me, WHY), name + "another holder is kept out")
@@ -99,7 +99,7 @@ def lives(node):
     says(lockfs("unlock", node.path("directory")), 1, ("free",), "unlock of a free directory exits with 1")
     t.ok(int(t.status(node)["applied_index"]) > before,
          "unlock of a free directory goes through the log, behind any lock with an unknown outcome")
-    says(lock(node.path("files", "x")), 69, ("directory for files",), "lock refuses a name below files")
+    says(lock(node.path("files", "x")), 69, ("directory of ordinary files",), "lock refuses a name below files")
     t.same(os.listdir(node.path("files")), [], "lock leaves no file below files")
     t.same(lock(node.path("short"), "--for", "200ms").returncode, 0, "lock --for 200ms succeeds")
     t.same(lockfs("wait", "-w", "30", node.path("short")).returncode, 0, "the claim ends when its time is over")
@@ -147,12 +147,12 @@ def bad_input(node):
             t.same((result.returncode, option + ":" in result.stderr, len(result.stderr) < 300), (64, True, True),
                    "lock refuses %s %r" % (option, value[:12]))
     says(lockfs("lock", path), 64, ("--reason",), "lock wants a reason")
-    says(lockfs("lock", path, "--reason", "two", "words"), 64, ("quotes",), "lock refuses a reason without quotes")
+    says(lockfs("lock", path, "--reason", "two", "words"), 64, ("quote a reason",), "lock refuses a reason without quotes")
     says(lockfs("unlock", path, "--holder", ""), 64, ("--holder",), "unlock refuses an empty holder")
     t.ok(not os.path.exists(path), "bad input makes no file")
     for command in (("lock", "--reason", "x"), ("unlock",)):
         says(lockfs(*command, t.base() + "/plain"), 69, ("not on a lockfs",), command[0] + " refuses a plain directory")
-        says(lockfs(*command, "deploy", cwd=t.base()), 69, ("whole path", "/deploy"), command[0] + " says how a bare name is completed")
+        says(lockfs(*command, "deploy", cwd=t.base()), 69, ("full path", "/deploy"), command[0] + " says how a bare name is completed")
     says(lockfs("run", "--once-per", "day", "--", "true"), 64, ("lock is missing",), "run says that it is the lock that is missing")
     says(lockfs("run", "--", "ls", "-l"), 64, ("lock is missing",), "run says so, too, if the command has an option")
     says(lockfs("run", node.path("one"), node.path("two"), "--", "true"), 127, ("--also",),

@@ -88,9 +88,9 @@ def by_status(node):
     for name, command in (("good", "true"), ("bad", "false")):
         t.run([LOCKFS, "run", "--once-per", "day", "--attempts", "1", node.path(name), command])
     t.wait_until(lambda: len(t.rows(node.path("holders"))) == len(PUBLIC + HIDDEN))
-    locking, machines, held, waiting, jobs = summary(())
-    t.same((locking, machines, held, waiting.split(",")[0], jobs),
-           ("locking works", "machines 1 voter", "held 15 (see lockfs ls)", "waiting 1",
+    locking, nodes, held, waiting, jobs = summary(())
+    t.same((locking, nodes, held, waiting.split(",")[0], jobs),
+           ("locking works", "nodes 1 voter", "held 15 (see lockfs ls)", "waiting 1",
             "jobs 1 of 2 failing or overdue (see lockfs jobs)"), "status begins with what a user asks")
     t.same(summary(USER)[2], "held 9 that you may see (see lockfs ls)", "status counts for a user what he may see")
 
@@ -200,7 +200,7 @@ def stale_answer(node, screen):
     first.close(fd)
     fd = second.flock_file(node.path("b.lock"), t.EXCLUSIVE)
     screen.type("y")
-    t.ok(screen.shows("nothing was taken away"), "top breaks nothing if the holder that it asked about has left")
+    t.ok(screen.shows("nothing was broken"), "top breaks nothing if the holder that it asked about has left")
     t.ok(isinstance(t.outcome(second.token_of, fd), int), "the next holder keeps the lock after a stale confirmation")
     os.kill(reader, signal.SIGCONT)
 
@@ -233,7 +233,7 @@ def on_terminals():
     stale_answer(node, screen)
     node.pause()
     try:
-        t.ok(screen.shows("No answer for", "lockfsd hangs"), "top reports a daemon that hangs")
+        t.ok(screen.shows("No answer for", "a hung lockfsd"), "top reports a daemon that hangs")
         screen.type("q")
         t.ok(t.comes_true(lambda: screen.lines() == []), "q ends top while the daemon hangs")
     finally:

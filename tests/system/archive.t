@@ -106,7 +106,7 @@ def what_is_missing(machine):
     machine.succeeds("a job runs once a day without time zones", "run", "--once-per", "day", "/locks/daily", *version)
     for words, text in ((("run", "--once-per", "day", "--time-zone", "Europe/Berlin", "/locks/b", *version), "tzdata"),
                         (("run", "/locks/c", "-c", "true"), "/bin/sh"),
-                        (("create", "--group", "of-ldap", "/locks/d"), "number")):
+                        (("create", "--group", "of-ldap", "/locks/d"), "GID")):
         code, said = machine.lockfs(*words)
         if not t.ok(code != 0 and text in said, "lockfs %s fails, and names %s" % (" ".join(words[:3]), text)):
             t.note(said)

@@ -97,7 +97,7 @@ static void check_wrong_expressions(void)
     is_refused("0 0 30 2 *", "never due");
     is_refused("0 0 3 * * *", "not 6: no seconds");
     is_refused("0 3 * *", "not 4");
-    is_refused("@reboot", "only @hourly");
+    is_refused("@reboot", "schedules are @hourly");
     is_refused("0", "in quotes");
     snprintf(too_long, sizeof too_long, "%0*d 3 * * *", LIMIT_EXPRESSION_BYTES - 7, 0);
     is_refused(too_long, "longer than");

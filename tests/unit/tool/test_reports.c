@@ -97,9 +97,9 @@ static void a_week(void)
     add_run(6, "end=exit code=0");
     report(false, midnight(7) - 1);
     shows("  2026-10-19  #+X..X#  2026-10-25\n", "the 25th hour belongs to the Sunday");
-    shows("signal KILL   -\n2026-10-22 to 2026-10-23: nothing ran\n2026-10-24 12:00:00 CEST",
+    shows("signal KILL  -\n2026-10-22 to 2026-10-23: nothing ran\n2026-10-24 12:00:00 CEST",
           "gaps stand between the runs");
-    shows("too long", "a run that took too long is no success, whatever its status");
+    shows("timed out", "a run that took too long is no success, whatever its status");
     report(false, midnight(7));
     shows("#+X..X#_  2026-10-26\n", "the present period is no gap");
     report(false, midnight(2));
@@ -107,7 +107,7 @@ static void a_week(void)
     report(false, midnight(1000));
     shows("......_", "a job that has ceased shows its latest periods");
     report(true, midnight(7) + 13 * HOUR);
-    shows("n    day  Oct 25 12:00 CET  web1     1m30s  ok   1d01h ago\n",
+    shows("n    day  Oct 25 12:00 CET  web1  1m30s  ok   1d01h ago\n",
           "the list has the line of a job");
     add_run(7, "end=running");
     report(false, midnight(7) + 13 * HOUR);
@@ -207,20 +207,20 @@ static void sentences(void)
 #define CALLER " by_node=b by_uid=4000000 by_pid=5 by_command=lockfs"
     static const char *const cases[][2] = {
         {"granted mode=shared reason=a\\040\\033b" HOLDER,
-         "2026-10-25 02:30:00 CEST  granted   db to cp (root on a, pid 9), shared, token 7, "
+         "2026-10-25 02:30:00 CEST  granted   db to cp (root on a, PID 9), shared, token 7, "
          "reason \"a \\033b\"\n"},
-        {"released" HOLDER, "released  db by cp (root on a, pid 9) after 1m05s, token 7\n"},
-        {"lost cause=lease" HOLDER, "after 1m05s: its machine was silent or cut off"},
+        {"released" HOLDER, "released  db by cp (root on a, PID 9) after 1m05s, token 7\n"},
+        {"lost cause=lease" HOLDER, "after 1m05s: its node was down or cut off"},
         {"revoked" HOLDER CALLER, "BROKEN    db by 4000000 on b, taken from cp"},
-        {"revoked by_node=b by_uid=0 by_pid=5 by_command=rm" HOLDER, "by rm (root on b, pid 5),"},
+        {"revoked by_node=b by_uid=0 by_pid=5 by_command=rm" HOLDER, "by rm (root on b, PID 5),"},
         {"ran end=exit code=2" HOLDER, "FAILED    db: exit 2 after 1m05s, cp (root"},
-        {"kept path=/db holder=ann value=28800000", "locked    db by hand by ann for 8h00m\n"},
+        {"kept path=/db holder=ann value=28800000", "locked    db manually by ann for 8h00m\n"},
         {"setting path=/db setting=.limit value=3 by_node=b", "set       limit=3 of db by b\n"},
         {"released cause=time_over" HOLDER,
-         "expired   db, held by cp (root on a, pid 9) for 1m05s"},
+         "expired   db, held by cp (root on a, PID 9) for 1m05s"},
         {"setting setting=ttl value=5", "set       ttl=5 of the cluster\n"},
         {"released mode=manual holder=ann" HOLDER CALLER,
-         "unlocked  db by 4000000 on b, held by ann (root on a, pid 9) for 1m05s"},
+         "unlocked  db by 4000000 on b, held by ann (root on a, PID 9) for 1m05s"},
         {"member member=10.0.0.9 value=admitted", "member    a new node, 10.0.0.9, was admitted\n"},
         {"member member=c value=left", "member    c left\n"},
         {"later x=\\033", "unknown   event=later x=\\033\n"},

@@ -246,7 +246,8 @@ static void test_trouble(void)
         top_free(&top);
     }
     read_all("holder /db - delay - - - 3 - -\n", 0, NULL);
-    tap_equal(line_of(draw(&view, NULL, 80, 24), "(delayed after a loss)"), 4, "a delay is shown");
+    tap_equal(line_of(draw(&view, NULL, 80, 24), "(in its delay after a lost holder)"), 4,
+              "a delay is shown");
     top_free(&top);
     read_all("index 1 age_ms 9000\n", 0, NULL);
     tap_ok(line_of(draw(&view, NULL, 80, 24), "9s") < 0 && lines[2].text[0] == '\0',
@@ -254,9 +255,10 @@ static void test_trouble(void)
     tap_equal(line_of(draw(&view, "no answer", 80, 24), "no answer"), 2,
               "a daemon that hangs is reported");
     set_status("serving", "-");
-    tap_equal(line_of(draw(&view, NULL, 80, 24), "elect a leader"), 2, "an election is reported");
+    tap_equal(line_of(draw(&view, NULL, 80, 24), "electing a leader"), 2,
+              "an election is reported");
     set_status("stalled", "-");
-    tap_equal(line_of(draw(&view, NULL, 80, 24), "may be 9s old"), 1,
+    tap_equal(line_of(draw(&view, NULL, 80, 24), "up to 9s old"), 1,
               "a node that is cut off warns that its data may be old");
     top_free(&top);
 }
