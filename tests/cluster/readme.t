@@ -118,7 +118,7 @@ def make(command, **variables):
 
 
 def demonstration(blocks):
-    t.ok("flock 9" in make(blocks.take("# lockfs")), "the demonstration locks a directory")
+    t.ok("web1$ set -C; exec 9>locks/backup/web1" in make(blocks.take("# lockfs")), "the demonstration locks a directory")
 
 
 def installed():
