@@ -17,6 +17,7 @@ EMBED(page_icon, "icon.svg");
 EMBED(page_main, "main.js");
 EMBED(page_feed, "feed.js");
 EMBED(page_model, "model.js");
+EMBED(page_health, "health.js");
 EMBED(page_tables, "tables.js");
 EMBED(page_timeline, "timeline.js");
 EMBED(page_elements, "elements.js");
@@ -30,6 +31,7 @@ static const struct page_file files[] = {
     {"main.js", SCRIPT, page_main},
     {"feed.js", SCRIPT, page_feed},
     {"model.js", SCRIPT, page_model},
+    {"health.js", SCRIPT, page_health},
     {"tables.js", SCRIPT, page_tables},
     {"timeline.js", SCRIPT, page_timeline},
     {"elements.js", SCRIPT, page_elements},

@@ -26,14 +26,101 @@ def hold_many(directory):
 t.ACTS.update(hold_many=hold_many)
 
 
+WELL = "All is well"
+
+# Rewrites the answers of the server in the page, for faults that are slow or impossible to cause here. Each call
+# raises the versions in "state", so that the page fetches everything again.
+FORGE = """
+    window.realFetch ??= fetch.bind(window);
+    const round = window.round = (window.round ?? 0) + 1;
+    window.fetch = async (name, options) => {
+      const response = await realFetch(name, options);
+      if (!response.ok || name.startsWith("history")) return response;
+      const value = await response.json();
+      if (name === "state") for (const source of ["status", "members", "locks", "jobs"]) value[source].version += 1e6 * round;
+      if (name === arguments[0]) { %s }
+      return new Response(JSON.stringify(value), response);
+    };"""
+FORGED = [
+    ("status", "value.state = 'disk_full'", "The disk of this node is full"),
+    ("status", "value.state = 'full'", "The disk of the leader is full"),
+    ("status", "value.state = 'future'", "its state is future"),
+    ("status", "value.leader = '-'", "no leader"),
+    ("status", "value.date = 'wrong'", "The date is wrong on node1"),
+    ("members", "value.find((member) => member.name === 'node2').state = 'disk-full'", "The disk is full on node2"),
+    ("members", "value.find((member) => member.name === 'node2').state = 'future'", "node2 is in the state future"),
+    ("members", "for (let i = 0; i < 5; i++) value.push({ name: 'n' + i, state: 'down' })", "n0, n1, n2 and 2 more are down"),
+    ("state", "value.jobs.age_ms = 60000", "Waiting for the jobs"),
+    ("state", "value.members.age_ms = 60000", "Waiting for the nodes"),
+    ("state", "value.status.age_ms = 60000", "Waiting for the status"),
+    ("state", "Object.assign(value.jobs, { has_failed: true, messages: '' })", "The jobs cannot be read"),
+]
+
+
+def complains(page, *parts):
+    return page.shows("#health", *parts) and WELL not in page.texts("#health")[0]
+
+
+def health(cluster, page):
+    """Begins and ends with a cluster in which nothing is wrong."""
+    one, two, three = cluster
+    t.ok(page.shows("header #health", WELL), "the top of the page says that all is well")
+    for source, change, text in FORGED:
+        page.evaluate(FORGE % change, source)
+        t.ok(complains(page, text), "after %s: %s, the line says: %s" % (source, change, text))
+    page.evaluate(FORGE % "", "")
+    t.ok(page.shows("#health", WELL), "all is well again when the answers are")
+    script = page.devtools("Page.addScriptToEvaluateOnNewDocument", source="""const real = fetch.bind(window);
+        window.fetch = (name, options) => (name === "jobs" ? new Promise(() => {}) : real(name, options));""")
+    page.evaluate("location.reload()")
+    t.ok(page.shows("#freshness", "live") and complains(page, "Waiting for the jobs"), "all is not well while the jobs have never arrived")
+    page.devtools("Page.removeScriptToEvaluateOnNewDocument", **script)
+    page.evaluate("location.reload()")
+
+    # A period of one second may be over before the run has its lock.
+    b.run(two, "lockfs run --record $M/fails -- false; until lockfs run --once-per 1s $M/late -- true; do sleep 0.1; done")
+    crossed = ("cd {0}; exec lockfs run $M/{1} -- "
+               "sh -c 'touch has-{1}; until [ -e has-{2} ]; do sleep 0.1; done; lockfs run $M/{2} -- true'")
+    runs = [b.start(two, crossed.format(t.base(), "x", "y")), b.start(three, crossed.format(t.base(), "y", "x"))]
+    t.ok(complains(page, "Deadlock at ", "Job fails has failed", "Job late is overdue"),
+         "the line names a deadlock, a failed job and an overdue job at once")
+    page.evaluate(FILTER, "nothing-has-this-name")
+    t.ok(complains(page, "Job fails has failed"), "the filter hides no problem from the line")
+    page.evaluate(FILTER, "")
+    for run in runs:
+        run.terminate()
+        run.wait()
+    b.run(two, "lockfs jobs --forget $M/fails; lockfs jobs --forget $M/late")
+    t.ok(page.shows("#health", WELL), "all is well again when the problems are gone")
+
+
+def standbys(cluster, page):
+    one, two, three = cluster
+    runs = [b.start(one, "exec lockfs run --label active $M/service -- sleep 600")]
+    page.shows("#locks tr", "service holds")
+    runs += [b.start(two, "exec lockfs run --standby --label reserve $M/service -- sleep 600") for _ in range(5)]
+    t.ok(page.shows("#locks .heading", "1 held, 0 waiting, 5 on standby"), "standbys are not counted as waiting")
+    rows = "#locks [data-key='/service'] "
+    t.ok(page.shows(rows + "tr", "standby", "node2 reserve") and page.shows(rows + "tr", "1 more on standby") and
+         "wait" not in page.texts(rows)[0] and not page.texts(rows + ":is(.waits, .warn, .bad)"),
+         "a standby has neither the word nor the colour of a waiter")
+    t.same(len(page.texts("#timeline [data-key='/service'] :is(.claim, .mark)")), 1, "the timeline shows the holder, and no standby")
+    t.ok(page.shows("#health", WELL), "standbys are no problem")
+    runs.append(b.start(three, "exec lockfs run --label urgent $M/service -- true"))
+    t.ok(page.shows(rows + "tr", "waits #6", "urgent") and page.shows("#locks .heading", "1 waiting, 5 on standby"),
+         "standbys do not hide a waiter behind them")
+    for run in reversed(runs):
+        run.terminate()
+        run.wait()
+
+
 def grants_and_jobs(cluster, page):
     one, two, three = cluster
-    t.ok(page.shows("#freshness", "live") and page.shows("#locks", "Nothing is held"), "the page of an idle cluster is live and empty")
-    t.ok(page.shows("#machines", "3 votes, 2 needed") and page.shows("#machines li", "node2", "voter", "zone z2"),
-         "machines appear with votes and zones")
+    t.ok(page.shows("#nodes", "3 voters, 2 needed for a quorum") and page.shows("#nodes li", "node2", "voter", "zone z2"),
+         "nodes appear with votes and zones")
     b.run(one, "lockfs create $M/db")
     b.start(three, "lockfs run --label first $M/db -- sleep 600")
-    t.ok(page.shows("#locks tr", "db holds", "node3 first root"), "a grant on another machine appears without a reload")
+    t.ok(page.shows("#locks tr", "db holds", "node3 first root"), "a grant on another node appears without a reload")
     for place, node in enumerate((two, one), 1):
         b.start(node, "lockfs run --label waiter $M/db -- sleep 600")
         t.ok(page.shows("#locks tr", "waits #%d" % place, node.name), "waiter %d appears at its place in the queue" % place)
@@ -77,7 +164,7 @@ def odd_names(one, page):
     page.press(b.ESCAPE)
     page.shows("#locks th", "db")
     page.press("/NODE3")
-    t.ok(t.comes_true(lambda: page.texts("#locks tbody th") == ["db"]), "the key / leads to the filter, which finds a machine's locks")
+    t.ok(t.comes_true(lambda: page.texts("#locks tbody th") == ["db"]), "the key / leads to the filter, which finds a node's locks")
     page.press(b.ESCAPE)
     b.run(one, "lockfs break $M/+first")
     t.ok(has_mark(page, "+first", "break"), "the timeline marks a break")
@@ -100,8 +187,29 @@ def looks(one, page):
     t.same(page.complaints(), [], "the console has no error")
 
 
+# The names in the timeline that a marker touches.
+COVERED = """
+    const markers = [...document.querySelectorAll("#timeline :is(.mark, .paused)")].map((marker) => marker.getBoundingClientRect());
+    const names = [...document.querySelectorAll("#timeline :is(.claim text, .axis text, a)")];
+    const overlap = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+    return names.filter((name) => markers.some((marker) => overlap(marker, name.getBoundingClientRect()))).map((name) => name.textContent);"""
+
+
+def markers(one, page):
+    """Runs that fail just after another holder of a pool has begun get their markers where its name is."""
+    b.run(one, "lockfs create --limit 2 $M/pool; lockfs lock $M/pool --reason long; "
+          "for _ in 1 2 3 4; do sleep 0.7; lockfs run --record $M/pool -- false; done; true")
+    page.evaluate("document.querySelector('[data-range=\"1m\"]').click()")
+    for width in 360, 920, 1280:
+        page.look(width, 900)
+        page.evaluate("return new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))")
+        t.wait_until(lambda: all(page.texts("#timeline [data-key='/pool'] " + part) for part in (".claim text", ".mark")))
+        t.same(page.evaluate(COVERED), [], "at %d pixels no marker covers a name in the timeline" % width)
+    page.evaluate("document.querySelector('[data-range=\"10m\"]').click()")
+
+
 def age_s(page):
-    found = re.search(r"This picture is (\d+)s old", page.texts("#trouble")[0])
+    found = re.search(r"last read (\d+)s ago", page.texts("#health")[0])
     return int(found[1]) if found else 0
 
 
@@ -110,16 +218,16 @@ def outages(cluster, page):
     for node in cluster:
         cluster.isolate(node)
     began = time.monotonic()
-    t.ok(page.shows("#trouble", "No majority") and t.comes_true(lambda: age_s(page) >= 5) and age_s(page) < time.monotonic() - began + 5,
-         "without a majority the page says how old its picture is")
+    t.ok(complains(page, "No quorum", "node2 and node3 are down") and t.comes_true(lambda: age_s(page) >= 5) and age_s(page) < time.monotonic() - began + 5,
+         "without a quorum the page says so, and how old its picture is")
     page.evaluate("location.reload()")
     t.ok(page.shows("#locks tr", "db holds", "node3") and page.shows("#freshness", "not current"),
-         "without a majority a reload shows the last picture, as not current")
+         "without a quorum a reload shows the last picture, as not current")
     late, address = b.serve(one)
     first_address = page.evaluate("return location.href")
     page.open(address)
-    t.ok(page.shows("#trouble", "no picture of the locks", "this node knew") and page.shows("#locks", "cannot be read") and
-         page.shows("#jobs th", "nightly"), "a server that starts without a majority shows no lock as free, and the jobs with their age")
+    t.ok(complains(page, "No quorum", "have not been read", "this node knew") and page.shows("#locks", "cannot be read") and
+         page.shows("#jobs th", "nightly"), "a server that starts without a quorum shows no lock as free, and the jobs with their age")
     late.terminate()
     page.open(first_address)
     cluster.heal()
@@ -127,14 +235,21 @@ def outages(cluster, page):
     b.start(three, "lockfs run --record $M/unwanted -- sleep 600")
     t.ok(page.shows("#jobs tr", "unwanted", "running"), "a job that has begun is shown as running")
     three.die()
-    t.ok(page.shows("#machines .unwell", "node3"), "a dead machine appears")
-    t.ok(has_mark(page, "db", "loss") and page.shows("#events tr", "lost", "db by first"), "the dead machine's loss is marked in the timeline, and listed")
+    t.ok(page.shows("#nodes .unwell", "node3", "down") and page.shows("#nodes .heading", "1 down") and
+         complains(page, "node3 is down", "still has a quorum"),
+         "a dead node is called down")
+    t.ok(has_mark(page, "db", "loss") and page.shows("#events tr", "lost", "db by first"), "the dead node's loss is marked in the timeline, and listed")
     t.ok(t.comes_true(lambda: len(set(page.evaluate(
         "return [...document.querySelectorAll(\"#timeline [data-key='/db'] .claim rect\")].map((bar) => getComputedStyle(bar).fill)"))) > 1),
         "the next holder has a bar in another colour")
     t.ok(page.shows("#locks tr", "unwanted", "expired") and page.shows("#jobs tr", "unwanted", "expired"),
-         "the dead machine's claim that nobody wants is marked as expired, and so is its job")
+         "the dead node's claim that nobody wants is marked as expired, and so is its job")
+    t.ok(complains(page, "node3 is down", "Expired claim on ", "unwanted"), "the line names the expired claim")
     b.run(one, "flock $M/unwanted true")
+    markers(one, page)
+    t.ok(not re.search(r"(?i)machine|majority|silent|away", page.evaluate(
+        "return [...document.querySelectorAll('header, #nodes, #locks, .heading')].map((part) => part.innerText) + filter.placeholder")),
+        "the page says node, quorum and down")
 
 
 def processor_s(pid):
@@ -199,15 +314,18 @@ def many_locks(one, page):
 def servers(one, page, server):
     port = page.evaluate("return location.host")
     server.terminate()
-    t.ok(page.shows("#trouble", "This picture is", "lockfs web does not answer"), "the page says that its server is gone")
+    t.ok(complains(page, "last read", "lockfs web does not answer"), "the page says that its server is gone")
     t.for_all_users(t.BUILD + "/lockfs-web")
     tool = "setpriv --reuid {0} --regid {0} --clear-groups {1}".format(NOBODY, t.for_all_users(t.BUILD + "/lockfs"))
     b.run(one, "chmod 700 $M/db")
     address = b.serve(one, tool, "--mount $M --listen " + port)[1]
-    t.ok(page.shows("#trouble", "started anew"), "the page says that its address is no longer valid")
+    t.ok(complains(page, "was restarted"), "the page says that its address is no longer valid")
     page.open(address + "#filter=db")
     t.ok(page.shows("#freshness", "live") and page.shows("footer", "rights of nobody", "are left out") and page.shows("#locks", "Nothing matches"),
          "an ordinary user's page lacks a closed lock, and says that such locks are left out")
+    one.process.terminate()
+    one.process.wait()
+    t.ok(complains(page, "lockfsd does not answer", "last read"), "the page says that the daemon is gone")
 
 
 def body():
@@ -221,6 +339,9 @@ def body():
     first, address = b.serve(one)
     page = b.Browser(one)
     page.open(address)
+    t.ok(page.shows("#freshness", "live") and page.shows("#locks", "Nothing is held"), "the page of an idle cluster is live and empty")
+    health(cluster, page)
+    standbys(cluster, page)
     grants_and_jobs(cluster, page)
     odd_names(one, page)
     looks(one, page)

@@ -109,8 +109,8 @@ export function lockLink(name) {
   return html("a", { class: "lock", href: "#" + new URLSearchParams({ lock: name }) }, name.slice(1) || "/");
 }
 
-export function machine(model, name) {
-  return html("span", { class: `machine ${model.colourOf(name)}` }, name);
+export function nodeName(model, name) {
+  return html("span", { class: `node ${model.colourOf(name)}` }, name);
 }
 
 // A section draws only its first rows, so that its cost does not grow with the cluster.

@@ -7,7 +7,7 @@ const ROUTINE = new Set(["granted", "released", "mkdir", "rmdir"]);
 
 export const byName = (a, b) => (a.name > b.name) - (a.name < b.name);
 const searchText = (...words) => words.join("\n").toLowerCase();
-const wordsOf = (claim) => searchText(claim.node, claim.user, claim.command, claim.holder, claim.reason);
+const wordsOf = (claim) => searchText(claim.node, claim.user, claim.command, claim.holder, claim.reason, claim.standby ? "standby" : "");
 
 // Returns "loss", "break", "kill", "pause", "failure" or undefined.
 function markOf(event) {
@@ -22,7 +22,7 @@ function markOf(event) {
   }
 }
 
-// The longest wait comes first. Locks without a queue follow by name, and the free ones come last.
+// The longest wait comes first. Locks with no waiters, or only standbys, follow by name, and the free ones come last.
 function locksOf(output, mount, aheadMs, grants) {
   // The tool tells whole seconds. The history is exact, if it has the grant.
   const withSince = (claim) => ({ since: grants.get(claim.token) ?? output.time - aheadMs - 1000 * (claim.seconds ?? 0), ...claim });
@@ -54,7 +54,7 @@ function tracksOf(locks, events) {
       trackOf(name).claims.push({ begin: event.since, end: event.time, who: event });
       if (event.token !== undefined) ended.add(event.token);
     }
-    // A machine reports a pause when it reaches a leader again, and `since` is when the pause ended.
+    // A node reports a pause when it reaches a leader again, and `since` is when the pause ended.
     const isOfFencing = mark === "pause" || mark === "kill";
     const time = isOfFencing ? event.since ?? event.time : event.time;
     if (mark) trackOf(name).marks.push({ mark, time, pausedMs: isOfFencing ? Number(event.value ?? 0) : 0, event });
@@ -67,7 +67,7 @@ function tracksOf(locks, events) {
   return [...tracks.values()];
 }
 
-export const isAway = (member) => member.state === "down" || member.state === "silent";
+export const isDown = (member) => member.state === "down";
 export const isWell = (member) => [null, "self", "up"].includes(member.state);
 
 function jobsOf(output) {

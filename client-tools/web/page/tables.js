@@ -1,9 +1,9 @@
-// The sections of machines, locks, jobs and events. Each function takes the `view` of main.js, and returns elements.
+// The sections of nodes, locks, jobs and events. Each function takes the `view` of main.js, and returns elements.
 
 import {
-  counted, duration, exactDuration, heading, html, lockLink, machine, moment, moreButton, note, number, quiet, tag, visible,
+  counted, duration, exactDuration, heading, html, lockLink, moment, moreButton, nodeName, note, number, quiet, tag, visible,
 } from "./elements.js";
-import { isAway, isWell } from "./model.js";
+import { isDown, isWell } from "./model.js";
 import { MARKS } from "./timeline.js";
 
 const CLAIMS_IN_A_LIST = 4;
@@ -22,47 +22,47 @@ function emptyNote(view, source, ifNone) {
   return note(view.whyUnread(source) ?? (view.selection.isAll ? ifNone : "Nothing matches."));
 }
 
-// Machines
+// Nodes
 
-function machineCard({ model }, member) {
+function nodeCard({ model }, member) {
   const facts = [member.role === "voter" ? "voter" : `${member.role}, no vote`, member.leads && "leader",
     member.zone && `zone ${member.zone}`, member.claims > 0 && counted(member.claims, "claim")];
-  const state = isAway(member) && member.silent_s ? `${member.state} ${duration(1000 * member.silent_s)}` : member.state;
+  const state = isDown(member) && member.silent_s ? `${member.state} ${duration(1000 * member.silent_s)}` : member.state;
   const title = [member.address, member.version && `version ${member.version}`, member.refusal].filter(Boolean).join(", ");
   return html("li", { "data-key": member.name, class: !isWell(member) && "unwell", title },
-    html("div", {}, machine(model, member.name), " ",
-      isWell(member) ? quiet(state === "self" ? "this machine" : state) : tag(state, "bad")),
+    html("div", {}, nodeName(model, member.name), " ",
+      isWell(member) ? quiet(state === "self" ? "this node" : state) : tag(state, "bad")),
     quiet(facts.filter(Boolean).join(" · ")));
 }
 
-export function machinesSection(view) {
+export function nodesSection(view) {
   const { members, status } = view.model;
   const voters = members.filter((member) => member.role === "voter");
-  const shown = members.slice(0, view.rows.machines);
+  const shown = members.slice(0, view.rows.nodes);
   const summary = voters.length > 0 && [
-    `${counted(voters.length, "vote")}, ${Math.floor(voters.length / 2) + 1} needed`,
-    voters.some(isAway) && `, ${voters.filter(isAway).length} away`,
+    `${counted(voters.length, "voter")}, ${Math.floor(voters.length / 2) + 1} needed for a quorum`,
+    voters.some(isDown) && `, ${voters.filter(isDown).length} down`,
     status.zone_loss === "fatal" && " · the loss of one zone would stop the cluster"];
-  return [heading("Machines", summary),
-    members.length === 0 ? note(view.whyUnread("members")) : html("ul", { class: "cards" }, shown.map((member) => machineCard(view, member))),
-    moreButton("machines", shown.length, members.length)];
+  return [heading("Nodes", summary),
+    members.length === 0 ? note(view.whyUnread("members")) : html("ul", { class: "cards" }, shown.map((member) => nodeCard(view, member))),
+    moreButton("nodes", shown.length, members.length)];
 }
 
 // Locks
 
+// `place` is the position in the queue, or 0 for a holder. A standby is meant to wait, so it is not highlighted.
 function claimCells({ model, pictureTime }, claim, place) {
   if (claim.note !== undefined) return html("td", { colspan: 5 }, claim.note);
-  const waits = place > 0;
+  const waits = place > 0 && !claim.standby;
   const age = cell(waits ? "time waits" : "time", duration(pictureTime - claim.since));
   if (claim.mode === "delay") return [cell("waits", "delayed"), age, html("td", { colspan: 3, class: "quiet" }, "after a loss")];
   return [
-    cell(waits ? "waits" : "", waits ? `waits #${place}` : claim.expired ? tag("expired", "warn") : "holds"),
+    waits ? cell("waits", `waits #${place}`) : place > 0 ? cell("quiet", "standby") : cell("", claim.expired ? tag("expired", "warn") : "holds"),
     age,
-    cell("", claim.node !== null && machine(model, claim.node)),
-    cell("who", html("bdi", {}, claim.holder ?? claim.command), " ", quiet([claim.user, claim.pid && `pid ${claim.pid}`].filter(Boolean).join(", ")), " ",
-      claim.mode !== "exclusive" && tag(claim.mode === "manual" ? "by hand" : claim.mode),
+    cell("", claim.node !== null && nodeName(model, claim.node)),
+    cell("who", html("bdi", {}, claim.holder ?? claim.command), " ", quiet([claim.user, claim.pid && `PID ${claim.pid}`].filter(Boolean).join(", ")), " ",
+      claim.mode !== "exclusive" && tag(claim.mode === "manual" ? "held manually" : claim.mode),
       claim.left && tag(`${duration(1000 * claim.left)} left`),
-      claim.standby && tag("standby"),
       claim.deadlock && tag("deadlock", "bad"),
       claim.ended && (claim.mode === "lockfile" ? tag("process has ended", "warn") : tag("ended; another may have its descriptor")),
       claim.reason && html("q", {}, claim.reason)),
@@ -75,9 +75,13 @@ function lockRows(view, lock) {
   const rest = (claims, verb) => claims.length > most && [html("td", { colspan: 5, class: "quiet" },
     `${number(claims.length - most)} more ${verb} `,
     view.selection.isOneLock && html("button", { "data-more": "locks" }, "Show more"))];
+  const group = (claims, verb) => [
+    ...claims.slice(0, most).map((claim) => claimCells(view, claim, lock.waiters.indexOf(claim) + 1)), rest(claims, verb)];
+  // Standbys come last, so that they cannot push a waiter out of the list.
   const rows = [
-    ...lock.holders.slice(0, most).map((claim) => claimCells(view, claim, 0)), rest(lock.holders, "hold it"),
-    ...lock.waiters.slice(0, most).map((claim, index) => claimCells(view, claim, index + 1)), rest(lock.waiters, "wait"),
+    ...group(lock.holders, "hold it"),
+    ...group(lock.waiters.filter((claim) => !claim.standby), "wait"),
+    ...group(lock.waiters.filter((claim) => claim.standby), "on standby"),
   ].filter(Boolean);
   if (rows.length === 0) rows.push(html("td", { colspan: 5, class: "quiet" }, "free"));
   return html("tbody", { "data-key": lock.name }, rows.map((cells, index) => html("tr", {},
@@ -88,10 +92,12 @@ export function locksSection(view) {
   const locks = view.model.locks.filter(view.selection.hasLock);
   const shown = locks.slice(0, view.rows.locks);
   const held = locks.filter((lock) => lock.holders.some((claim) => !claim.expired)).length;
-  const waiting = locks.reduce((sum, lock) => sum + lock.waiters.length, 0);
+  const queued = locks.flatMap((lock) => lock.waiters);
+  const standbys = queued.filter((claim) => claim.standby).length;
+  const summary = [`${number(held)} held, ${number(queued.length - standbys)} waiting`, standbys > 0 && `, ${number(standbys)} on standby`];
   const unread = view.whyUnread("locks");
-  return [heading("Locks", !unread && `${number(held)} held, ${number(waiting)} waiting`),
-    table("locks", ["Lock", "State", "For", "Machine", "Who", "Token"], shown.map((lock) => lockRows(view, lock)))
+  return [heading("Locks", !unread && summary),
+    table("locks", ["Lock", "State", "For", "Node", "Who", "Token"], shown.map((lock) => lockRows(view, lock)))
       || note(unread ?? (view.selection.isAll || view.selection.isOneLock ? "Nothing is held." : "Nothing matches.")),
     moreButton("locks", shown.length, locks.length)];
 }
@@ -127,7 +133,7 @@ function jobRow(view, job) {
     cell("", job.hasFailed ? tag(`failed: ${job.last_end}`, "bad") : job.last_end, " ",
       job.overdue && tag("overdue", "bad"), job.state === "paused" && tag("paused", "warn")),
     labelled("per", job.period && html("span", { title: visible(schedule) }, job.period)),
-    labelled("started", run && [ago(run.start), " ", run.node && machine(view.model, run.node)]),
+    labelled("started", run && [ago(run.start), " ", run.node && nodeName(view.model, run.node)]),
     labelled("took", run && (run.stop || run.end === "running") && exactDuration((run.stop ?? view.pictureTime) - run.start)),
     labelled("last ok", job.last_success ? ago(job.last_success) : "never"),
     cell("", strip(view, job))));

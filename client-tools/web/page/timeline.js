@@ -1,4 +1,5 @@
-// The timeline: a row for each lock, a bar for each claim in the colour of its machine, and marks for what went wrong.
+// The timeline: a row for each lock, a bar for each claim in the colour of its node, and marks for what went wrong.
+// The marks have a strip of their own above the bars, where they cannot cover a name.
 
 import { clock, counted, day, exactDuration, heading, html, lockLink, moment, moreButton, note, svg } from "./elements.js";
 import { byName } from "./model.js";
@@ -25,10 +26,12 @@ export const MARKS = {
   failure: { sign: "!", words: "job failed" },
 };
 
-// These three are in pixels.
+// These five are in pixels.
 const ROW_HEIGHT = 18;
+const STRIP_HEIGHT = 16;
 const LANE_HEIGHT_MIN = 4;
 const LETTER_WIDTH = 7;
+const MARK_WIDTH = 10;
 const LANES_MAX = 16;
 // These two are in percent of the range, as all positions are.
 const BAR_MIN = 0.25;
@@ -64,19 +67,27 @@ function drawBars(model, { bars, laneCount }, scale, rowHeight) {
         ended === undefined ? (who.expired ? ", expired" : ", still held") : ` for ${exactDuration(end - begin)}`, who.reason && `: ${who.reason}`),
       svg("rect", { width: "100%", height, rx: 2 }),
       laneCount <= 2 && (right - left) * scale.pixelsPerPercent >= LETTER_WIDTH * (String(who.node).length + 1)
-        && svg("text", { x: LETTER_WIDTH + 1, y: height / 2, class: laneCount > 1 && "small" }, who.node)));
+        && svg("text", { x: LETTER_WIDTH / 2 + 1, y: height / 2, class: laneCount > 1 && "small" }, who.node)));
 }
 
-function drawMarks(marks, scale, height) {
+function drawMarks(marks, scale) {
   const lastAt = {};
+  const signAt = {};
+  // Signs of different kinds at one place, such as a loss and the failure that it caused, move apart towards the middle.
+  const sign = (kind, x) => {
+    const others = Object.keys(signAt).filter((other) => other !== kind && Math.abs(signAt[other] - x) * scale.pixelsPerPercent < MARK_WIDTH);
+    signAt[kind] = x;
+    return svg("text", { class: `mark ${kind}`, x: percent(x), dx: (x < 50 ? 1 : -1) * others.length * MARK_WIDTH, y: STRIP_HEIGHT / 2 },
+      MARKS[kind].sign);
+  };
   return marks.map(({ mark, time, pausedMs, event }) => {
     const at = scale.at(time);
     if (Math.abs(at - lastAt[mark]) < MARK_DISTANCE_MIN) return false;
     lastAt[mark] = at;
     const pausedAt = scale.at(time - pausedMs);
-    const sign = (kind, x) => svg("text", { class: `mark ${kind}`, x: percent(x), y: height / 2 }, MARKS[kind].sign);
     return svg("g", {}, svg("title", {}, `${moment(time)} ${event.words}`),
-      pausedMs > 0 && svg("rect", { class: "paused", x: percent(pausedAt), width: percent(at - pausedAt), height }),
+      pausedMs > 0 && svg("rect", { class: "paused", x: percent(pausedAt), width: percent(at - pausedAt),
+        y: STRIP_HEIGHT - 5, height: 4 }),
       (pausedMs > 0 || mark === "pause") && sign("pause", pausedAt),
       mark !== "pause" && sign(mark, at));
   });
@@ -95,15 +106,17 @@ function ticksOf(range, now) {
 
 function drawRow(model, track, scale, ticks) {
   const layout = barsOf(track.claims, scale);
-  const height = Math.max(ROW_HEIGHT, layout.laneCount * LANE_HEIGHT_MIN);
+  const barsTop = track.marks.length > 0 ? STRIP_HEIGHT : 0;
+  const barsHeight = Math.max(ROW_HEIGHT, layout.laneCount * LANE_HEIGHT_MIN);
+  const height = barsTop + barsHeight;
   const label = [counted(track.claims.length, "claim"), ...new Set(track.marks.map(({ mark }) => MARKS[mark].words))].join(", ");
   return html("div", { class: "track", "data-key": track.name }, lockLink(track.name),
     svg("svg", { height, role: "img", "aria-label": label },
       svg("g", {}, ticks.map(({ time }) => svg("rect", { class: "tick", x: percent(scale.at(time)), y: -3, width: 1, height: height + 6 }))),
       scale.at(scale.openEnd) < 100 && svg("rect", { class: "unknown", x: percent(scale.at(scale.openEnd)),
         width: percent(100 - scale.at(scale.openEnd)), height }, svg("title", {}, "not known")),
-      svg("g", {}, drawBars(model, layout, scale, height)),
-      svg("g", {}, drawMarks(track.marks, scale, height))));
+      svg("g", { transform: `translate(0 ${barsTop})` }, drawBars(model, layout, scale, barsHeight)),
+      svg("g", {}, drawMarks(track.marks, scale))));
 }
 
 // If not all tracks fit, those with marks are preferred, and then those that have changed last.
