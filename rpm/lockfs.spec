@@ -68,12 +68,12 @@ if [ -d /run/systemd/system ]; then
     elif [ "$1" = 1 ]; then
         cat /locks/NO-CLUSTER-YET 2>/dev/null || :
     elif ! systemctl reload lockfsd.service; then
-        echo "The new lockfsd has not taken over: 'journalctl -u lockfsd' says why." >&2
-        echo "'systemctl restart lockfsd' starts it, but may end the locks of this machine." >&2
+        echo "The new lockfsd has not taken over: see 'journalctl -u lockfsd'." >&2
+        echo "'systemctl restart lockfsd' starts it, but may end the locks of this node." >&2
     fi
 elif [ "$1" = 1 ]; then
-    echo "systemd does not run here, so lockfsd was not started." >&2
-    echo "'lockfs init' begins a cluster and starts it, 'lockfs join INVITATION' joins one." >&2
+    echo "systemd is not running here, so lockfsd was not started." >&2
+    echo "Run 'lockfs init' to start a new cluster, or 'lockfs join JOIN_TOKEN' to join one." >&2
 fi
 
 # With lockfsd goes the guard of its mount point.
@@ -99,7 +99,7 @@ if [ "$1" = 0 ]; then
         systemctl daemon-reload || :
     fi
     if [ -e /var/lib/lockfs ]; then
-        echo "The data of this node are kept: /var/lib/lockfs" >&2
+        echo "The data of this node is kept in /var/lib/lockfs" >&2
     fi
 fi
 
