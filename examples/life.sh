@@ -55,13 +55,13 @@ start()
     await is_named "$machine"
 }
 
-# Machine $2 joins, with an invitation that machine $1 prints for the remaining words.
+# Machine $2 joins, with a join token that machine $1 prints for the remaining words.
 join()
 {
     member=$1 newcomer=$2
     shift 2
     echo "$(name "$member")# lockfs member $*"
-    invitation=$(lockfs member --mount "$dir/$member" --print-only "$@") || fail "no invitation"
+    invitation=$(lockfs member --mount "$dir/$member" --print-only "$@") || fail "no join token"
     start "$newcomer" --join "$invitation"
 }
 

@@ -109,7 +109,7 @@ Three nodes serve locks: $dir/1, $dir/2, $dir/3. Try, in several terminals:
   flock 2/backup/web2 cat 2/backup/token          # waits
   kill -9 \$(cat 1.data/lock)                      # 5 seconds later node 2 has it
   $self $dir        # starts node 1 again
-  kill -9 \$(cat 2.data/lock) \$(cat 3.data/lock)   # no majority:
+  kill -9 \$(cat 2.data/lock) \$(cat 3.data/lock)   # no quorum:
   flock 1/x echo                                  # "Connection timed out"
   tail -f ?.log
 

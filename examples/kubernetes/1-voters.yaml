@@ -54,7 +54,7 @@ metadata: {name: voter, namespace: lockfs}
 spec:
   replicas: 3
   serviceName: voters
-  # In order, the first voter would wait for a majority, and the second for the first.
+  # In order, the first voter would wait for a quorum, and the second for the first.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: lockfs-voter}

@@ -29,7 +29,7 @@ groups:
         annotations:
           summary: The next node that fails stops all locks
           description: >-
-            {{ $labels.instance }} reaches just enough nodes for a majority, or fewer. The file
+            {{ $labels.instance }} reaches just enough nodes for a quorum, or fewer. The file
             .lockfs/members says which nodes are down. A node whose disk is full does not count itself.
 
       - alert: LockfsZoneLossNotSurvived
@@ -80,7 +80,7 @@ groups:
           summary: The disk of lockfsd on {{ $labels.instance }} is slow
           description: >-
             One in a hundred writes of the log takes longer than {{ $value | humanizeDuration }}. Each
-            lock waits for the disks of a majority of the nodes.
+            lock waits for the disks of a quorum of the nodes.
 
       - alert: LockfsElections
         expr: max by (job) (changes(lockfs_term[15m])) > 3
@@ -111,15 +111,15 @@ groups:
         annotations:
           summary: The cluster has {{ $value | humanizePercentage }} of the members that it can have
           description: >-
-            "lockfs member" shows which are silent, and "lockfs member remove" takes them out.
-            Machines that are invited with --ephemeral leave by themselves.
+            "lockfs member" shows which are down, and "lockfs member remove" takes them out.
+            Nodes that were added with --ephemeral leave by themselves.
 
       - alert: LockfsMembersFull
         expr: max by (job) (lockfs_used{what="members"} / lockfs_limit) >= 1
         labels:
           severity: critical
         annotations:
-          summary: No further machine can join the cluster
+          summary: No further node can join the cluster
           description: Remove members that are gone, or shorten the setting "away".
 
       - alert: LockfsClock

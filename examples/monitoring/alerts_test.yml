@@ -54,7 +54,7 @@ tests:
             exp_annotations:
               summary: The next node that fails stops all locks
               description: >-
-                a:7102 reaches just enough nodes for a majority, or fewer. The file
+                a:7102 reaches just enough nodes for a quorum, or fewer. The file
                 .lockfs/members says which nodes are down. A node whose disk is full does not count itself.
 
   - name: the only machine of a zone reboots, and later is gone
@@ -148,7 +148,7 @@ tests:
               summary: The disk of lockfsd on a:7102 is slow
               description: >-
                 One in a hundred writes of the log takes longer than 198ms. Each
-                lock waits for the disks of a majority of the nodes.
+                lock waits for the disks of a quorum of the nodes.
 
   - name: one election, and many
     interval: 1m
@@ -208,14 +208,14 @@ tests:
             exp_annotations:
               summary: The cluster has 95% of the members that it can have
               description: >-
-                "lockfs member" shows which are silent, and "lockfs member remove" takes them out.
-                Machines that are invited with --ephemeral leave by themselves.
+                "lockfs member" shows which are down, and "lockfs member remove" takes them out.
+                Nodes that were added with --ephemeral leave by themselves.
       - eval_time: 40m
         alertname: LockfsMembersFull
         exp_alerts:
           - exp_labels: {job: lockfs, severity: critical}
             exp_annotations:
-              summary: No further machine can join the cluster
+              summary: No further node can join the cluster
               description: Remove members that are gone, or shorten the setting "away".
 
   - name: a clock runs too fast, and one lock table is wrong
