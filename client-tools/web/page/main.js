@@ -55,8 +55,9 @@ function draw() {
     selection: selectionOf(chosen.get("lock"), filterInput.value),
     trackWidth: document.querySelector(".axis svg")?.clientWidth ?? innerWidth / 2,
     whyUnread,
-    historyGaps: messagesOf("history").filter((line) => /^the history has (all|dropped) /.test(line)).slice(-2)
-      .map((line) => `T${line.slice(1)}.`),
+    // These are the messages of print_reach() and print_missed() in client-tools/reports/log.c.
+    historyGaps: messagesOf("history").filter((line) => / only since | dropped /.test(line)).slice(-2)
+      .map((line) => `${line[0].toUpperCase()}${line.slice(1)}.`),
   };
   drawFrame(stale, ageMs);
   show("nodes", nodesSection(view));
