@@ -20,13 +20,13 @@ static const struct option_row option_rows[] = {
 
 const struct syntax backup_syntax = {
     .usage = "Usage: lockfs backup [--mount DIR] FILE\n"
-             "Writes all locks with their settings, and the highest token that was granted,\n"
-             "to FILE, or to standard output if it is '-'. 'lockfsd --restore FILE' begins a\n"
-             "new cluster from it. It has the records of jobs and what 'lockfs lock' holds,\n"
-             "but not what programs hold, nor the history.\n",
+             "Saves all locks, their settings and the highest token to FILE ('-' is standard\n"
+             "output). 'lockfsd --restore FILE' starts a new cluster from it. The backup\n"
+             "includes job records and manual locks, but not the locks that programs hold,\n"
+             "nor the history.\n",
     .options = option_rows,
-    .notes = "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 71 FILE cannot\n"
-             "be written, 77 permission denied (root may).\n",
+    .notes = "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 71 cannot\n"
+             "write FILE, 77 permission denied (run it as root).\n",
     .argument = "file",
 };
 
@@ -155,7 +155,7 @@ static void note_saved(const char *mount)
 
     const int error = write_file(path.text, "backup saved\n");
     if (error != 0)
-        print_message("the backup is saved, but the cluster has not noted that: %s",
+        print_message("the backup was saved, but the cluster could not record its time: %s",
                       explain(-error));
 }
 
@@ -167,7 +167,7 @@ static int save(const char *mount, const char *file)
 
     /* Renaming a file to /dev/stdout or /dev/null would break the machine. */
     if (strcmp(file, "-") != 0 && lstat(file, &status) == 0 && !S_ISREG(status.st_mode)) {
-        print_message("%s: this is not a regular file, and is not replaced; '-' is standard output",
+        print_message("%s: not a regular file, so it is not replaced; use '-' for standard output",
                       file);
         return EXIT_SYSTEM;
     }
@@ -176,7 +176,7 @@ static int save(const char *mount, const char *file)
     have_answers();
     if (length < 0) {
         if (length == -ESTALE) {
-            print_message("lockfsd was restarted meanwhile, or has dropped this backup: try again");
+            print_message("the backup was interrupted: lockfsd restarted or dropped it; try again");
             return EXIT_UNAVAILABLE;
         }
         print_message("%s: %s", path.text, explain((int)-length));
@@ -184,7 +184,7 @@ static int save(const char *mount, const char *file)
     }
     int error = 0;
     if (!is_whole(text, (size_t)length)) {
-        print_message("%s: it ends too early, and nothing was saved", path.text);
+        print_message("%s: the backup is incomplete, so nothing was saved; try again", path.text);
         free(text);
         return EXIT_UNAVAILABLE;
     }

@@ -13,11 +13,11 @@ enum { SETTLE_S = 3 };
 
 const struct syntax doctor_syntax = {
     .usage = "Usage: lockfs doctor [PATH]\n"
-             "Checks this machine and its cluster, and says what to do about each fault:\n"
-             "kernel, mount, clocks, disk, ports, votes, fencing, and layers above the mount.\n"
-             "It changes nothing. PATH is where a program locks; the default is the mount.\n"
-             "It also names lockfiles whose holders have ended, on any machine.\n"
-             "Any user may run it, but only root can find the data directory.\n",
+             "Checks this machine and its cluster, and says how to fix each problem. It looks\n"
+             "at the kernel, mount, clocks, disk, ports, votes, fencing and any layers above\n"
+             "the mount, and lists stale lockfiles of all nodes. It changes nothing.\n"
+             "PATH is where a program takes its locks; the default is the mount point.\n"
+             "Any user may run it, but only root can check the data directory.\n",
     .notes = "Exit status: 0 nothing found, 1 only warnings, 64 wrong usage, 69 a fault.\n",
 };
 
@@ -79,13 +79,13 @@ int doctor_main(int argc, char *argv[])
         return code;
     const char *path = argv[optind];
     if (path != NULL && (path[0] == '\0' || optind + 1 < argc)) {
-        print_message("give one path, or none");
+        print_message("too many arguments: give at most one path");
         return usage_error(argv[0]);
     }
     if (path == NULL && lock_path_find_mount(mount, sizeof mount, &failure) == EXIT_USAGE)
         return failure_print(&failure);
     if (!examine(path, &verdicts)) {
-        print_message("this machine is short of memory or processes");
+        print_message("cannot run the checks: this machine is short of memory or processes");
         return EXIT_SYSTEM;
     }
     for (size_t i = 0; i < verdicts.count; i++)

@@ -667,7 +667,7 @@ static void probe_ports(struct facts *facts)
     size_t count = 0;
 
     for (size_t i = 0; i < members->count && count < PORT_PROBES_MAX; i++)
-        if (members->rows[i].role == ROLE_VOTER && member_is_away(&members->rows[i]))
+        if (members->rows[i].role == ROLE_VOTER && member_is_down(&members->rows[i]))
             probes[count++] = start_step(probe_port, facts, i);
     for (size_t i = 0; i < members->count && count > 0 && count < PORT_PROBES_MAX; i++)
         if (members->rows[i].state == STATE_SELF)

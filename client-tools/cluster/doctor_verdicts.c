@@ -159,9 +159,9 @@ static void judge_kernel(struct judge *judge)
     if (facts->status.wait_max_ms > 0) {
         const double wait_s = (double)facts->status.wait_max_ms / 1000;
         add(judge, SEVERITY_WARNING,
-            "a wait for a lock fails with ENOLCK after %.0f s, because of %s\n"
-            "sysctl fs.fuse.max_request_timeout=0 fs.fuse.default_request_timeout=0, then stop "
-            "and start lockfsd",
+            "waiting for a lock fails with ENOLCK after %.0f s, because of %s\n"
+            "sysctl fs.fuse.max_request_timeout=0 fs.fuse.default_request_timeout=0, then stop and "
+            "start lockfsd",
             wait_s, facts->status.wait_max_cause);
     }
     if (kernel->has_strict_overcommit && kernel->commit_room_kib < COMMIT_ROOM_MIB_MIN * 1024)
@@ -178,17 +178,19 @@ static void judge_kernel(struct judge *judge)
 static const char *explain_no_cluster(const struct facts *facts)
 {
     if (facts->status.join == NODE_JOIN_TRYING)
-        return ": the cluster of its invitation has not admitted it yet\n"
-               "check that a majority of the voters runs, and that their port is open: " READ_LOG;
+        return ": the cluster has not admitted it yet\n"
+               "check that a quorum of voters is running and that their port is open; "
+               "see: " READ_LOG;
     if (facts->status.join == NODE_JOIN_REFUSED)
         return ": its join was refused\n"
-               "it may need a new invitation from 'lockfs member add'; the reason: " READ_LOG;
+               "it may need a new join token from 'lockfs member add'; for the reason, "
+               "see: " READ_LOG;
     if (facts->status.join == NODE_JOIN_UNFINISHED)
         return ": 'lockfs join' has not succeeded\n"
-               "unless it still runs, repeat it, and it says why: lockfs join INVITATION";
+               "unless it is still running, run it again to see why: lockfs join JOIN_TOKEN";
     if (facts->mount.is_personal)
-        return "\nlockfs init --mount MOUNT, or: lockfs join --mount MOUNT INVITATION";
-    return "\non the first machine: lockfs init; on the others: lockfs join INVITATION";
+        return "\nlockfs init --mount MOUNT, or: lockfs join --mount MOUNT JOIN_TOKEN";
+    return "\non the first machine: lockfs init; on the others: lockfs join JOIN_TOKEN";
 }
 
 static void judge_answering_mount(struct judge *judge)
@@ -203,10 +205,10 @@ static void judge_answering_mount(struct judge *judge)
     else if (facts->status.state == NODE_DRAINING)
         add(judge, SEVERITY_FAULT,
             "%s grants no locks, because this node is being stopped or removed\n"
-            "it waits for the holders on this machine: lockfs ls %s",
+            "it is waiting for its holders to finish; list them with: lockfs ls %s",
             point, point);
     else if (facts->status.state == NODE_FAILED)
-        add(judge, SEVERITY_FAULT, "lockfsd has failed, and stops\n" READ_LOG);
+        add(judge, SEVERITY_FAULT, "lockfsd has failed and is stopping\n" READ_LOG);
     else if (facts->status.state == NODE_QUARANTINED)
         add(judge, SEVERITY_FAULT,
             "the cluster was restored, and grants no locks for another %.0f s\n"
@@ -216,12 +218,12 @@ static void judge_answering_mount(struct judge *judge)
     if (facts->mount.is_read_only)
         add(judge, SEVERITY_FAULT,
             "%s is read-only here, so locking fails with EROFS\n"
-            "bind it read-write, or give a service of systemd ReadWritePaths=%s",
+            "bind it read-write; for a systemd service, set ReadWritePaths=%s",
             point, point);
     if (!facts->mount.has_guard && !facts->mount.daemon_is_remote)
         add(judge, SEVERITY_WARNING,
-            "%s has no guard: once it is unmounted, locks there are local ones\n"
-            "run lockfsd without --unguarded, and lock in its own mount point",
+            "%s has no guard: if it is unmounted, programs silently take local locks there\n"
+            "run lockfsd without --unguarded, and use its own mount point for locks",
             point);
 }
 
@@ -230,16 +232,19 @@ static void judge_missing_daemon(struct judge *judge)
     const struct mount_facts *mount = &judge->facts->mount;
     const char *what = mount->state == MOUNT_ABSENT ? "no lockfs is mounted there"
                        : mount->state == MOUNT_DEAD
-                           ? "the mount is dead, because its lockfsd has ended"
+                           ? "the mount is dead, because its lockfsd has exited"
                            : "lockfsd is not running, and its guard refuses every lock";
 
     if (mount->state == MOUNT_DEAD && !mount->has_guard)
         add(judge, SEVERITY_FAULT,
-            "%s: %s\nstart lockfsd where it ran before, unless it runs again", mount->point, what);
+            "%s: %s\n"
+            "start lockfsd where it ran before, unless it is already running again",
+            mount->point, what);
     else if (mount->state == MOUNT_ABSENT && mount->is_personal)
         add(judge, SEVERITY_FAULT,
-            "%s: %s\nstart your own with its usual options, as in: lockfsd ~/locks", mount->point,
-            what);
+            "%s: %s\n"
+            "start your lockfsd with its usual options, for example: lockfsd ~/locks",
+            mount->point, what);
     else if (mount->is_of_service)
         add(judge, SEVERITY_FAULT, "%s: %s\nsystemctl start lockfsd; if that fails: " READ_LOG,
             mount->point, what);
@@ -262,10 +267,9 @@ static void judge_early_closes(struct judge *judge)
             newline[0] = '?';
         if (line[0] != '\0' && fields_parse(line, &fields))
             add(judge, SEVERITY_WARNING,
-                "%s of user %s closed %s/%s at once and ran on, but that directory is a lock, "
-                "where a file vanishes when it is closed\n"
-                "unless that is meant, keep the descriptor open, or put the lockfile directly into "
-                "%s or below %s/files",
+                "%s of user %s closed %s/%s at once and kept running without the lock: that "
+                "directory is a lock, so closing a file in it releases it\n"
+                "keep the descriptor open, or put the lockfile directly into %s or below %s/files",
                 fields_text(&fields, "program", "?"), fields_text(&fields, "uid", "?"), point,
                 fields_text(&fields, "file", "?"), point, point);
     }
@@ -280,16 +284,17 @@ static void judge_lockfiles(struct judge *judge)
     for (size_t i = 0; i < MIN(ended->count, ENDED_LOCKFILES_MAX); i++)
         add(judge, SEVERITY_WARNING,
             "%s is a lockfile of %s\n"
-            "unless a child of that process still does its work, remove it by lockfs break",
+            "unless a child of that process is still working, remove it with lockfs break",
             ended->first[i].path, ended->first[i].holder);
     if (ended->count > ENDED_LOCKFILES_MAX)
         add(judge, SEVERITY_WARNING,
-            "in all, the holders of %zu lockfiles have ended\nlockfs ls %s | grep 'has ended'",
+            "in total, the holders of %zu lockfiles have ended\n"
+            "lockfs ls %s | grep 'has ended'",
             ended->count, point);
     if (judge->facts->status.set_aside > 0)
         add(judge, SEVERITY_WARNING,
-            "lockfiles of lost machines are set aside, since they may be data: %.0f in all\n"
-            "lockfs log has their former names; rename or remove them: find %s -name '.lost-*'",
+            "lockfiles of lost nodes were set aside, because they may contain data: %.0f in total\n"
+            "lockfs log shows their old names; rename or remove them: find %s -name '.lost-*'",
             (double)judge->facts->status.set_aside, point);
 }
 
@@ -299,23 +304,22 @@ static void judge_gates(struct judge *judge)
 
     if (mount->gates == GATES_MISSING && mount->is_personal)
         add(judge, SEVERITY_WARNING,
-            "the kernel grants flock of a directory, which excludes nobody on other machines\n"
-            "lock files instead, or start lockfsd 0.10 or later anew");
+            "flock of a directory is granted locally, and does not exclude other nodes\n"
+            "lock files instead, or stop lockfsd and start it again");
     else if (mount->gates == GATES_MISSING)
         add(judge, SEVERITY_WARNING,
-            "the kernel grants flock of a directory, which excludes nobody on other machines\n"
-            "lock files instead, or run lockfsd 0.10 or later with all rights of root; its log "
-            "says "
-            "what it lacks");
+            "flock of a directory is granted locally, and does not exclude other nodes\n"
+            "lock files instead, or run lockfsd with full root privileges; its log says what is "
+            "missing");
     if (mount->gates == GATES_HANG)
         add(judge, SEVERITY_WARNING,
-            "directories cannot be opened in time\n"
+            "opening a directory hangs, because the gatekeeper does not answer\n"
             "ps -o pid,stat,cmd -C lockfs-gate; in state T: kill -CONT PID");
     if (mount->directory_waiter[0] != '\0')
         add(judge, SEVERITY_WARNING,
-            "%s waits for flock of a directory, which lockfs never grants, since it would exclude "
-            "nobody on other machines\n"
-            "end it, and let it lock a file in that directory",
+            "%s waits for flock of a directory, which lockfs never grants, because it would not "
+            "exclude other nodes\n"
+            "stop it, and make it lock a file in that directory",
             mount->directory_waiter);
 }
 
@@ -325,15 +329,16 @@ static void judge_mount(struct judge *judge)
 
     switch (mount->state) {
     case MOUNT_UNKNOWN:
-        add(judge, SEVERITY_UNCHECKED, "it is not clear which lockfs is meant: name its mount");
+        add(judge, SEVERITY_UNCHECKED, "cannot tell which lockfs to check: pass its mount point");
         break;
     case MOUNT_NOT_WANTED:
         if (judge->facts->disk.directory[0] == '\0')
-            add(judge, SEVERITY_UNCHECKED, "with no-mount, only root can see whether lockfsd runs");
+            add(judge, SEVERITY_UNCHECKED,
+                "with no-mount, only root can check whether lockfsd is running");
         else if (!mount->service_runs)
             add(judge, SEVERITY_FAULT,
                 "lockfsd, which only votes here, is not running or has not joined\n"
-                "systemctl start lockfsd, or: lockfs join INVITATION");
+                "systemctl start lockfsd, or: lockfs join JOIN_TOKEN");
         break;
     case MOUNT_ABSENT:
     case MOUNT_GUARD_ONLY:
@@ -350,7 +355,7 @@ static void judge_mount(struct judge *judge)
         break;
     case MOUNT_STALLS:
         add(judge, SEVERITY_FAULT,
-            "%s: lockfsd runs, but waits for a leader or for its disk\n"
+            "%s: lockfsd is running, but waits for a leader or for its disk\n"
             "run this again after --op-timeout, or: " READ_LOG,
             mount->point);
         break;
@@ -369,9 +374,9 @@ static void judge_mount(struct judge *judge)
     }
     if (judge->facts->status.files_is_lock)
         add(judge, SEVERITY_WARNING,
-            "%s/files is a lock, so lockfiles in it vanish when they are closed, and keep nobody "
-            "out\n"
-            "stop the programs that use it, remove it by rm -r, then: lockfs create --files "
+            "%s/files is a lock, so lockfiles in it vanish when they are closed, and exclude "
+            "nobody\n"
+            "stop the programs that use it, remove it with rm -r, then: lockfs create --files "
             "%s/files",
             mount->point, mount->point);
     if (mount->is_off_at_boot)
@@ -429,9 +434,9 @@ static bool judge_wrong_dates(struct judge *judge)
         return false;
     if (status->date == NODE_DATE_DISPUTED)
         add(judge, SEVERITY_FAULT,
-            "the date here differs from that of %s, and no majority of the voters tells which is "
-            "right, so --once-per is refused\non the machine whose date is wrong: timedatectl "
-            "set-ntp true",
+            "the date here differs from that of %s, and no quorum of voters agrees on which is "
+            "right, so --once-per is refused\n"
+            "on the machine whose date is wrong: timedatectl set-ntp true",
             status->wrong_dates);
     else
         add(judge, SEVERITY_FAULT,
@@ -447,9 +452,9 @@ static void judge_clocks(struct judge *judge)
 
     if (facts->kernel.is_virtual && !facts->kernel.has_hardware_clock)
         add(judge, SEVERITY_WARNING,
-            "this virtual machine has no hardware clock: after a pause, holders learn late that "
-            "their lease has ended\n"
-            "give it an RTC (/sys/class/rtc/rtc0), never pause it, or have resources compare "
+            "this virtual machine has no hardware clock: after a pause, holders learn too late "
+            "that their lease has expired\n"
+            "give it an RTC (/sys/class/rtc/rtc0), never pause it, or make your resources check "
             "tokens");
     if (!require_cluster(judge))
         return;
@@ -468,7 +473,7 @@ static void judge_clocks(struct judge *judge)
     if (facts->members.count == 1)
         add(judge, SEVERITY_OK, "there is no other node to compare with");
     else if (compared == 0)
-        add(judge, SEVERITY_UNCHECKED, "the date: no other voter has sent its own");
+        add(judge, SEVERITY_UNCHECKED, "the date: no other voter has reported one yet");
     else if (facts->status.leads)
         add(judge, SEVERITY_OK, "the date agrees with %zu voter%s, and no rate is known to differ",
             compared, text_plural(compared));
@@ -517,8 +522,9 @@ static void judge_filesystem(struct judge *judge)
     }
     if (disk->type != RAMFS_MAGIC && (double)disk->free_bytes < needed_bytes)
         add(judge, SEVERITY_WARNING,
-            "%s has %llu MiB free, and may need %.0f MiB\nmake room: df -h %s", disk->directory,
-            (unsigned long long)disk->free_bytes / MIB, needed_bytes / (double)MIB,
+            "%s has %llu MiB free, and may need %.0f MiB\n"
+            "free up space: df -h %s",
+            disk->directory, (unsigned long long)disk->free_bytes / MIB, needed_bytes / (double)MIB,
             disk->directory);
 }
 
@@ -533,28 +539,28 @@ static void judge_log(struct judge *judge)
     if (facts->status.state == NODE_LEADER_FULL)
         add(judge, SEVERITY_FAULT,
             "the disk of the leader is full, so no locks are granted\n"
-            "make room for the data directory of %s",
+            "free up space for the data directory of %s",
             facts->status.leader);
     else if (facts->status.state == NODE_DISK_FULL)
         add(judge, SEVERITY_FAULT,
             "the disk of this node is full, so it grants no locks\n"
-            "make room for its data directory");
+            "free up space for its data directory");
     else if (facts->status.log_room_bytes < facts->status.log_reserve_bytes)
         add(judge, SEVERITY_WARNING,
-            "the log has only the room that is reserved for releases\n"
-            "make room for the data directory");
+            "the disk is nearly full: the log has only the space that is reserved for releases\n"
+            "free up space for the data directory");
     for (size_t i = 0; i < facts->members.count; i++) {
         const struct member *row = &facts->members.rows[i];
         const bool is_full = row->state == STATE_DISK_FULL;
         if (is_full || row->state == STATE_DISK_HANGS)
             add(judge, is_voter(row) ? SEVERITY_FAULT : SEVERITY_WARNING,
                 "the disk of %s %s\non %s: %s", row->name, is_full ? "is full" : "hangs", row->name,
-                is_full ? "make room for the data directory" : "dmesg | tail");
+                is_full ? "free up space for the data directory" : "dmesg | tail");
     }
     if (syncs >= (double)SYNCS_MIN && slow_syncs * 10 > syncs)
         add(judge, SEVERITY_WARNING,
-            "%.0f of %.0f syncs of the log took over " SLOW_SYNC_S " s, and grants wait for them\n"
-            "give the data directory a faster disk, or one that is less busy",
+            "%.0f of %.0f syncs of the log took over " SLOW_SYNC_S " s, which delays every lock\n"
+            "move the data directory to a faster or less busy disk",
             slow_syncs, syncs);
 }
 
@@ -606,8 +612,8 @@ static void judge_absent_voter(struct judge *judge, const struct member *row, en
             name, address, name);
     else if (port == PORT_NO_ROUTE || port == PORT_SILENT)
         add(judge, SEVERITY_FAULT,
-            "%s (%s) %s: it is off, or the network or a firewall is in the way\n"
-            "start it, or let TCP through to %s; if it has moved: lockfs member move %s HOST:PORT",
+            "%s (%s) %s: it is switched off, or the network or a firewall blocks it\n"
+            "start it, or allow TCP to %s; if it has moved: lockfs member move %s HOST:PORT",
             name, address, port == PORT_SILENT ? "does not answer" : "has no route", address, name);
     else if (row->refusal != NULL)
         add(judge, SEVERITY_FAULT,
@@ -615,12 +621,12 @@ static void judge_absent_voter(struct judge *judge, const struct member *row, en
             refusal);
     else if (port == PORT_ACCEPTS)
         add(judge, SEVERITY_FAULT,
-            "%s (%s) accepts connections, but is silent: its lockfsd hangs, or cannot reach this "
-            "machine\nlet TCP through to %s; if it is open, check the MTU, and on %s: lockfs "
-            "doctor",
+            "%s (%s) accepts connections, but does not answer: its lockfsd hangs, or cannot reach "
+            "this machine\n"
+            "allow TCP to %s; if that is open, check the MTU, and on %s: lockfs doctor",
             name, address, own_address(judge->facts), name);
     else
-        add(judge, SEVERITY_FAULT, "%s (%s) is not reached, for an unknown reason\n" READ_LOG, name,
+        add(judge, SEVERITY_FAULT, "%s (%s) is down for an unknown reason\n" READ_LOG, name,
             address);
 }
 
@@ -633,8 +639,9 @@ static bool is_stuck(const struct facts *facts, const struct member *row)
 static void judge_stuck(struct judge *judge, const struct member *row)
 {
     add(judge, is_voter(row) || is_self(row) ? SEVERITY_FAULT : SEVERITY_WARNING,
-        "%s runs, but stores nothing from the leader: a wrong MTU may drop large packets\n"
-        "between the two, both ways: ping -M do -s 1472 HOST; then check the firewall and disk of "
+        "%s is running, but stores nothing from the leader: a wrong MTU may be dropping large "
+        "packets\n"
+        "test both directions with: ping -M do -s 1472 HOST; then check the firewall and disk of "
         "%s",
         row->name, row->name);
 }
@@ -655,7 +662,7 @@ static void judge_ports(struct judge *judge)
         const enum port_state port = facts->ports[i];
         if (is_stuck(facts, row))
             judge_stuck(judge, row);
-        else if (is_voter(row) && member_is_away(row))
+        else if (is_voter(row) && member_is_down(row))
             judge_absent_voter(judge, row, port);
         else if (is_voter(row) && !is_self(row))
             reached += row->state != STATE_UNKNOWN;
@@ -697,15 +704,15 @@ static struct census take_census(const struct facts *facts)
         census.spares += is_spare;
         census.has_stuck |= is_stuck(facts, row);
         census.listening_voters +=
-            is_voter(row) && member_is_away(row) && facts->ports[i] == PORT_ACCEPTS;
+            is_voter(row) && member_is_down(row) && facts->ports[i] == PORT_ACCEPTS;
         census.self_votes |= is_voter(row) && is_self(row);
         census.spare_is_up |= is_spare && (is_self(row) || row->state == STATE_UP);
         /* Ephemeral members that are away are removed without anybody's help. */
-        if (member_is_away(row) && is_voter(row))
+        if (member_is_down(row) && is_voter(row))
             add_name(&census.absent_voters, row);
-        else if (member_is_away(row) && is_spare)
+        else if (member_is_down(row) && is_spare)
             add_name(&census.absent_spares, row);
-        else if (member_is_away(row) && row->role == ROLE_LEARNER)
+        else if (member_is_down(row) && row->role == ROLE_LEARNER)
             add_name(&census.absent_learners, row);
         else if (row->version != NULL && strcmp(row->version, facts->status.version) != 0)
             add_name(&census.other_versions, row);
@@ -739,47 +746,50 @@ static void judge_majority(struct judge *judge, const struct census *census)
     /* A recovery beside a majority that still runs would make two clusters. */
     if (up <= census->voters / 2 && up + census->listening_voters > census->voters / 2)
         add(judge, SEVERITY_FAULT,
-            "only %zu of %zu voters are reached from here, although a majority is running\n"
+            "only %zu of %zu voters are reachable from here, although a quorum is running\n"
             "repair the connections: see 'ports' above",
             up, census->voters);
     else if (up <= census->voters / 2)
         add(judge, SEVERITY_FAULT,
-            "only %zu of %zu voters are reached from here, which is no majority\n"
-            "bring back%s; if they are lost for good, see lockfsd --recover in lockfs(7)",
+            "only %zu of %zu voters are reachable from here, so there is no quorum\n"
+            "bring back%s; if they are lost for good, see \"Recover from a lost quorum\" in the "
+            "lockfs guide",
             up, census->voters, census->absent_voters.text);
     else if (facts->status.leader[0] == '\0')
         add(judge, SEVERITY_FAULT,
-            "there is no leader, although a majority of the voters is up\n"
-            "an election takes seconds; if this lasts, start all voters, and: " READ_LOG);
+            "there is no leader, although a quorum of voters is up\n"
+            "an election takes a few seconds; if this persists, start all voters and "
+            "see: " READ_LOG);
     else if (lacks_confirmation(facts))
         add(judge, SEVERITY_FAULT,
-            "a majority of the voters is up, but does not confirm the requests of this node\n"
-            "try again in a few seconds; if this lasts, on each voter: lockfs doctor");
+            "a quorum of voters is up, but does not confirm the requests of this node\n"
+            "try again in a few seconds; if this persists, run on each voter: lockfs doctor");
     else if (census->absent_voters.count > 0)
         add(judge, SEVERITY_WARNING, "%zu of %zu voters are up%s\nbring back%s, or %s", up,
-            census->voters, has_no_reserve ? ": one more failure stops all locks" : "",
+            census->voters, has_no_reserve ? ": one more failure stops all locking" : "",
             census->absent_voters.text,
-            census->spare_is_up ? "wait until a spare gets the vote"
-                                : "for another machine: lockfs member replace NAME");
+            census->spare_is_up ? "wait until a spare takes over the vote"
+                                : "replace with a new machine: lockfs member replace NAME");
     else if (census->voters < 3)
         add(judge, SEVERITY_WARNING,
-            "%s stops all locks\nit takes three machines to survive a failure: lockfs member add",
+            "%s stops all locking\n"
+            "it takes three nodes to survive a failure: lockfs member add",
             census->voters == 1 ? "there is one voter, and its failure"
                                 : "there are two voters, and the failure of either");
     else if (has_no_reserve)
         add(judge, SEVERITY_WARNING,
-            "one more failure stops all locks\nrepair the voters that are not up in: lockfs "
-            "member");
+            "one more failure stops all locking\n"
+            "repair the voters that are not listed as up by: lockfs member");
     else if (facts->status.zone_loss == ZONE_LOSS_FATAL) {
         add(judge, SEVERITY_WARNING,
-            "the loss of %s%s stops all locks\n"
-            "add machines until voters are in three zones: lockfs member add",
-            facts->status.critical_zone[0] != '\0' ? "zone " : "the machines without a zone",
+            "the loss of %s%s stops all locking\n"
+            "add nodes until there are voters in three zones: lockfs member add",
+            facts->status.critical_zone[0] != '\0' ? "zone " : "the nodes without a zone",
             facts->status.critical_zone);
     }
 }
 
-/* The thresholds and the advice are those of the daemon's own warning, and of lockfs(7). */
+/* The thresholds and the advice are those of the daemon's own warning. */
 static void judge_distance(struct judge *judge, const struct census *census)
 {
     const struct facts *facts = judge->facts;
@@ -823,18 +833,18 @@ static void judge_votes(struct judge *judge)
     judge_majority(judge, &census);
     if (census.absent_spares.count > 0)
         add(judge, SEVERITY_WARNING,
-            "spares that are not up cannot take over a vote:%s\n"
+            "spares that are down cannot take over a vote:%s\n"
             "start them, or if they are gone for good: lockfs member remove%s",
             census.absent_spares.text, census.absent_spares.text);
     if (census.absent_learners.count > 0)
         add(judge, SEVERITY_WARNING,
-            "learners that are silent:%s\n"
+            "learners that are down:%s\n"
             "start them, or if they are gone for good: lockfs member remove%s",
             census.absent_learners.text, census.absent_learners.text);
     if (census.other_versions.count > 0)
         add(judge, SEVERITY_WARNING,
             "this node runs version %s, and these run another:%s\n"
-            "upgrade the older ones, one after the other: lockfs member shows the versions",
+            "upgrade the older nodes one at a time; lockfs member shows the versions",
             facts->status.version, census.other_versions.text);
     judge_distance(judge, &census);
     add(judge, SEVERITY_OK, "%zu voters are up, %s leads, and %.0f may fail", census.voters,
@@ -872,8 +882,8 @@ static void judge_exports(struct judge *judge)
         if (path[0] != '/' || !path_is_within(path, point))
             continue;
         add(judge, SEVERITY_FAULT,
-            "%s is exported by NFS, whose clients cannot lock in a lockfs\n"
-            "take it out of /etc/exports, run exportfs -r, and run lockfsd on the clients",
+            "%s is exported by NFS, but NFS clients cannot lock in a lockfs\n"
+            "remove it from /etc/exports, run exportfs -r, and run lockfsd on the clients",
             path);
         break;
     }
@@ -886,8 +896,8 @@ static void judge_exports(struct judge *judge)
         /* Unlike NFS, Samba also shows the mounts below a share. */
         if (path[0] == '/' && (path_is_within(path, point) || path_is_within(point, path)))
             add(judge, path_is_within(path, point) ? SEVERITY_FAULT : SEVERITY_WARNING,
-                "Samba shares %s: its clients' locks in %s exclude no other machine\n"
-                "take it out of /etc/samba/smb.conf, and run lockfsd on the clients",
+                "Samba shares %s: its clients' locks in %s do not exclude other nodes\n"
+                "remove it from /etc/samba/smb.conf, and run lockfsd on the clients",
                 path, point);
     }
 }
@@ -895,7 +905,7 @@ static void judge_exports(struct judge *judge)
 static void add_layer(struct judge *judge, enum severity severity, const struct path_facts *path)
 {
     add(judge, severity,
-        "%s reaches lockfs through %s, so locks there may exclude no other machine\n"
+        "%s reaches lockfs through %s, so locks there may not exclude other nodes\n"
         "lock in the mount of a lockfsd on this machine, or in a bind mount of it",
         path->name, path->type);
 }
@@ -913,10 +923,12 @@ static void judge_paths(struct judge *judge)
         add_layer(judge, SEVERITY_WARNING, &facts->layer);
     if (path->kind == PATH_NO_ANSWER)
         add(judge, SEVERITY_FAULT,
-            "%s: a filesystem on the way does not answer\nfindmnt lists the mounts", path->name);
+            "%s: a filesystem on this path does not answer\n"
+            "findmnt lists the mounts",
+            path->name);
     else if (path->kind == PATH_ELSEWHERE || (path->kind == PATH_UNUSABLE && facts->path_was_given))
         add(judge, SEVERITY_FAULT,
-            "%s is on %s, not on a lockfs, so locks there are not those of the cluster\n"
+            "%s is on %s, not on a lockfs, so the cluster does not know about locks there\n"
             "lock in the mount of lockfsd; a container needs it as a volume",
             path->name, path->type);
     if (facts->working_directory.kind == PATH_NO_ANSWER)
@@ -932,7 +944,7 @@ static void judge_layers(struct judge *judge)
 
     if (facts->kernel.is_gvisor)
         add(judge, SEVERITY_FAULT,
-            "gVisor grants locks by itself, and they exclude no other machine\n"
+            "gVisor grants locks by itself, and they do not exclude other nodes\n"
             "run this container with another runtime, such as runc");
     judge_paths(judge);
     /* A bind mount of the mount point takes the lockfs along, but not the guard below it. */
@@ -943,18 +955,18 @@ static void judge_layers(struct judge *judge)
             mount->point, facts->kernel.is_container ? "is" : "may be");
     else if (mount->daemon_is_remote && !mount->has_guard)
         add(judge, SEVERITY_WARNING,
-            "%s is a bind mount of the mount itself, and is dead after lockfsd has stopped "
-            "once\n" BIND_ABOVE,
+            "%s is a bind mount of the mount point itself, and stops working once lockfsd "
+            "stops\n" BIND_ABOVE,
             mount->point);
     if (mount->point[0] == '\0') {
-        add(judge, SEVERITY_OK, "there is no mount to lie above");
+        add(judge, SEVERITY_OK, "there is no mount, so nothing to check");
         return;
     }
     if (facts->link[0] != '\0')
         add(judge, SEVERITY_WARNING,
             "%s is a symbolic link into lockfs: a program that removes it then locks on this "
             "machine only\n"
-            "use a bind mount: see \"Programs whose lock path is fixed\" in lockfs(7)",
+            "use a bind mount: see \"Programs with a fixed lock path\" in the lockfs guide",
             facts->link);
     judge_exports(judge);
     if (facts->exports_are_hidden)
@@ -990,21 +1002,21 @@ static void judge_fencer(struct judge *judge, const char *fencer)
     /* No other user can lock in a personal mount. */
     if (strstr(fencer, "CAP_") != NULL && !is_personal)
         add(judge, SEVERITY_WARNING,
-            "lockfsd has not all rights of root (%s), so it can pause only programs of its own "
+            "lockfsd lacks some root privileges (%s), so it can pause only programs of its own "
             "user\n"
-            "if others lock here, run it as root with these capabilities; in a container by "
-            "--cap-add",
+            "if other users lock here, run it as root with these capabilities (in a container: "
+            "--cap-add)",
             fencer);
     if (strstr(fencer, "view") != NULL)
         add(judge, SEVERITY_WARNING,
-            "/proc hides some processes from lockfsd (hidepid), even those of its own user that "
-            "are not dumpable, so these run on when they have lost a lock\n"
+            "/proc hides some processes from lockfsd (hidepid), including non-dumpable ones of its "
+            "own user, so they keep running after losing a lock\n"
             "%s, or mount /proc without hidepid",
             is_personal ? "accept that" : "give lockfsd CAP_SYS_PTRACE");
     if (strstr(fencer, "kcmp") != NULL)
         add(judge, SEVERITY_WARNING,
-            "lockfsd cannot call kcmp, so it misses a detached holder while a program of this "
-            "machine waits\n"
+            "lockfsd cannot call kcmp, so it can miss a detached holder while another program here "
+            "is waiting\n"
             "allow kcmp in its seccomp filter, or use a kernel with CONFIG_KCMP");
     if (strstr(fencer, "supervisor") != NULL)
         add(judge, SEVERITY_WARNING,
@@ -1025,8 +1037,8 @@ static void judge_fence(struct judge *judge)
     }
     if (facts->settings.fence == FENCE_SETTING_OFF) {
         add(judge, SEVERITY_OK,
-            "fencing is off, so a program that loses its lock runs on; once all machines are "
-            "upgraded, this turns it on: echo fence on >%s/.lockfs/settings",
+            "fencing is off, so a program that loses its lock keeps running; to turn it on: echo "
+            "fence on >%s/.lockfs/settings",
             facts->mount.point);
         return;
     }
@@ -1036,14 +1048,14 @@ static void judge_fence(struct judge *judge)
     judge_fencer(judge, facts->status.fencer);
     if (!sees_all && facts->kernel.is_in_first_namespace)
         add(judge, SEVERITY_WARNING,
-            "lockfsd has a pid namespace of its own, and stops no program outside it\n" SHARE_PIDS);
+            "lockfsd has its own PID namespace, and cannot stop programs outside it\n" SHARE_PIDS);
     else if (!sees_all && facts->mount.daemon_is_remote)
         add(judge, SEVERITY_UNCHECKED,
-            "fencing is on, but the pid namespace of lockfsd may not contain this "
+            "fencing is on, but the PID namespace of lockfsd may not contain this "
             "one; " SHARE_PIDS);
     add(judge, SEVERITY_OK, "fencing is on%s, and lockfsd can pause and kill programs%s",
-        facts->settings.fence == FENCE_SETTING_ALL ? ", also for unsigned lockfiles" : "",
-        sees_all ? "" : ", but only in this pid namespace; for others " SHARE_PIDS);
+        facts->settings.fence == FENCE_SETTING_ALL ? ", also for lockfiles without a PID" : "",
+        sees_all ? "" : ", but only in this PID namespace; for others " SHARE_PIDS);
 }
 
 void doctor_judge(const struct facts *facts, struct verdicts *ret_verdicts)

@@ -164,7 +164,7 @@ static int take_service(struct local_daemon *daemon, struct failure *ret_failure
 {
     if (geteuid() != 0)
         return fail(ret_failure, EXIT_NO_PERMISSION,
-                    "only root may do this for the service; name a lockfsd of your own by --mount");
+                    "only root may do this for the service; to use your own lockfsd, pass --mount");
     daemon->is_service = access("/run/systemd/system", F_OK) == 0;
     daemon->arguments[0] = "--config";
     daemon->arguments[1] = SERVICE_CONFIG;
@@ -183,7 +183,7 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
     resolve(configured_mount(SERVICE_CONFIG), service_mount);
     if (strcmp(daemon->mount, service_mount) != 0)
         return fail(ret_failure, EXIT_UNAVAILABLE,
-                    "%s: no lockfsd runs there: first mount it, or start 'lockfsd "
+                    "%s: no lockfsd is running there; mount it first, or start 'lockfsd "
                     "--wait-for-cluster' on it",
                     daemon->mount);
     return take_service(daemon, ret_failure);

@@ -112,49 +112,50 @@ static bool take_later(const char *option, const char *value, void *target)
 }
 
 static const struct option_row action_rows[] = {
-    {"list", .help = "list the machines; this is the default"},
-    {"add", .help = "invite a new machine"},
-    {"replace", 0, "NAME", .help = "invite one in place of NAME"},
-    {"invitations", .help = "list those that are open"},
-    {"revoke", 0, "ID...", .help = "make invitations void"},
-    {"remove", 0, "NAME...", .help = "remove machines when they hold no more locks"},
-    {"leave", .help = "the same for this machine"},
+    {"list", .help = "list the nodes (the default)"},
+    {"add", .help = "print a join token for a new node"},
+    {"replace", 0, "NAME", .help = "print a join token for a node that replaces NAME"},
+    {"invitations", .help = "list the join tokens that are still valid"},
+    {"revoke", 0, "ID...", .help = "revoke join tokens"},
+    {"remove", 0, "NAME...", .help = "remove nodes once they hold no more locks"},
+    {"leave", .help = "remove this node in the same way"},
     {"lead", 0, "NAME", .help = "make NAME the leader"},
     {"rekey", .help = "give the cluster a new key"},
-    {"move", 0, "NAME ADDRESS", .help = "look for NAME at HOST:PORT"},
+    {"move", 0, "NAME ADDRESS", .help = "tell this node that NAME is now at HOST:PORT"},
     {0},
 };
 
 static const struct option_row option_rows[] = {
-    {"json", 0, NULL, "list machines or invitations as an array of objects", .take = take_later},
-    {"learner", 0, NULL, "add: the machine uses locks, and never votes", .take = take_later},
-    {"ephemeral", 0, NULL, "add: a learner that leaves when it stops or is silent",
-     .take = take_later},
+    {"json", 0, NULL, "list nodes or join tokens as a JSON array", .take = take_later},
+    {"learner", 0, NULL, "add: the node uses locks, but never votes", .take = take_later},
+    {"ephemeral", 0, NULL, "add: a learner that leaves if it stops or is down", .take = take_later},
     {"only", 0, "PATH",
-     "add: a learner that changes nothing outside PATH (such as /ci); it can still read everything",
+     "add: a learner that can change only PATH (such as /ci); it can still read everything",
      .take = take_later},
-    {"uses", 0, "N", "add: so many may join, or 'unlimited' (default 1)", .take = take_later,
+    {"uses", 0, "N", "add: number of joins, or 'unlimited' (default 1)", .take = take_later,
      .choices = "unlimited"},
-    {"valid", 0, "TIME", "add, replace: how long, or 'unlimited' (default 1h)", .take = take_later,
-     .choices = "unlimited"},
+    {"valid", 0, "TIME",
+     "add, replace: how long the join token is valid, or 'unlimited' (default 1h)",
+     .take = take_later, .choices = "unlimited"},
     {"address", 0, "HOST:PORT",
-     "add, replace: where they reach this machine (or a DNS name of any voters, which outlives "
-     "them)",
+     "add, replace: where new nodes reach this one (or a DNS name that always points to some "
+     "voters)",
      .take = take_later},
-    {"print-only", 0, NULL, "add, replace: print nothing but the invitation", .take = take_later},
-    {"all", 0, NULL, "revoke: all invitations", .take = take_later},
-    {"force", 0, NULL, "remove, leave: at once; locks end with their leases", .take = take_later},
+    {"print-only", 0, NULL, "add, replace: print only the join token", .take = take_later},
+    {"all", 0, NULL, "revoke: all join tokens", .take = take_later},
+    {"force", 0, NULL, "remove, leave: do not wait; locks end when their leases expire",
+     .take = take_later},
     {MOUNT_OPTION, .take = option_take_path, .offset = offsetof(struct options, mount)},
     {0},
 };
 
 const struct syntax member_syntax = {
     .usage = "Usage: lockfs member [options] [ACTION]\n"
-             "Shows the machines of the cluster, or changes them: as root, on a voter or a\n"
-             "spare; any machine can leave. A new machine joins by 'lockfs join INVITATION'.\n"
-             "A machine that has moved is found by itself, unless all have moved at once.\n",
+             "Lists the nodes of the cluster, or changes them. Make changes as root on a voter\n"
+             "or spare; any node can leave. A new node joins with 'lockfs join JOIN_TOKEN'.\n"
+             "A node whose address changes is found automatically, unless all move at once.\n",
     .options = option_rows,
-    .notes = "Exit status: 0 done, 64 wrong usage, 66 no such machine or invitation, 69 no\n"
+    .notes = "Exit status: 0 done, 64 wrong usage, 66 no such node or join token, 69 no\n"
              "lockfs or daemon gone, refused, or not done yet, 77 not root or on a learner.\n",
     .actions = action_rows,
 };
@@ -184,9 +185,9 @@ static bool set_action(struct options *options, char *words[], int count)
     if (options->action->arguments == SEVERAL
             ? count == 1
             : options->action->arguments != ANY && count != 1 + options->action->arguments) {
-        static const char *const needs[] = {"no argument", "the name of one member",
-                                            "the name of one member, and its address",
-                                            "the names of one or more members"};
+        static const char *const needs[] = {"no argument", "the name of one node",
+                                            "the name of one node, and its address",
+                                            "the names of one or more nodes"};
         print_message("%s needs %s", words[0], needs[options->action->arguments]);
         return false;
     }
@@ -220,7 +221,8 @@ static bool add_only(struct options *options)
     if (path[0] == '/' && !goes_up && mount_path_find(options->mount, path, &found, &failure) == 0)
         path = found.path;
     if (path[strspn(path, "/")] == '\0') {
-        print_message("--only: '%s' is the whole tree, and would confine nothing", options->only);
+        print_message("--only: '%s' is the whole tree, so it would restrict nothing",
+                      options->only);
         return false;
     }
     return add_word(options, "only") && add_word(options, path);
@@ -234,7 +236,7 @@ static bool set_option(struct options *options, const struct option_row *row, co
 
     snprintf(option, sizeof option, "--%s", row->name);
     if (strstr(options->action != NULL ? options->action->options : "--json", option) == NULL) {
-        print_message("%s is for another action", option);
+        print_message("%s does not apply to this action", option);
         return false;
     }
     if (strcmp(option, "--only") == 0)
@@ -247,7 +249,7 @@ static bool set_option(struct options *options, const struct option_row *row, co
     if (strcmp(option, "--uses") == 0) {
         options->uses = 0;
         if (!is_unlimited && (!parse_number(value, &options->uses) || options->uses == 0))
-            return option_refuse(option, value, "is not a number of machines");
+            return option_refuse(option, value, "is not a number of nodes");
     }
     if (strcmp(option, "--valid") == 0) {
         options->valid = value;
@@ -276,7 +278,7 @@ static int parse(int argc, char *argv[], struct options *options)
             return usage_error(argv[0]);
     if (options->action != NULL && options->action->arguments == ANY &&
         options->all == (options->name != NULL)) {
-        print_message("revoke needs either --all, or IDs that 'lockfs member invitations' lists");
+        print_message("revoke needs either --all, or IDs from 'lockfs member invitations'");
         return usage_error(argv[0]);
     }
     return -1;
@@ -301,11 +303,11 @@ static const struct member *find_member(const struct member_list *members, const
 static void describe_state(const struct member *row, char *text, size_t size)
 {
     if (row->silent_s >= 2) {
-        snprintf(text, size, "silent %s", display_seconds(row->silent_s).text);
+        snprintf(text, size, "down %s", display_seconds(row->silent_s).text);
         return;
     }
     snprintf(text, size, "%s",
-             row->leads == LEADS_LEADER && !member_is_away(row) ? "leads"
+             row->leads == LEADS_LEADER && !member_is_down(row) ? "leads"
              : row->state == STATE_SELF                         ? "up"
                                                                 : row->columns[MEMBER_STATE]);
 }
@@ -325,12 +327,12 @@ static void print_refusal(const struct member *row)
 static void print_zone_loss(const struct node_status *status)
 {
     if (status->zone_loss == ZONE_LOSS_FATAL)
-        printf(
-            "The loss of %s%s stops all grants. To survive it, voters must be up in three zones.\n",
-            status->critical_zone[0] == '\0' ? "the machines without a zone" : "zone ",
-            status->critical_zone);
+        printf("The loss of %s%s stops all locking. To survive it, voters must be up in three "
+               "zones.\n",
+               status->critical_zone[0] == '\0' ? "the nodes without a zone" : "zone ",
+               status->critical_zone);
     else if (status->zone_loss == ZONE_LOSS_SURVIVED)
-        puts("The loss of any one zone is survived.");
+        puts("The cluster survives the loss of any one zone.");
 }
 
 /* Voters that were stopped for good stay members, as spares. */
@@ -339,11 +341,10 @@ static void print_absent_spares(const struct member_list *members)
     size_t named = 0;
 
     for (size_t i = 0; i < members->count; i++)
-        if (members->rows[i].role == ROLE_SPARE && member_is_away(&members->rows[i]))
+        if (members->rows[i].role == ROLE_SPARE && member_is_down(&members->rows[i]))
             printf("%s %s",
-                   named++
-                       ? ""
-                       : "If the spares that are not up are gone for good: lockfs member remove",
+                   named++ ? ""
+                           : "If the spares that are down are gone for good: lockfs member remove",
                    members->rows[i].name);
     if (named)
         putchar('\n');
@@ -357,13 +358,13 @@ static void print_absent_voter(const struct options *options, const char *name, 
         printf("To replace %s: lockfs member replace %s\n", name, name);
         return;
     }
-    printf("A spare gets the vote of %s after %s of silence.\n", name,
+    printf("A spare takes over the vote of %s once that has been down for %s.\n", name,
            display_seconds((uint64_t)settings.away_s).text);
 }
 
 static void print_advice(const struct options *options, const struct member_list *members)
 {
-    const char *away = NULL;
+    const char *down = NULL;
     const char *voter = NULL;
     size_t spares = 0;
     size_t voters = 0;
@@ -373,13 +374,14 @@ static void print_advice(const struct options *options, const struct member_list
 
     for (size_t i = 0; i < members->count; i++) {
         const struct member *row = &members->rows[i];
-        if (row->refusal != NULL && member_is_away(row))
+        if (row->refusal != NULL && member_is_down(row))
             print_refusal(row);
         if (member_has_wrong_clock(row))
             printf("The clock of %s differs from the leader's by %+.1f %%.\n", row->name,
                    (double)row->clock_permille / 10);
         if (member_stores_nothing(row))
-            printf("%s stores nothing, and counts as failed: see lockfs doctor.\n", row->name);
+            printf("%s stores nothing, and counts as failed. Run lockfs doctor there.\n",
+                   row->name);
         has_leaving = has_leaving || row->role == ROLE_LEAVING;
         spares += row->role == ROLE_SPARE;
         spare_is_up |=
@@ -388,21 +390,23 @@ static void print_advice(const struct options *options, const struct member_list
             continue;
         voters++;
         voter = row->name;
-        up += !member_is_away(row) && !member_stores_nothing(row);
-        away = member_is_away(row) ? row->name : away;
+        up += !member_is_down(row) && !member_stores_nothing(row);
+        down = member_is_down(row) ? row->name : down;
     }
-    if (away != NULL && up == voters / 2 + 1)
-        fputs("One more loss stops all grants. ", stdout);
-    if (away != NULL && up <= voters / 2)
-        puts("No majority of the voters is up: start the others, or see lockfs(7).");
-    else if (away != NULL)
-        print_absent_voter(options, away, spare_is_up);
+    if (down != NULL && up == voters / 2 + 1)
+        fputs("One more failure stops all locking. ", stdout);
+    if (down != NULL && up <= voters / 2)
+        puts("There is no quorum. Start the voters that are down, or see \"Recover from a lost "
+             "quorum\" in the lockfs guide.");
+    else if (down != NULL)
+        print_absent_voter(options, down, spare_is_up);
     else if (voters == 1 && spares == 1 && !has_leaving)
-        printf("Only %s votes, and its loss stops all grants. To add a third machine: lockfs "
+        printf("Only %s votes, and its failure stops all locking. To add a third node: lockfs "
                "member add\n",
                voter);
     else if (voters == 2 && !(has_leaving && spares)) /* A successor may await its vote. */
-        puts("Two voters can lose none. To add a third: lockfs member add");
+        puts("With two voters, the failure of either stops all locking. To add a third: lockfs "
+             "member add");
 }
 
 static void list_members(struct table *table, const struct member_list *members)
@@ -510,14 +514,13 @@ static int change(const struct options *options)
                                               : exit_code_of(error);
     }
     if (error == ENOSPC && options->action->finish == print_invitation) {
-        print_message(
-            "the disk is full, or %d invitations are open: --uses makes one for many machines, "
-            "and 'lockfs member revoke' makes room",
-            LIMIT_INVITATIONS);
+        print_message("cannot create a join token: the disk is full, or %d are already valid. "
+                      "Revoke some with 'lockfs member revoke'; with --uses, one serves many nodes",
+                      LIMIT_INVITATIONS);
         return EXIT_UNAVAILABLE;
     }
     if (error == ENOENT && answer[0] && options->action->finish == print_revoked) {
-        print_message("there is no invitation %s: 'lockfs member invitations' lists them",
+        print_message("there is no join token %s; 'lockfs member invitations' lists them",
                       options->name);
         return exit_code_of(error);
     }
@@ -571,10 +574,10 @@ static int print_invitation(const struct options *options, const char *answer)
     printf("or, to start lockfsd by hand:\n    lockfsd --join %s%s%s %s\n", quote, answer, quote,
            options->mount);
     if (options->name != NULL)
-        printf(
-            "Nothing changes until it has caught up. Then it gets the name and the role of %s.\n",
-            options->name);
-    printf("To take it back: lockfs member revoke %" PRIu64 "\n", id_of(answer));
+        printf("Nothing changes until the new node has caught up. It then takes over the name and "
+               "role of %s.\n",
+               options->name);
+    printf("To revoke this join token: lockfs member revoke %" PRIu64 "\n", id_of(answer));
     return finish_output();
 }
 
@@ -643,9 +646,9 @@ static int print_revoked(const struct options *options, const char *answer)
 {
     (void)answer;
     if (options->all)
-        puts("All invitations are revoked. Machines that have joined stay members.");
+        puts("All join tokens are revoked. Nodes that have already joined stay members.");
     else
-        printf("Invitation %s is revoked. Machines that have joined with it stay members.\n",
+        printf("Join token %s is revoked. Nodes that have already joined with it stay members.\n",
                options->name);
     return finish_output();
 }
@@ -664,8 +667,9 @@ static int revoke_each(struct options *options)
     for (char **word = options->names; *word != NULL; word++) {
         uint64_t id = id_of(*word);
         if (id == 0 && (!parse_number(*word, &id) || id == 0)) {
-            print_message("'%s' is no ID of an invitation: 'lockfs member invitations' lists them",
-                          *word);
+            print_message(
+                "'%s' is not the ID of a join token; 'lockfs member invitations' lists them",
+                *word);
             code = EXIT_USAGE;
             continue;
         }
@@ -680,11 +684,11 @@ static int revoke_each(struct options *options)
 static int print_rekeyed(const struct options *options, const char *answer)
 {
     (void)options;
-    puts("The cluster has a new key. Earlier invitations are void.");
+    puts("The cluster has a new key. Earlier join tokens no longer work.");
     if (*answer != '\0')
-        printf("These members were away, and can no longer connect: %s\n"
-               "A learner joins anew by a new invitation: lockfs member add --learner\n"
-               "Of any other, empty the data directory, and run: lockfs member replace NAME\n"
+        printf("These nodes were down, and can no longer connect: %s\n"
+               "A learner must join again with a new join token: lockfs member add --learner\n"
+               "For any other node, empty its data directory and run: lockfs member replace NAME\n"
                "For those that are gone for good: lockfs member remove NAME...\n",
                answer);
     return finish_output();
@@ -696,10 +700,9 @@ static void name_claims(const struct options *options, const char *name, uint64_
     struct listed_claim claim;
     int named = 0;
 
-    print_message(
-        "%s takes no new claims, and leaves when it has none left; --force does not wait. It has "
-        "%" PRIu64 ":",
-        name, count);
+    print_message("%s accepts no new claims, and leaves once it holds none (--force does not "
+                  "wait). It holds %" PRIu64 ":",
+                  name, count);
     if (control_file_read(options->mount, "locks", &text) != 0)
         return;
     for (char *rest = text; named < CLAIMS_NAMED && listed_claim_take(&rest, &claim, NULL);) {
@@ -744,8 +747,9 @@ static struct progress check_removal(const struct options *options,
         progress.leaving = *name;
         if (options->force || row->claims == 0)
             continue;
-        /* A leader removes a silent member at once, unless its lockfiles must expire first. */
-        if (member_is_away(row) && (waited_ms < CHANGE_MS / 2 || row->leads == LEADS_NO_LEADER))
+        /* A leader removes a member that is down at once, unless its lockfiles must expire first.
+         */
+        if (member_is_down(row) && (waited_ms < CHANGE_MS / 2 || row->leads == LEADS_NO_LEADER))
             continue;
         progress.has_claims = true;
         if (names_claims)
@@ -785,15 +789,14 @@ static int await_removal(const struct options *options, const char *answer)
     if (error != 0 && !has_ended)
         return print_error(options, error);
     if (error == 0 && progress.leaving != NULL) {
-        print_message(
-            "%s is still there: it leaves as soon as more than half of the voters that stay are "
-            "connected",
-            progress.leaving);
+        print_message("%s is still a member: it leaves as soon as a quorum of the remaining voters "
+                      "is connected",
+                      progress.leaving);
         return EXIT_UNAVAILABLE;
     }
     if (options->removes_key)
-        puts("The disk of a voter or spare still has the key; if you do not trust it: lockfs "
-             "member rekey");
+        puts("The disk of a removed voter or spare still has the cluster key. If you do not trust "
+             "it: lockfs member rekey");
     return finish_output();
 }
 
@@ -837,7 +840,7 @@ static int await_leader(const struct options *options, const char *answer)
         leads = row != NULL && row->leads == LEADS_LEADER;
         /* Raft abandons a transfer to a member that does not catch up within an election timeout.
          */
-        if (!leads && row != NULL && !member_is_away(row) && now_ms() >= asked_ms + repeat_ms) {
+        if (!leads && row != NULL && !member_is_down(row) && now_ms() >= asked_ms + repeat_ms) {
             char ignored[256];
             ask(options, ignored, sizeof ignored);
             asked_ms = now_ms();
@@ -845,6 +848,8 @@ static int await_leader(const struct options *options, const char *answer)
     }
     free(members.text);
     if (!leads)
-        print_message("%s does not lead: it must be up, and have caught up", options->name);
+        print_message(
+            "%s did not become the leader: it must be up and have caught up; see 'lockfs member'",
+            options->name);
     return leads ? 0 : EXIT_UNAVAILABLE;
 }

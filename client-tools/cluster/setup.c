@@ -39,15 +39,15 @@ static const struct option_row init_rows[] = {
 
 const struct syntax init_syntax = {
     .usage = "Usage: lockfs init [--mount DIR]\n"
-             "Begins a new cluster of this machine alone. Run it on the first machine only:\n"
-             "the others use 'lockfs join'. After a failed join, it returns to the cluster\n"
-             "that this machine had before, if there was one.\n",
+             "Starts a new cluster with this machine as its only node. Run it on the first\n"
+             "machine only; the others use 'lockfs join'. After a failed join, it returns\n"
+             "this machine to its previous cluster, if it had one.\n",
     .options = init_rows,
     .notes = "Exit status: 0 done, 64 wrong usage, 69 refused or failed, 77 not root.\n",
 };
 
 static const struct option_row join_rows[] = {
-    {"file", 0, "FILE", "read the invitation from FILE", SETS_STRING(struct options, file)},
+    {"file", 0, "FILE", "read the join token from FILE", SETS_STRING(struct options, file)},
     {"timeout", 'w', "TIME", "give up if not admitted in this time (default 60s)",
      SETS_DURATION(struct options, timeout_ms)},
     {"mount", 0, "DIR", "where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")",
@@ -56,13 +56,12 @@ static const struct option_row join_rows[] = {
 };
 
 const struct syntax join_syntax = {
-    .usage =
-        "Usage: lockfs join [options] [INVITATION]\n"
-        "Lets this machine join the cluster in which 'lockfs member add' has printed\n"
-        "INVITATION; '-' reads it from standard input. The default is $" INVITATION_VARIABLE ",\n"
-        "or the one in the configuration. If the join fails, the machine grants no locks\n"
-        "until a join or 'lockfs init' succeeds. A cluster of this machine alone is given\n"
-        "up, unless a lock is held. On a member of that cluster nothing changes.\n",
+    .usage = "Usage: lockfs join [options] [JOIN_TOKEN]\n"
+             "Adds this machine to a cluster. Get JOIN_TOKEN from 'lockfs member add' on one\n"
+             "of its nodes; '-' reads it from standard input. Without it, the join token comes\n"
+             "from $" INVITATION_VARIABLE " or the configuration. If the join fails, this machine\n"
+             "grants no locks until a join or 'lockfs init' succeeds. A single-node cluster\n"
+             "here is given up, unless a lock is held. If already joined, nothing changes.\n",
     .options = join_rows,
     .notes = "Exit status: 0 a member, 64 wrong usage, 69 refused or failed, 77 not root.\n",
 };
@@ -92,7 +91,7 @@ static int parse(int argc, char *argv[], bool joins, struct options *options)
     if (argc - optind <= (joins && !options->file ? 1 : 0))
         return -1;
     if (joins)
-        print_message("only one invitation may be given");
+        print_message("only one join token may be given");
     else
         print_message("unexpected argument '%s'", argv[optind]);
     return usage_error(argv[0]);
@@ -134,7 +133,7 @@ static void warn_if_unguarded(const struct local_daemon *daemon)
 
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
         access(daemon->mount, W_OK) == 0)
-        print_message("%s is a plain directory: locks in it exclude no other machine",
+        print_message("%s is a plain directory: locks in it do not exclude other machines",
                       daemon->mount);
 }
 
@@ -153,21 +152,20 @@ int init_main(int argc, char *argv[])
         return failure_print(&failure);
     have_answers();
     if (daemon.state == DAEMON_SERVES) {
-        print_message("this machine belongs to a cluster already: 'lockfs member' shows it");
+        print_message("this machine already belongs to a cluster; 'lockfs member' shows it");
         return EXIT_UNAVAILABLE;
     }
     if (local_daemon_prepare(&daemon, "init", "", 0) != 0)
         return EXIT_UNAVAILABLE;
     if ((daemon.state == DAEMON_ABSENT && !local_daemon_start(&daemon)) ||
         !reaches_leader(&daemon, LEADER_MS)) {
-        print_message(
-            "this machine has its cluster, but lockfsd does not serve %s: its log says why",
-            daemon.mount);
+        print_message("this machine has a cluster, but lockfsd does not serve %s; see its log",
+                      daemon.mount);
         warn_if_unguarded(&daemon);
         return EXIT_UNAVAILABLE;
     }
-    printf("This machine is a cluster of its own, and grants locks in %s.\n"
-           "'lockfs member add' invites other machines.\n",
+    printf("This machine is now a single-node cluster, and grants locks in %s.\n"
+           "To add more nodes, run 'lockfs member add'.\n",
            daemon.mount);
     return finish_output();
 }
@@ -179,18 +177,20 @@ static const char *why_cluster_stays(const struct local_daemon *daemon)
     struct node_status status;
 
     if (!daemon->mount[0])
-        return "lockfsd runs here, and the invitation is not one of its cluster: stop it first";
+        return "lockfsd is running here, and the join token is for another cluster; stop lockfsd "
+               "first";
     if (member_list_read(daemon->mount, &members) != 0)
-        return "lockfsd does not say who its members are";
+        return "cannot read the list of members from lockfsd; run 'lockfs doctor'";
     const bool is_alone = members.count <= 1;
     /* The member's row counts lockfiles, and the status counts manual claims. */
     const bool holds = members.count > 0 && members.rows[0].claims != 0;
     free(members.text);
     if (!is_alone)
-        return "this machine is a member of a cluster already, and the invitation is not one of "
-               "that cluster. To join another one, first run 'lockfs member leave'";
+        return "this machine is already a member of a cluster, and the join token is for another "
+               "one. To switch, first run 'lockfs member leave'";
     if (holds || node_status_read(daemon->mount, &status) != 0 || status.claims != 0)
-        return "this machine is a cluster of its own, and locks are held: see 'lockfs ls'";
+        return "this machine is a single-node cluster, and locks are held; release them first "
+               "('lockfs ls' lists them)";
     return NULL;
 }
 
@@ -246,7 +246,7 @@ static int take_invitation(char *argument, const char *file, char ret_text[PATH_
     if (ret_text[0])
         return 0;
     print_message(
-        "one invitation is needed: 'lockfs member add' prints it on a machine of the cluster");
+        "a join token is needed; get one with 'lockfs member add' on a node of the cluster");
     return EXIT_USAGE;
 }
 
@@ -270,15 +270,14 @@ static int stay(struct local_daemon *daemon, const char *invitation)
     }
     if (status.state == NODE_UNREAD) {
         print_message(
-            "this machine has the data of a member, but lockfsd does not serve %s: its log says "
-            "why",
+            "this machine has the data of a member, but lockfsd does not serve %s; see its log",
             daemon->mount);
         warn_if_unguarded(daemon);
         return EXIT_UNAVAILABLE;
     }
     if (!has_leader)
-        print_message("no leader can be reached at present: see 'lockfs member'");
-    printf("This machine is a member of that cluster already.\n");
+        print_message("no leader can be reached at the moment; see 'lockfs member'");
+    printf("This machine is already a member of that cluster.\n");
     return finish_output();
 }
 
@@ -291,7 +290,7 @@ static bool leave_cluster(const struct local_daemon *daemon, const char *invitat
         print_message("%s", why);
     if (!why && local_daemon_prepare(daemon, "leave", invitation, 0) == 0)
         return true;
-    print_message("the invitation was not used, and this machine stays as it was");
+    print_message("the join token was not used, and nothing has changed on this machine");
     return false;
 }
 
@@ -303,10 +302,9 @@ static bool is_admitted(const struct local_daemon *daemon, const char *invitatio
     const int status = local_daemon_prepare(daemon, "join", invitation, timeout_ms + 1);
 
     if (status == EXIT_SIGNAL_BASE + SIGALRM)
-        print_message(
-            "the cluster has not admitted this machine in time. Run 'lockfs doctor' on the "
-            "machine that made the invitation, and let TCP through to the address at the "
-            "invitation's beginning");
+        print_message("the cluster has not admitted this machine in time. Run 'lockfs doctor' on "
+                      "the node that created the join token, and allow TCP to the address at the "
+                      "start of the join token");
     if (status != 0)
         print_message(
             "this machine has not joined. It grants no locks until 'lockfs join' or 'lockfs init' "
@@ -323,16 +321,15 @@ static int join(const struct local_daemon *daemon, const char *invitation, bool 
     if (daemon->state != DAEMON_WAITS &&
         !(local_daemon_stop(daemon) && local_daemon_start(daemon))) {
         print_message(
-            "this machine has not joined, since lockfsd cannot be started anew: its log says why");
+            "this machine has not joined, because lockfsd could not be restarted; see its log");
         warn_if_unguarded(daemon);
         return EXIT_UNAVAILABLE;
     }
     if (!is_admitted(daemon, invitation, timeout_ms))
         return EXIT_UNAVAILABLE;
     if (!reaches_leader(daemon, LEADER_MS)) {
-        print_message(
-            "this machine was admitted, but has not heard from a leader yet. The members must be "
-            "able to connect to it: the log of lockfsd tells more");
+        print_message("this machine was admitted, but has not heard from a leader yet. Check that "
+                      "the other nodes can connect to it, and see the log of lockfsd");
         return EXIT_UNAVAILABLE;
     }
     printf("This machine has joined, and grants locks in %s. 'lockfs member' shows the cluster.\n",
@@ -364,12 +361,12 @@ static int join_without_mount(const struct local_daemon *daemon, const char *inv
         local_daemon_start(daemon);
     if (!takes_data(daemon, MEMBER_MS)) {
         print_message(
-            "this machine has the data of a member, but lockfsd does not run: its log says why");
+            "this machine has the data of a member, but lockfsd is not running; see its log");
         return EXIT_UNAVAILABLE;
     }
     printf("This machine %s, and mounts nothing.\n"
-           "'lockfs member' on another machine shows whether it votes.\n",
-           was_member ? "is a member of that cluster already" : "has joined");
+           "'lockfs member' on another node shows whether it votes.\n",
+           was_member ? "is already a member of that cluster" : "has joined");
     return finish_output();
 }
 

@@ -27,9 +27,8 @@ static void read_columns(struct member *member)
     member->name = columns[MEMBER_NAME];
     member->role = word_position(columns[MEMBER_ROLE], "voter spare learner ephemeral leaving");
     member->leads = word_position(columns[MEMBER_LEADS], "follower leader");
-    member->state =
-        word_position(columns[MEMBER_STATE],
-                      "self up silent down stuck disk-full disk-hangs fast-clock slow-clock");
+    member->state = word_position(columns[MEMBER_STATE],
+                                  "self up down stuck disk-full disk-hangs fast-clock slow-clock");
     member->address = columns[MEMBER_ADDRESS];
     member->claims = strtoull(columns[MEMBER_CLAIMS], NULL, 10);
     member->silent_s = strtoull(columns[MEMBER_SILENT], NULL, 10);
@@ -86,7 +85,7 @@ void member_list_describe(const struct member_list *members, char *ret_text, siz
     for (const struct member *row = members->rows; row < members->rows + members->count; row++) {
         const size_t used = strlen(down);
         voters += row->role == ROLE_VOTER;
-        if (member_is_away(row))
+        if (member_is_down(row))
             snprintf(down + used, sizeof down - used, "%s%s", used > 0 ? ", " : "", row->name);
     }
     const size_t others = members->count - voters;
@@ -110,9 +109,9 @@ void member_list_print_json(struct json *json, const struct member_list *members
     json_close(json, ']');
 }
 
-bool member_is_away(const struct member *member)
+bool member_is_down(const struct member *member)
 {
-    return member->state == STATE_DOWN || member->state == STATE_SILENT;
+    return member->state == STATE_DOWN;
 }
 
 bool member_stores_nothing(const struct member *member)

@@ -1,4 +1,4 @@
-/* The members of the cluster, from `.lockfs/members`. lockfs(7) describes the columns. */
+/* The members of the cluster, from `.lockfs/members`. */
 #ifndef MEMBER_LIST_H
 #define MEMBER_LIST_H
 
@@ -33,7 +33,6 @@ enum member_state {
     STATE_UNKNOWN, /* this node has no connection with it, and needs none */
     STATE_SELF,
     STATE_UP,
-    STATE_SILENT,
     STATE_DOWN,
     STATE_STUCK,
     STATE_DISK_FULL,
@@ -71,8 +70,8 @@ int member_list_read(const char *mount, struct member_list *list);
 void member_list_describe(const struct member_list *members, char *ret_text, size_t size);
 void member_list_print_json(struct json *json, const struct member_list *members);
 
-/* Whether this node should receive messages from the member, and does not. */
-bool member_is_away(const struct member *member);
+/* Whether the member does not answer, with or without an open connection. */
+bool member_is_down(const struct member *member);
 /* Whether the member sends messages, but does not store the log. */
 bool member_stores_nothing(const struct member *member);
 bool member_has_wrong_clock(const struct member *member);

@@ -107,13 +107,13 @@ int node_status_read(const char *mount, struct node_status *ret_status)
 const char *explain_state(enum node_state state)
 {
     static const char *const texts[NODE_OTHER + 1] = {
-        [NODE_STALLED] = "no majority, or no disk, answers: check nodes, network, disks",
-        [NODE_LEADER_FULL] = "the leader's disk is full: make room for its data directory",
-        [NODE_DISK_FULL] = "this node's disk is full: make room for its data directory",
-        [NODE_VOTERS_FULL] = "the disks of too many voters are full: see lockfs member",
-        [NODE_QUARANTINED] = "the cluster was restored, and waits: see lockfs(7)",
+        [NODE_STALLED] = "no quorum, or a disk does not answer: run 'lockfs doctor'",
+        [NODE_LEADER_FULL] = "the leader's disk is full: free up space there",
+        [NODE_DISK_FULL] = "this node's disk is full: free up space there",
+        [NODE_VOTERS_FULL] = "the disks of too many voters are full: see 'lockfs member'",
+        [NODE_QUARANTINED] = "the cluster was restored, and is in quarantine for now",
         [NODE_DRAINING] = "this node is being stopped or removed, and waits for holders",
-        [NODE_FAILED] = "lockfsd has failed: its log tells why",
+        [NODE_FAILED] = "lockfsd has failed: see its log",
         [NODE_NO_CLUSTER] = "there is no cluster yet: run 'lockfs init' or 'lockfs join'",
     };
 

@@ -3,7 +3,7 @@
 #define FS_BASE_LEARNER_REFUSAL_H
 
 #define LEARNER_REFUSAL                                                                            \
-    "a learner may not change other machines' locks, what they hold or wait for, the settings "    \
-    "of the cluster, or anything outside its --only path: use a voter"
+    "a learner may not change other nodes' locks, claims or waits, the settings of the cluster, "  \
+    "or anything outside its --only path; use a voter"
 
 #endif

@@ -18,6 +18,6 @@
 
 #define NO_CLUSTER_REASON                                                                          \
     "this machine belongs to no cluster, so it grants no locks. As root, run 'lockfs init' to "    \
-    "begin a cluster, or 'lockfs join INVITATION' to join one"
+    "start a cluster, or 'lockfs join JOIN_TOKEN' to join one"
 
 #endif

@@ -80,82 +80,82 @@ struct option_row {
 /* All options, in the order of --help. */
 static const struct option_row rows[] = {
     {"config", "FILE", .kind = KIND_NONE, .is_command_line_only = true,
-     .help = "options from FILE and conf.d/*.conf: 'ttl 20'"},
+     .help = "read options from FILE and conf.d/*.conf"},
     {"mount", "DIR", TEXT(KIND_MOUNT_POINT, mount_point),
-     .help = "MOUNT as an option (" DEFAULT_MOUNT " with --config)"},
+     .help = "same as MOUNT (" DEFAULT_MOUNT " with --config)"},
     {"no-mount", NULL, FLAG(no_mount),
-     .help = "only vote, as the third of two machines"},
+     .help = "only vote; a tiebreaker for two other nodes"},
     {"data", "DIR", TEXT(KIND_DIRECTORY, data),
      .help = "the data directory (default: " ROOT_DATA " for\n"
              "root, else one below $XDG_STATE_HOME/lockfsd)"},
     {"name", "NAME", TEXT(KIND_NAME, name),
-     .help = "of a new machine (default: its host name)"},
+     .help = "name of a new node (default: the host name)"},
     {"zone", "NAME", TEXT(KIND_NAME, zone),
-     .help = "its rack or site; votes are spread over zones"},
-    {"join", "INVITATION", .kind = KIND_JOIN,
-     .help = "join the cluster where 'lockfs member add' has\n"
-             "printed this; '-' reads it from standard input"},
+     .help = "rack or site; votes are spread over zones"},
+    {"join", "JOIN_TOKEN", .kind = KIND_JOIN,
+     .help = "join a cluster with the join token from 'lockfs\n"
+             "member add'; '-' reads it from standard input"},
     {"join-file", "FILE", TEXT(KIND_JOIN_FILE, join_file),
-     .help = "the same from FILE; or set " INVITATION_VARIABLE},
+     .help = "read it from FILE; or set " INVITATION_VARIABLE},
     {"wait-for-cluster", NULL, FLAG(waits_for_cluster),
-     .help = "begin no cluster: refuse every lock until\n"
+     .help = "do not start a cluster; refuse every lock until\n"
              "'lockfs init' or 'lockfs join' has succeeded"},
     {"prepare", "STEP", .kind = KIND_STEP, .is_command_line_only = true,
-     .help = "do a step of those two commands, and exit"},
+     .help = "used internally by those two commands"},
     {"listen", "ADDR:PORT", TEXT(KIND_NODE_ADDRESS, cluster.listen),
-     .help = "where others connect (default: none while this\n"
-             "machine is alone, then 0.0.0.0:7101)"},
+     .help = "where other nodes connect (default: nowhere for\n"
+             "a single node, otherwise 0.0.0.0:7101)"},
     {"address", "ADDR:PORT", TEXT(KIND_NODE_ADDRESS, cluster.address),
-     .help = "where they reach that port, if NAT is in the way"},
+     .help = "the address of that port as seen through NAT"},
     {"ttl", "TIME", NUMBER(KIND_DURATION, cluster.settings.ttl_ms),
      RANGE(CONFIG_TTL_MS), .setting = CONFIG_NAMED_TTL,
      .help = "the length of a lease: from ten\n"
              "times --election-ms to 1h (default 10s)"},
     {"election-ms", "N", NUMBER(KIND_MILLISECONDS, cluster.settings.election_ms),
      RANGE(CONFIG_ELECTION_MS), .setting = CONFIG_NAMED_ELECTION,
-     .help = "replace a leader silent for this (default 500)"},
+     .help = "election timeout (default 500)"},
     {"heartbeat-ms", "N", NUMBER(KIND_MILLISECONDS, cluster.settings.heartbeat_ms),
      RANGE(CONFIG_HEARTBEAT_MS), .setting = CONFIG_NAMED_HEARTBEAT,
-     .help = "interval of a leader's messages (default 100)"},
+     .help = "interval between heartbeats (default 100)"},
     {"max-drift", "PERCENT", NUMBER(KIND_PERCENT, cluster.settings.max_drift_permille),
      RANGE(CONFIG_MAX_DRIFT_PERMILLE), .setting = CONFIG_NAMED_MAX_DRIFT,
-     .help = "difference in the rates of clocks (default 5)"},
+     .help = "tolerated difference in clock rates (default 5)"},
     {"fence", "off|on|all", .kind = KIND_FENCE,
-     .help = "a new cluster stops who loses a lock; default on"},
+     .help = "fencing setting of a new cluster (default on)"},
     {"op-timeout", "TIME", NUMBER(KIND_DURATION, op_timeout_ms), RANGE(CONFIG_OP_TIMEOUT_MS),
-     .help = "longest wait for a majority (default 5s)"},
+     .help = "longest wait for a quorum (default 5s)"},
     {"drain-timeout", "TIME", NUMBER(KIND_DURATION, drain_timeout_ms),
      RANGE(CONFIG_DRAIN_TIMEOUT_MS),
-     .help = "longest wait for locks at SIGTERM (default 30s)"},
+     .help = "longest wait for holders on stop (default 30s)"},
     {"snapshot-log-bytes", "N", NUMBER(KIND_COUNT, snapshot_log_bytes), .unit = "bytes",
      RANGE(CONFIG_SNAPSHOT_LOG_BYTES),
-     .help = "snapshot after so much log (default 67108864)"},
+     .help = "log growth between snapshots (default 67108864)"},
     {"metrics-listen", "PORT", TEXT(KIND_LOCAL_ADDRESS, metrics_listen),
      .help = "HTTP port of /metrics and /healthz, or ADDR:PORT"},
     {"restore", "FILE", TEXT(KIND_FILE, restore), .is_command_line_only = true,
-     .help = "begin a new cluster from a backup"},
+     .help = "start a new cluster from a backup"},
     {"recover", NULL, FLAG(recover), .is_command_line_only = true,
-     .help = "go on alone when the majority is lost for good"},
+     .help = "continue alone after the quorum is lost for good"},
     {"others-stopped", NULL, FLAG(others_stopped), .is_command_line_only = true,
-     .help = "with these two: grant at once, not in an hour"},
+     .help = "restore, recover: skip the one-hour quarantine"},
     {"ignore-clock", NULL, FLAG(ignores_clock), .is_command_line_only = true,
-     .help = "and go on if the data are ahead of the clock"},
+     .help = "restore, recover: allow data dated in the future"},
     {"log-format", "text|json", .kind = KIND_LOG_FORMAT,
-     .help = "the form of messages (default text)"},
+     .help = "format of log messages (default text)"},
     {"unguarded", NULL, FLAG(unguarded),
-     .help = "work without the guard: while lockfsd is not\n"
+     .help = "run without the guard: while lockfsd is not\n"
              "running, locks are silently local"},
     {"remove-guard", NULL, FLAG(removes_guard), .is_command_line_only = true,
      .help = "remove the guard from MOUNT, and exit"},
     {"reload", "PID", NUMBER(KIND_COUNT, reload_pid), .unit = "a process", .min = 1,
      .max = INT32_MAX, .action = CONFIG_RELOAD, .is_command_line_only = true,
-     .help = "upgrade that daemon, and reread its options"},
+     .help = "live restart: upgrade and reread the options"},
     {"alone", NULL, FLAG(alone),
-     .help = "no supervisor: a crash ends this machine's locks"},
+     .help = "no supervisor: a crash ends this node's locks"},
     {"foreground", NULL, .letter = 'f', FLAG(foreground),
-     .help = "stay in the foreground, with messages on stderr"},
+     .help = "stay in the foreground, and log to stderr"},
     {"help", NULL, .letter = 'h', .action = CONFIG_HELP, .is_command_line_only = true,
-     .help = "print this, and exit"},
+     .help = "print this help, and exit"},
     {"version", NULL, .action = CONFIG_VERSION, .is_command_line_only = true,
      .help = "print the version, and exit"},
 };
@@ -189,15 +189,13 @@ const char *config_help(void)
     static char buffer[8192];
     struct text text = {.data = buffer, .size = sizeof buffer - 1};
 
-    text_string(
-        &text,
-        "Usage: lockfsd [options] MOUNT\n"
-        "Serves locks as files in the empty directory MOUNT. For clusters see lockfs(7).\n\n");
+    text_string(&text, "Usage: lockfsd [options] MOUNT\n"
+                       "Serves locks as files in the empty directory MOUNT. See lockfsd(8).\n\n");
     for (const struct option_row *row = rows; row < rows + ROWS; row++)
         add_help(&text, row);
     text_string(&text,
                 "\nA TIME is 500ms, 10s, 5m, 2h or 1d. Exit status: 0 stopped by a signal,\n"
-                "64 wrong usage, 69 could not start, 70 something has failed, 71 cannot write,\n"
+                "64 wrong usage, 69 could not start, 70 failed while running, 71 cannot write,\n"
                 "78 no longer in its cluster.\n");
     return buffer;
 }
@@ -403,8 +401,8 @@ static bool set_invitation(const char *origin, char *text, struct config *config
     config->joins = true;
     if (!invitation_parse(text, &config->invitation))
         return complain(problem,
-                        "%s: this is not a whole invitation: 'lockfs member add' prints one on a "
-                        "machine of the cluster",
+                        "%s: this is not a complete join token; get one with 'lockfs member add' "
+                        "on a node of the cluster",
                         origin);
     invitation_wipe(text);
     return true;
@@ -538,7 +536,8 @@ static bool read_files(struct option_parser *parser, const char *path)
 
     if (error)
         complain(&parser->problem, "--config: %s: %s",
-                 error == -EPERM ? "this belongs to another user than the file" : strerror(-error),
+                 error == -EPERM ? "this is not owned by the owner of the main configuration file"
+                                 : strerror(-error),
                  file.path);
     parser->has_file = parser->reads_file = true;
     const bool fine = !error && take_lines(parser, &file);
@@ -711,14 +710,14 @@ char *config_handover(const struct config *config)
 static bool check_step(struct config *config, const struct problem *problem)
 {
     if (config->restore[0] || config->recover)
-        return complain(problem, "'lockfs init' and 'lockfs join' are not for a lockfsd that has "
+        return complain(problem, "'lockfs init' and 'lockfs join' cannot be used while lockfsd has "
                                  "the option --restore or --recover");
     if (config->prepare == CONFIG_STEP_INIT && config->invitation.number)
-        return complain(problem, "this machine is to join a cluster: to begin one instead, take "
-                                 "the invitation out of the options of lockfsd");
+        return complain(problem, "this machine is configured to join a cluster; to start one "
+                                 "instead, remove the join token from the options of lockfsd");
     if (config->prepare == CONFIG_STEP_INIT && config->no_mount)
-        return complain(problem, "a machine with the option no-mount begins no cluster: use "
-                                 "'lockfs join'");
+        return complain(
+            problem, "a node with the option no-mount cannot start a cluster; use 'lockfs join'");
     config->joins = config->prepare != CONFIG_STEP_INIT;
     config->invitation.number = 0;
     config->join_file[0] = '\0';
@@ -730,17 +729,18 @@ static bool check_combination(struct config *config, const struct problem *probl
     const bool restores = config->restore[0] || config->recover;
 
     if (config->removes_guard && config->unguarded)
-        return complain(problem, "--remove-guard and --%s do not go together",
+        return complain(problem, "--remove-guard and --%s cannot be combined",
                         config->no_mount ? "no-mount" : "unguarded");
     if (config->restore[0] && config->recover)
-        return complain(problem, "--restore and --recover do not go together");
+        return complain(problem, "--restore and --recover cannot be combined");
     if (config->joins && restores)
-        return complain(problem, "--restore and --recover begin a new cluster: leave --join out");
+        return complain(
+            problem,
+            "--restore and --recover start a new cluster, so they cannot be combined with --join");
     if (config->prepare && config->prepare != CONFIG_STEP_SHOW && !check_step(config, problem))
         return false;
     if ((config->others_stopped || config->ignores_clock) && !restores)
-        return complain(problem,
-                        "--others-stopped and --ignore-clock are for --restore and --recover");
+        return complain(problem, "--others-stopped and --ignore-clock need --restore or --recover");
     return true;
 }
 
@@ -761,7 +761,7 @@ static bool check_mount_point(char *const *arguments, int count, bool has_file,
      * local. */
     if (config->no_mount)
         return (!count && !config->mount_point[0]) ||
-               complain(problem, "--no-mount and a mount point do not go together");
+               complain(problem, "--no-mount and a mount point cannot be combined");
     config->makes_mount_point = count == 0 || !privilege_is_root();
     if (count > 1)
         return complain(problem, "unexpected argument '%s'", arguments[1]);
@@ -813,14 +813,15 @@ static bool default_data(const struct config *config, char ret_path[PATH_MAX],
         text_string(&path, home);
         text_string(&path, "/.local/state");
     } else {
-        return complain(problem, "there is no default for --data, since HOME is not set");
+        return complain(problem,
+                        "there is no default for --data, because HOME is not set; pass --data");
     }
     const int state_len = (int)path.len;
     text_string(&path, "/lockfsd/");
     const size_t name_at = path.len;
     add_data_name(&path, config);
     if (path.len >= path.size || path.len - name_at > NAME_MAX)
-        return complain(problem, "--data: its default is too long a name");
+        return complain(problem, "--data: the default path is too long; pass a shorter one");
     ret_path[path.len] = '\0';
     /* Release 0.9.0 had one default for all mount points. A node must not leave its data behind. */
     snprintf(old, sizeof old, "%.*s/lockfs/identity", state_len, ret_path);
@@ -844,7 +845,7 @@ static bool check_data(struct config *config, const struct problem *problem)
                              !set_directory("data", buffer, config->data, problem)))
         return false;
     return config->no_mount || !lies_in(config->data, config->mount_point) ||
-           complain(problem, "--data: %s must not lie below the mount point %s", config->data,
+           complain(problem, "--data: %s must not be below the mount point %s", config->data,
                     config->mount_point);
 }
 
@@ -891,7 +892,7 @@ bool config_check_settings(const struct cluster_settings *settings, char *messag
                         settings->heartbeat_ms, settings->election_ms);
     if (settings->ttl_ms < LIMIT_TTL_ELECTIONS * settings->election_ms)
         return complain(
-            &problem, "--ttl: %g seconds are less than ten times --election-ms, %g seconds",
+            &problem, "--ttl: %g seconds is less than ten times --election-ms, %g seconds",
             settings->ttl_ms / 1000.0, LIMIT_TTL_ELECTIONS * settings->election_ms / 1000.0);
     return true;
 }
@@ -933,7 +934,7 @@ static bool check_unchanged(const struct config *config, const struct cluster *k
         const double unit = row->kind == KIND_DURATION ? 1000 : row->kind == KIND_PERCENT ? 10 : 1;
         if ((config->named & row->setting) && *setting_of(&given, row) != *setting_of(&stored, row))
             return complain(
-                problem, "--%s: this cluster began with %g, and cannot be started with %g",
+                problem, "--%s: this cluster was created with %g, and cannot be started with %g",
                 row->name, *setting_of(&stored, row) / unit, *setting_of(&given, row) / unit);
     }
     return true;

@@ -44,8 +44,8 @@ static void add_recent_kills(const struct requests *requests, struct text *text)
             kill.labels[kill.public_len] = '\0';
         control__add_sample(text, "gauge", "lockfs_fence_kill_time_seconds",
                             i ? NULL
-                              : "The latest kills, Unix time; with path and processes if everybody "
-                                "may see the lock.",
+                              : "Unix time of the latest kills; with path and processes if "
+                                "everybody may see the lock.",
                             kill.labels, kill.time_ms > 0 ? (uint64_t)kill.time_ms / 1000 : 0);
     }
 }
@@ -60,7 +60,7 @@ void control__add_fence_metrics(const struct requests *requests, struct text *te
     control__add_sample(text, "gauge", "lockfs_fence_paused",
                         "Holders that are paused on this machine.", NULL, notes->paused_count);
     control__add_sample(text, "counter", "lockfs_fence_resumes_total",
-                        "Holders that went on after a pause, in the whole cluster.", NULL,
+                        "Holders that resumed after a pause, in the whole cluster.", NULL,
                         counts->resumes);
     for (uint32_t cause = 0; cause < FENCE_CAUSES; cause++) {
         char buffer[32] = "";
@@ -73,7 +73,7 @@ void control__add_fence_metrics(const struct requests *requests, struct text *te
                             buffer, counts->kills[cause]);
     }
     control__add_sample(text, "counter", "lockfs_fence_unrecorded_total",
-                        "Reports of pauses and kills for which this node had no room.", NULL,
+                        "Reports of pauses and kills that this node had to drop.", NULL,
                         notes->dropped);
     add_recent_kills(requests, text);
 }

@@ -103,26 +103,25 @@ const char *requests_log_problem(const struct requests *requests)
 {
     const struct session *session = requests->session;
     if (requests->step->failed)
-        return "This node has failed and stops.";
+        return "This node has failed and is stopping.";
     /* A removal comes first, because the daemon of a removed member drains, too. */
     if (requests->leaving)
         return "This node is being removed from the cluster.";
     if (requests->draining)
         return "This node is being stopped.";
     if (!raft_get_leader(replica_raft(requests->replica)))
-        return "No leader is known: a majority of the nodes cannot be reached, or an election is "
-               "under way.";
+        return "No leader is known: a quorum cannot be reached, or an election is in progress.";
     if (control__waits_for_room(requests))
         return "The disk of this node's data directory is full.";
     if (control__is_stalled(requests) ||
         session_disk_health(session, requests->step->config.id) == DISK_HANGS)
-        return "No majority of the nodes, or no disk, has answered within --op-timeout.";
+        return "No quorum, or no disk, has answered within --op-timeout.";
     if (!session_has_begun(session) || !session_is_covered(session))
         return "No leader has confirmed the session of this node within its TTL.";
     if (session_is_full(session))
-        return "The disk of the leader's data directory has no room for new claims.";
+        return "The disk of the leader's data directory has no space for new claims.";
     if (control__disks_stop_commits(requests, DISK_FULL))
-        return "The disks of so many voters are full that the others are no majority.";
+        return "The disks of so many voters are full that the others are not a quorum.";
     if (session_is_stuck(session, requests->step->config.id))
         return "This node stores nothing of what the leader sends.";
     return NULL;
@@ -134,6 +133,6 @@ const char *requests_problem(const struct requests *requests)
     struct lock_table_counts counts;
     lock_table_get_counts(requests->table, &counts);
     if (!problem && counts.quarantine_ms)
-        return "This cluster was restored, and waits until the claims of the old one have run out.";
+        return "This cluster was restored, and waits until the claims of the old one have expired.";
     return problem;
 }

@@ -28,15 +28,15 @@ static const struct {
     [LAST_SUCCESS] = {"gauge", "lockfs_job_last_success_time_seconds",
                       "When the last successful run ended, Unix time; 0: never."},
     [LAST_DURATION] = {"gauge", "lockfs_job_last_duration_seconds",
-                       "How long the last run took that has ended."},
-    [RUNNING] = {"gauge", "lockfs_job_running", "1: a run is under way."},
+                       "Duration of the last finished run."},
+    [RUNNING] = {"gauge", "lockfs_job_running", "1: a run is in progress."},
     [RUNS] = {"counter", "lockfs_job_runs_total", "Runs that began, in the whole cluster."},
-    [FAILURES] = {"counter", "lockfs_job_failures_total", "Runs that ended without success."},
+    [FAILURES] = {"counter", "lockfs_job_failures_total", "Runs that failed."},
     [PERIOD] = {"gauge", "lockfs_job_period_seconds",
                 "The longest period of --once-per; a day counts as 24 hours."},
     [DEADLINE] = {"gauge", "lockfs_job_deadline_time_seconds",
-                  "From when on the job is overdue, Unix time. A paused job has none."},
-    [PAUSED] = {"gauge", "lockfs_job_paused", "1: the job's lock is held by lockfs lock."},
+                  "Unix time at which the job becomes overdue. A paused job has none."},
+    [PAUSED] = {"gauge", "lockfs_job_paused", "1: the job's lock is held manually."},
 };
 
 static_assert((int)FAMILIES == (int)NODE_METRICS_OF_JOB, "the buffer has room for each family");

@@ -38,7 +38,7 @@ static void add_claim_counters(const struct node_counts *counts, struct text *te
                 counts->grants[CLAIM_CREATE]);
     add_counter(text, grants, NULL, "kind=\"flock\"", counts->grants[CLAIM_FLOCK]);
     add_counter(text, grants, NULL, "kind=\"fcntl\"", counts->grants[CLAIM_FCNTL]);
-    add_counter(text, "lockfs_releases_total", "Claims that their holders ended.", NULL,
+    add_counter(text, "lockfs_releases_total", "Claims released by their holders.", NULL,
                 counts->releases);
     const char *losses = "lockfs_losses_total";
     add_counter(text, losses, "Claims that were taken from their holders.", "cause=\"unlinked\"",
@@ -67,8 +67,8 @@ static void add_refusals(const struct node_counts *counts, struct text *text)
         [REFUSED_ESTALE] = "reason=\"ESTALE\"",
         [REFUSED_OTHER] = "reason=\"other\"",
     };
-    const char *help = "Requests for a claim that this node refused. O_EXCL of a name that the "
-                       "kernel has just looked up is refused by the kernel, and not counted.";
+    const char *help = "Requests for a claim that this node refused. Excludes O_EXCL refused by "
+                       "the kernel itself, for a name that it has just looked up.";
     for (enum refusal refusal = 0; refusal < REFUSAL_COUNT; refusal++)
         add_counter(text, "lockfs_refusals_total", refusal ? NULL : help, reasons[refusal],
                     counts->refusals[refusal]);
@@ -76,7 +76,7 @@ static void add_refusals(const struct node_counts *counts, struct text *text)
 
 static void add_quota_refusals(const struct node_counts *counts, struct text *text)
 {
-    const char *help = "Requests that were refused since their user had as much as was left.";
+    const char *help = "Requests refused because their user had reached a quota.";
     for (enum node_resource what = 0; what < NODE_RESOURCES; what++) {
         char buffer[64] = "";
         struct text labels = {.data = buffer, .size = sizeof buffer - 1};
@@ -90,21 +90,23 @@ static void add_quota_refusals(const struct node_counts *counts, struct text *te
 
 static void add_peer_counters(const struct node_edge_counts *edge, struct text *text)
 {
-    add_counter(text, "lockfs_peer_messages_sent_total", "Messages for other nodes.", NULL,
+    add_counter(text, "lockfs_peer_messages_sent_total", "Messages sent to other nodes.", NULL,
                 edge->peer_messages_sent);
-    add_counter(text, "lockfs_peer_bytes_sent_total", "Bytes of these, with what frames them.",
-                NULL, edge->peer_bytes_sent);
+    add_counter(text, "lockfs_peer_bytes_sent_total",
+                "Bytes received from other nodes, including framing.", NULL, edge->peer_bytes_sent);
     add_counter(text, "lockfs_peer_writes_total",
-                "Calls that handed them to the kernel: those of one turn to a node go together.",
-                NULL, edge->peer_writes);
+                "System calls that sent messages; one call can carry several.", NULL,
+                edge->peer_writes);
     add_counter(text, "lockfs_peer_messages_dropped_total",
-                "Messages that had no connection, or no room.", NULL, edge->peer_messages_dropped);
-    add_counter(text, "lockfs_peer_messages_received_total", "Messages of other nodes.", NULL,
-                edge->peer_messages_received);
-    add_counter(text, "lockfs_peer_bytes_received_total", "Bytes of these, with what frames them.",
-                NULL, edge->peer_bytes_received);
+                "Messages dropped for lack of a connection or of buffer space.", NULL,
+                edge->peer_messages_dropped);
+    add_counter(text, "lockfs_peer_messages_received_total", "Messages received from other nodes.",
+                NULL, edge->peer_messages_received);
+    add_counter(text, "lockfs_peer_bytes_received_total",
+                "Bytes received from other nodes, including framing.", NULL,
+                edge->peer_bytes_received);
     add_counter(text, "lockfs_peer_connects_total",
-                "Connections that this node made to others, and was welcomed on.", NULL,
+                "Connections that this node opened and other nodes accepted.", NULL,
                 edge->peer_connects);
 }
 
@@ -113,31 +115,32 @@ static void add_edge_counters(const struct requests *requests, struct text *text
     static const struct node_edge_counts nothing;
     const struct node_edge_counts *edge =
         requests->step->config.edge_counts ? requests->step->config.edge_counts : &nothing;
-    add_counter(text, "lockfs_requests_total", "Requests that the kernel made of the mount.", NULL,
+    add_counter(text, "lockfs_requests_total", "FUSE requests received from the kernel.", NULL,
                 edge->requests);
     add_peer_counters(edge, text);
     add_counter(text, "lockfs_read_round_trips_total",
-                "Questions to the leader for whose answer a request waited.", NULL,
+                "Round trips to the leader that a request had to wait for.", NULL,
                 requests->counts.read_round_trips);
     add_counter(text, "lockfs_commands_applied_total", "Commands of the log that were applied.",
                 NULL, requests->counts.commands);
     add_counter(text, "lockfs_state_differences_total",
-                "Lock tables that differed from that of the majority of nodes.", NULL,
+                "Lock tables that differed from that of a quorum of nodes.", NULL,
                 session_differences(requests->session));
     add_counter(text, "lockfs_log_entries_total", "Entries that were written to the log.", NULL,
                 replica_entries_written(requests->replica));
-    add_counter(text, "lockfs_log_bytes_total", "Bytes of these, without what frames them.", NULL,
-                replica_bytes_written(requests->replica));
+    add_counter(text, "lockfs_log_bytes_total", "Bytes written to the log, excluding framing.",
+                NULL, replica_bytes_written(requests->replica));
     add_counter(text, "lockfs_log_syncs_total",
                 "Batches of the log that became durable, each by one fdatasync.", NULL,
                 edge->log_syncs);
     add_counter(text, "lockfs_snapshots_total", "Snapshots that were made.", NULL, edge->snapshots);
-    add_counter(text, "lockfs_snapshots_failed_total", "Snapshots that were given up.", NULL,
+    add_counter(text, "lockfs_snapshots_failed_total", "Snapshots that were abandoned.", NULL,
                 edge->snapshots_failed);
     add_gauge(text, "lockfs_log_disk_bytes", "Size of the log on disk.", edge->log_disk_bytes);
-    add_gauge(text, "lockfs_log_room_bytes", "What can be written before more is preallocated.",
+    add_gauge(text, "lockfs_log_room_bytes", "Preallocated space that is left for the log.",
               requests->step->log_room);
-    add_gauge(text, "lockfs_log_reserve_bytes", "What of it only releases may use.",
+    add_gauge(text, "lockfs_log_reserve_bytes",
+              "The part of the preallocated log space that is reserved for releases.",
               session_log_reserve(requests->session));
 }
 
@@ -175,14 +178,14 @@ static void add_for_voters(const struct requests *requests, struct text *text,
 static void add_peers(const struct requests *requests, struct text *text)
 {
     add_for_voters(requests, text, VOTER_ROUND_TRIP, "lockfs_peer_round_trip_seconds",
-                   "Round trip to another voter, as the kernel has measured it lately.");
+                   "Round trip time to another voter, as recently measured by the kernel.");
     add_for_voters(requests, text, VOTER_SILENCE, "lockfs_peer_silent_seconds",
-                   "For how long another voter has not been heard; 0 while it sends its pings.");
+                   "Time since another voter that is down was last heard; 0 while it is up.");
     add_for_voters(
         requests, text, VOTER_LAG, "lockfs_peer_lag_entries",
-        "Entries that this node had applied, and another voter had not, at its last ping.");
+        "Entries that this node had applied and another voter had not, at its last ping.");
     add_for_voters(requests, text, VOTER_DATE, "lockfs_peer_date_ahead_seconds",
-                   "By how much the date of another voter is ahead of this node's.");
+                   "How far the date of another voter is ahead of this node's.");
 }
 
 static void add_times(const struct requests *requests, struct text *text)
@@ -191,15 +194,15 @@ static void add_times(const struct requests *requests, struct text *text)
     histogram_write(&requests->counts.wait_times, "lockfs_wait_seconds",
                     "How long granted requests had been queued, in the whole cluster.", text);
     histogram_write(&requests->counts.hold_times, "lockfs_hold_seconds",
-                    "How long claims were held that have ended, in the whole cluster.", text);
+                    "How long finished claims were held, in the whole cluster.", text);
     if (!edge)
         return;
     histogram_write(&edge->acquire_times, "lockfs_acquire_seconds",
                     "From the request of a program on this node to its grant, waiting included.",
                     text);
     histogram_write(&edge->commit_times, "lockfs_commit_seconds",
-                    "While this node leads, from appending an entry to applying it. Of entries at "
-                    "the same time one is measured.",
+                    "Time from appending an entry to applying it, while this node leads. Only one "
+                    "of several concurrent entries is measured.",
                     text);
     histogram_write(&edge->log_sync_times, "lockfs_log_sync_seconds",
                     "Writes of the log, each with its fdatasync.", text);
@@ -221,18 +224,18 @@ static uint64_t peers_up(const struct requests *requests)
 static void add_voters(const struct requests *requests, struct text *text)
 {
     const struct voter_counts voters = control__count_voters(requests);
-    add_gauge(text, "lockfs_voters", "Nodes of which a majority must work.", voters.all);
+    add_gauge(text, "lockfs_voters", "Number of voters; a quorum of them must be up.", voters.all);
     add_gauge(text, "lockfs_failures_tolerated",
-              "How many more of them may fail before nothing is granted, as this node sees it.",
+              "How many more voters may fail before locking stops, as this node sees it.",
               voters.working > voters.majority ? voters.working - voters.majority : 0);
     char zone[LIMIT_ZONE_BYTES + 1];
     const enum zone_loss loss = control__weigh_zone_loss(requests, zone);
     if (loss != ZONES_UNUSED)
         add_gauge(text, "lockfs_zone_loss_survived",
-                  "1: the voters that work are a majority without those of any one zone.",
+                  "1: a quorum of voters remains after the loss of any one zone.",
                   loss == ZONE_LOSS_SURVIVED);
     add_gauge(text, "lockfs_clocks_wrong",
-              "Nodes whose clocks do not run like that of this node; 0 unless it leads.",
+              "Nodes whose clock rate differs from this node's; 0 unless it leads.",
               voters.wrong_clocks);
 }
 
@@ -247,17 +250,17 @@ static void add_state(const struct requests *requests, struct text *text)
               raft_get_commit(replica_raft(requests->replica)));
     add_gauge(text, "lockfs_last_index", "The last entry of the log.",
               raft_get_last_index(replica_raft(requests->replica)));
-    add_gauge(text, "lockfs_term", "The term of the consensus.",
+    add_gauge(text, "lockfs_term", "The current Raft term.",
               raft_get_term(replica_raft(requests->replica)));
     add_counter(text, "lockfs_leader_changes_total",
-                "Leaders that this daemon has come to know, the first one included.", NULL,
+                "Leaders that this daemon has seen, including the first.", NULL,
                 session_leader_changes(requests->session));
     add_gauge(text, "lockfs_leader", "1: this node leads.", replica_is_leader(requests->replica));
     add_gauge(text, "lockfs_peers_up", "Other nodes that this one is connected to.",
               peers_up(requests));
-    add_gauge(text, "lockfs_stalled", "1: the log does not answer.",
+    add_gauge(text, "lockfs_stalled", "1: writes to the log are stalled.",
               session_is_stalled(requests->session));
-    add_gauge(text, "lockfs_full", "1: the leader has no room for new work.",
+    add_gauge(text, "lockfs_full", "1: the leader has no disk space for new claims.",
               session_is_full(requests->session));
     add_gauge(text, "lockfs_draining", "1: this node is being stopped.", requests->draining);
 }
@@ -275,17 +278,17 @@ static void add_locks(const struct requests *requests, struct text *text)
                         counts.locks - 1 - counts.locks_held - counts.locks_awaited);
     control__add_sample(text, "gauge", name, NULL, "state=\"held\"", counts.locks_held);
     control__add_sample(text, "gauge", name, NULL, "state=\"awaited\"", counts.locks_awaited);
-    add_seconds(text, "lockfs_longest_hold_seconds", "Age of the oldest present claim.", NULL,
+    add_seconds(text, "lockfs_longest_hold_seconds", "Age of the oldest current claim.", NULL,
                 control__us_since(requests, claim_ms));
     add_seconds(text, "lockfs_longest_wait_seconds",
-                "The longest present wait, apart from those of standbys.", NULL,
+                "The longest current wait, excluding standbys.", NULL,
                 control__us_since(requests, waiter_ms));
 }
 
 /* What is in use, beside its limit. */
 static void add_use(struct text *text, const char *labels, bool first, bool limit, uint64_t value)
 {
-    const char *help = limit ? "How many there can be at most." : "How many there are.";
+    const char *help = limit ? "Capacity, by kind." : "Amount in use, by kind.";
     control__add_sample(text, "gauge", limit ? "lockfs_limit" : "lockfs_used", first ? help : NULL,
                         labels, value);
 }
@@ -328,7 +331,7 @@ static void add_uses(const struct requests *requests, struct text *text)
     for (int limit = 0; limit < 2; limit++)
         for (size_t i = 0; i < sizeof uses / sizeof uses[0]; i++)
             add_use(text, uses[i].labels, i == 0, limit, limit ? uses[i].limit : uses[i].used);
-    add_gauge(text, "lockfs_delays", "Resources that nobody is granted for a while.",
+    add_gauge(text, "lockfs_delays", "Resources that are granted to nobody for a while.",
               counts.delays);
     add_gauge(text, "lockfs_claims_of_this_node", "Claims that programs here hold.",
               session_claims_held(requests->session));
@@ -343,7 +346,7 @@ static void add_backup(const struct requests *requests, struct text *text)
               "When the last backup was saved on any node, Unix time; 0: never.",
               (uint64_t)counts.backup_ms / 1000);
     add_seconds(text, "lockfs_quarantine_seconds",
-                "For how long a restored cluster still grants nothing.", NULL,
+                "Time until a restored cluster starts granting locks.", NULL,
                 (uint64_t)counts.quarantine_ms * 1000);
 }
 
@@ -352,13 +355,15 @@ static void add_jobs(const struct requests *requests, struct text *text)
     struct lock_table_counts counts;
     lock_table_get_counts(requests->table, &counts);
     control__add_fence_metrics(requests, text);
-    add_gauge(text, "lockfs_jobs_left_out", "The newest jobs, for which the metrics have no room.",
+    add_gauge(text, "lockfs_jobs_left_out",
+              "Number of the newest jobs that did not fit into the metrics.",
               counts.jobs > LIMIT_METRICS_JOBS ? counts.jobs - LIMIT_METRICS_JOBS : 0);
 }
 
 static void add_counters(const struct requests *requests, struct text *text)
 {
-    text_string(text, "# HELP lockfs_info What runs here.\n# TYPE lockfs_info gauge\n"
+    text_string(text, "# HELP lockfs_info Version and identity of this daemon.\n"
+                      "# TYPE lockfs_info gauge\n"
                       "lockfs_info{version=\"");
     text_string(text, requests->step->config.version);
     text_string(text, "\",node=\"");
@@ -372,7 +377,7 @@ static void add_counters(const struct requests *requests, struct text *text)
     add_refusals(&requests->counts, text);
     add_quota_refusals(&requests->counts, text);
     add_counter(text, "lockfs_short_claims_total",
-                "Claims by O_EXCL that a program closed at once, and went on.", NULL,
+                "O_EXCL claims that a program closed at once while it kept running.", NULL,
                 requests->counts.short_claims);
     add_counter(text, "lockfs_events_total", "Lines written to .lockfs/events.", NULL,
                 requests->events.count);

@@ -62,8 +62,8 @@ static void on_saved(void *context)
     if (!self->save_error || self->has_warned)
         return;
     self->has_warned = true;
-    report_warning("the file 'fences' of the data directory cannot be kept: %s. If all processes "
-                   "of lockfsd are killed, programs may run on without their locks",
+    report_warning("cannot maintain the file 'fences' in the data directory: %s. If all processes "
+                   "of lockfsd are killed, programs may keep running without their locks",
                    strerror(-self->save_error));
 }
 
@@ -252,7 +252,7 @@ struct fencing *fencing_open(uv_loop_t *loop, const struct config *config, int d
         error = worker_open(loop, save, on_saved, &self, &self.saver);
     if (error) {
         report_warning("programs of this machine are not fenced: %s",
-                       error == -EFBIG ? "the limit on the size of files is too low (ulimit -f)"
+                       error == -EFBIG ? "the file size limit is too low (ulimit -f)"
                                        : strerror(-error));
         return NULL;
     }

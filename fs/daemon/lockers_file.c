@@ -53,9 +53,9 @@ struct lockers {
 static void warn_once(struct lockers *lockers, int error)
 {
     if (!lockers->has_warned)
-        report_warning("the file '" FILE_NAME "' of the data directory cannot be kept: %s. "
-                       "After a restart, a program that has held a lock here might remove the file "
-                       "of the next holder",
+        report_warning("cannot maintain the file '" FILE_NAME
+                       "' in the data directory: %s. After a restart, a former holder on this node "
+                       "might remove the next holder's file",
                        strerror(error));
     lockers->has_warned = true;
 }

@@ -167,7 +167,7 @@ static int carry_out(struct daemon *daemon, const struct node_backup_task *task)
     if (task->type == BACKUP_TASK_BEGIN) {
         const int error = freeze(daemon);
         if (error) {
-            report_warning("cannot make a process for a backup: %s", strerror(-error));
+            report_warning("cannot start a process for a backup: %s", strerror(-error));
             return -EIO;
         }
         copy = daemon->frozen_copies;

@@ -28,8 +28,8 @@ static void check_fence(const struct daemon *daemon)
     struct settings_view settings;
     lock_table_get_settings(node_table(daemon->node), &settings);
     if (daemon->config->names_fence && settings.ttl_ms && daemon->config->fence != settings.fence)
-        report_info("--fence counts only for a new cluster, and this one has 'fence %s'. To change "
-                    "that, write 'fence %s' into .lockfs/settings",
+        report_info("--fence applies only to a new cluster, and this one has 'fence %s'. To change "
+                    "that, write 'fence %s' to .lockfs/settings",
                     fence_mode_name(settings.fence), fence_mode_name(daemon->config->fence));
 }
 
@@ -40,8 +40,8 @@ static void save_losers(const struct daemon *daemon)
         return;
     const int error = losers_save(daemon->data_dir.directory, daemon->node);
     if (error)
-        report_warning("%s/losers cannot be written: %s. End the programs that have held locks "
-                       "here, since they could remove the file of the next holder",
+        report_warning("%s/losers cannot be written: %s. Stop the programs that held locks here, "
+                       "because they could remove the next holder's file",
                        daemon->config->data, strerror(-error));
 }
 
@@ -62,12 +62,12 @@ static enum exit_code end(struct daemon *daemon, enum exit_code code)
     save_losers(daemon);
     loop__finish(daemon);
     if (joins_anew && membership_is_stored(daemon->membership)) {
-        report_info("starting over, to join again with the invitation");
+        report_info("starting over, to join again with the join token");
         code = LOOP_TRY_AGAIN;
     } else if (membership_starts_over(daemon->membership) && daemon->drain == DRAIN_NONE) {
         code = LOOP_TRY_AGAIN;
     } else if (daemon->serves && !daemon->config->unguarded) {
-        report_info("stopped; the guard stays on %s, 'lockfsd --remove-guard %s' takes it away",
+        report_info("stopped; the guard stays on %s, 'lockfsd --remove-guard %s' removes it",
                     daemon->config->mount_point, daemon->config->mount_point);
     } else if (daemon->serves) {
         report_info("stopped");

@@ -156,7 +156,7 @@ static void carry_out(void *context, const struct node_action *action)
         break;
     case NODE_ACTION_WATCH:
         if (watches_add(daemon->watches, &action->watch) != 0)
-            report_error("out of memory: the end of process %" PRIu32 " goes unnoticed",
+            report_error("out of memory: cannot watch for the exit of process %" PRIu32,
                          action->watch.pid);
         break;
     case NODE_ACTION_NOTICE:
@@ -197,8 +197,8 @@ static uint64_t check_pause(const struct daemon *daemon)
     const uint64_t paused_ms = rtc_check_pause(supervised_rtc(), daemon->step_ns / 1000000);
     if (paused_ms)
         report_limited(&limit, REPORT_WARNING,
-                       "the hardware clock has leapt, so this machine may have been paused for up "
-                       "to %.0f s, which count against its leases",
+                       "the hardware clock jumped, so this machine may have been paused for up to "
+                       "%.0f s; that time counts against its leases",
                        (double)paused_ms / 1000);
     return paused_ms;
 }

@@ -15,16 +15,16 @@
 
 static void do_without(const char *what, int error)
 {
-    report_warning("a crash or restart of lockfsd will end the locks of this machine: %s: %s", what,
+    report_warning("a crash or restart of lockfsd will end the locks of this node: %s: %s", what,
                    strerror(-error));
 }
 
 static int refuse(int error)
 {
-    report_error("cannot take over, so the locks of this machine are lost: %s",
-                 error == -EPROTO ? "the last server had a version whose state this one cannot read"
-                 : error == -EBADMSG ? "the state that the last server has left is damaged"
-                 : error == -EBUSY   ? "the last server still runs"
+    report_error("the live restart failed, so the locks of this node are lost: %s",
+                 error == -EPROTO    ? "this version cannot read the state of the previous worker"
+                 : error == -EBADMSG ? "the state of the previous worker is damaged"
+                 : error == -EBUSY   ? "the previous worker is still running"
                                      : strerror(-error));
     return error;
 }
@@ -75,7 +75,7 @@ int loop__open_shared(struct daemon *daemon)
         return 0;
     const int error = shared_file_create(&daemon->shared);
     if (error) {
-        do_without("cannot make a file in memory", error);
+        do_without("cannot create a file in memory", error);
         shared_file_close(&daemon->shared);
     } else {
         mirror_node(daemon);
@@ -111,7 +111,7 @@ int loop__take_over(struct daemon *daemon)
     if (daemon->stopping)
         return -EIO;
     fuse_edge_resume(daemon->fuse);
-    report_info("took over the open files and requests of the last server");
+    report_info("live restart: took over the open files and requests of the previous worker");
     return 0;
 }
 
@@ -174,7 +174,7 @@ void loop__leave_if_asked(struct daemon *daemon)
     if (!daemon->leaves || daemon->exit_code != EXIT_DONE)
         return;
     supervised_leaves(handover);
-    report_info("leaving the %s to the next server", daemon->config->no_mount ? "vote" : "mount");
+    report_info("leaving the %s to the next worker", daemon->config->no_mount ? "vote" : "mount");
     report_finish();
     _exit(EXIT_DONE);
 }

@@ -29,7 +29,7 @@ static void start(struct fencer_watch *watch)
                                          report_lasting_target() == REPORT_STDERR, &watch->child);
     if (error)
         report_limited(&limit, REPORT_ERROR,
-                       "programs may run on without their locks: cannot start the fencer: %s",
+                       "programs may keep running without their locks: cannot start the fencer: %s",
                        strerror(error));
 }
 
@@ -114,7 +114,8 @@ void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause)
     while (fencer_watch_check(watch) &&
            (watch->table->rounds - rounds < 2 || has_jobs_to_kill(watch->table))) {
         if (clock_ms() > end_ms) {
-            report_error("programs may run on without their locks: the fencer has not killed them");
+            report_error(
+                "programs may keep running without their locks: the fencer has not killed them");
             return;
         }
         poll(NULL, 0, LIMIT_FENCER_TICK_MS);

@@ -50,19 +50,19 @@ static const char *explain_refusal(int error)
 {
     switch (error) {
     case -EKEYREVOKED:
-        return "the invitation is used up: 'lockfs member add' prints a new one";
+        return "the join token is used up; get a new one with 'lockfs member add'";
     case -EKEYEXPIRED:
-        return "the invitation has expired: 'lockfs member add' prints a new one";
+        return "the join token has expired; get a new one with 'lockfs member add'";
     case -ENOKEY:
-        return "the invitation was revoked, is used up or has expired: 'lockfs member add' prints "
-               "a new one";
+        return "the join token was revoked, is used up or has expired; get a new one with 'lockfs "
+               "member add'";
     case -ENOSPC:
-        return "the cluster has as many members as it can have";
+        return "the cluster has the maximum number of members; remove one first";
     case -EEXIST:
-        return "its data directory has lost its files, so it must not vote again under its id: "
+        return "its data directory has lost its files, so it must not vote again under its old ID; "
                "empty the directory, and use 'lockfs member replace'";
     default:
-        return "it does not say who it is and where it listens";
+        return "it sent no identity or no address";
     }
 }
 

@@ -49,7 +49,7 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
     const struct cluster_name its = cluster_name(cluster, from);
     struct cluster *theirs = scratch;
     if (!cluster_decode(description, theirs) || theirs->id != from || from == cluster->id) {
-        snprintf(message, size, "what node %s says of its cluster makes no sense", its.text);
+        snprintf(message, size, "node %s sent an invalid description of its cluster", its.text);
         return CLUSTER_REFUSED;
     }
     if (theirs->number != cluster->number) {
@@ -62,7 +62,7 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
     const bool self_is_other = is_other(self, self_as_known);
     if (self_is_other || is_other(other, cluster_member(cluster, from))) {
         snprintf(message, size,
-                 "node %s has another data directory than the one that it joined with",
+                 "node %s has a different data directory from the one that it joined with",
                  self_is_other ? own.text : its.text);
         return CLUSTER_REFUSED;
     }
@@ -74,8 +74,9 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
     if (self_as_known)
         ret_sender->receiver_progress = self_as_known->progress;
     if (is_older(self, self_as_known)) {
-        snprintf(message, size, "node %s takes the data directory of node %s for an older copy",
-                 its.text, own.text);
+        snprintf(message, size,
+                 "node %s reports that the data directory of node %s is an older copy", its.text,
+                 own.text);
         return CLUSTER_OUTDATED;
     }
     if (is_older(other, cluster_member(cluster, from))) {
@@ -86,15 +87,15 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
     /* Copies of the same moment agree with each other, however old they are. */
     if (cluster->is_copy && theirs->is_copy) {
         snprintf(message, size,
-                 "the data directories of nodes %s and %s are both copies, which may be out of "
-                 "date: see lockfs(7)",
+                 "the data directories of nodes %s and %s are both copies, and may be out of date; "
+                 "see 'Move a node' in the lockfs guide",
                  own.text, its.text);
         return CLUSTER_REFUSED;
     }
     /* A copy and its original have the same count of starts, and would keep displacing each other's
      * connections. */
     if (theirs->is_copy && original_runs) {
-        snprintf(message, size, "node %s still runs, so a copy of its data is refused", its.text);
+        snprintf(message, size, "node %s is still running, so its clone is refused", its.text);
         return CLUSTER_REFUSED_COPY;
     }
     return CLUSTER_FINE;

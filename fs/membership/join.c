@@ -64,11 +64,11 @@ void membership__begin_join(struct membership *membership)
     if (change_data(membership, MEMBERSHIP_BEGIN_JOIN) != 0)
         return;
     if (!membership->config.invitation->number) {
-        membership__report(
-            membership, MEMBERSHIP_ANSWER,
-            "cannot join: there is no invitation%s%s, or not a whole one: 'lockfs member "
-            "add' prints one on a machine of the cluster",
-            membership->config.join_file[0] ? " in " : "", membership->config.join_file);
+        membership__report(membership, MEMBERSHIP_ANSWER,
+                           "cannot join: the join token%s%s is missing or incomplete; get one with "
+                           "'lockfs member add' on a node of the cluster",
+                           membership->config.join_file[0] ? " in " : "",
+                           membership->config.join_file);
         return;
     }
     inquiry->answer = ANSWER_NONE;
@@ -103,11 +103,10 @@ static bool note_first_report(struct membership *membership, enum answer answer)
 static void report_unreachable(struct membership *membership, const char *why)
 {
     if (membership->inquiry.kind == INQUIRY_JOIN && note_first_report(membership, ANSWER_NONE))
-        membership__report(
-            membership, MEMBERSHIP_WARNING,
-            "the cluster at %s cannot be reached: %s. Is its lockfsd running, and that "
-            "TCP port open in the firewall? Still trying",
-            membership->inquiry.member, why);
+        membership__report(membership, MEMBERSHIP_WARNING,
+                           "the cluster at %s cannot be reached: %s. Check that lockfsd is running "
+                           "there, and that the firewall allows that TCP port. Still trying",
+                           membership->inquiry.member, why);
 }
 
 static void resolve_next_entry(struct membership *membership)
@@ -272,9 +271,10 @@ static bool take_cluster(struct membership *membership, const struct peer_welcom
     if (!cluster_decode(welcome->carried, cluster) || !cluster->keys.count ||
         cluster->id == CLUSTER_FIRST_ID ||
         stored_self(membership)->identity != data_of(membership).identity) {
-        membership__report(membership, MEMBERSHIP_ANSWER,
-                           "cannot join: what the member at %s says of the cluster makes no sense",
-                           inquiry->member);
+        membership__report(
+            membership, MEMBERSHIP_ANSWER,
+            "cannot join: the member at %s sent an invalid description of the cluster",
+            inquiry->member);
         return false;
     }
     cluster->is_new = true;
@@ -288,12 +288,11 @@ static bool take_cluster(struct membership *membership, const struct peer_welcom
     if (!error)
         error = membership__store(membership);
     if (error)
-        membership__report(
-            membership, MEMBERSHIP_ANSWER,
-            "%s/cluster cannot be written: %s. The cluster has counted this attempt: run "
-            "'lockfs member remove %" PRIu64 "' on a voter, and join with a new "
-            "invitation",
-            membership->config.data, strerror(-error), cluster->id);
+        membership__report(membership, MEMBERSHIP_ANSWER,
+                           "%s/cluster cannot be written: %s. The cluster has already added this "
+                           "node: run 'lockfs member remove %" PRIu64
+                           "' on a voter, and join with a new join token",
+                           membership->config.data, strerror(-error), cluster->id);
     membership->start.has_joined = !error;
     return !error;
 }
@@ -322,8 +321,8 @@ static bool await_probe(struct membership *membership, const char *address)
         const char *why_not =
             membership->edge->listen_for_probe(membership->context, inquiry->listen);
         if (why_not)
-            membership__report(membership, MEMBERSHIP_ANSWER, "%s; --listen names another address",
-                               why_not);
+            membership__report(membership, MEMBERSHIP_ANSWER,
+                               "%s; choose another address with --listen", why_not);
         else
             inquiry->probe_due_ms = read_clock_ms(membership) + LIMIT_PEER_PROBE_MS;
         return !why_not;
@@ -331,13 +330,12 @@ static bool await_probe(struct membership *membership, const char *address)
     if (membership->edge->was_probed(membership->context) ||
         read_clock_ms(membership) < inquiry->probe_due_ms)
         return true;
-    membership__report(
-        membership, MEMBERSHIP_ANSWER,
-        "cannot join: the member at %s cannot connect to this machine at %s, and a machine "
-        "that may vote must accept connections. Let that port through the firewall, or "
-        "name another one by --address; the invitation is still good. A learner needs no "
-        "port: 'lockfs member add --learner'",
-        inquiry->member, address);
+    membership__report(membership, MEMBERSHIP_ANSWER,
+                       "cannot join: the member at %s cannot connect to this machine at %s, and a "
+                       "node that may vote must accept connections. Open that port in the "
+                       "firewall, or pass another with --address; the join token is still valid. A "
+                       "learner needs no port: 'lockfs member add --learner'",
+                       inquiry->member, address);
     return false;
 }
 
@@ -360,8 +358,8 @@ static void take_refusal_of_join(struct membership *membership, enum peer_refusa
     } else if (peer_handshake_has_failed(refusal)) {
         if (!inquiry->refusal[0])
             snprintf(inquiry->refusal, sizeof inquiry->refusal,
-                     "%s %s. The invitation is mistyped, of another cluster, or older than 'lockfs "
-                     "member rekey': 'lockfs member add' prints a new one",
+                     "%s %s. The join token is mistyped, is for another cluster, or predates "
+                     "'lockfs member rekey'; get a new one with 'lockfs member add'",
                      inquiry->member, reason);
         hang_up(membership, ANSWER_OTHER_KEY);
     } else {

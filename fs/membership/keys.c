@@ -56,7 +56,7 @@ void membership__take_offer(struct membership *membership, const struct peer_key
         return;
     if (!membership__has_room_for_key(membership)) {
         membership__report(membership, MEMBERSHIP_FREQUENT_WARNING,
-                           "there is no room for a new key, since " KEYS_ARE_OPEN);
+                           "there is no room for a new key, because " KEYS_ARE_OPEN);
         return;
     }
     membership->next_offer = *key;

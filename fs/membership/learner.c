@@ -79,8 +79,9 @@ static bool reaches_member(const struct membership *membership)
 }
 
 const char membership__lacks_key[] =
-    "this learner lacks the key of its cluster, as after a 'lockfs member rekey' in its absence. "
-    "Run 'lockfs member add --learner' on a voter, and 'lockfs join' or 'lockfsd --join' here";
+    "this learner lacks the key of its cluster, probably because it was down during 'lockfs member "
+    "rekey'. Run 'lockfs member add --learner' on a voter, then 'lockfs join' or 'lockfsd --join' "
+    "here";
 
 void membership__note_other_key(struct membership *membership)
 {
@@ -117,11 +118,10 @@ static void begin_next_round(struct membership *membership)
 {
     if (!membership->search.was_answered && !reaches_member(membership) &&
         membership->search.key == KEY_UNDOUBTED)
-        membership__report(
-            membership, MEMBERSHIP_WARNING,
-            "no member of the cluster answers at any address that this learner knows. It "
-            "keeps trying. If they have all moved or were replaced, start it with a "
-            "new invitation, or use 'lockfs member move' here");
+        membership__report(membership, MEMBERSHIP_WARNING,
+                           "no member of the cluster answers at any address that this learner "
+                           "knows; still trying. If they have all moved or were replaced, start it "
+                           "with a new join token, or use 'lockfs member move' here");
     membership->search.was_answered = true;
     membership->search.next = 0;
 }

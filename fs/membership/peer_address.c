@@ -93,17 +93,17 @@ static const char *parse(const char *text, struct peer_address *address)
     if (len > PEER_HOST_BYTES)
         return "the host is too long";
     if (!bracketed && memchr(host, ':', len))
-        return "an IPv6 address stands in brackets, as in [::1]:7000";
+        return "an IPv6 address needs brackets, as in [::1]:7000";
     if (bracketed && *++end != ':')
         return "a port is missing, as in [::1]:7000";
     memcpy(address->host, host, len);
     address->host[len] = '\0';
     if (bracketed && !is_ipv6(address->host, &ipv6))
-        return "what is in brackets is no IPv6 address";
+        return "the text in brackets is not an IPv6 address";
     if (!bracketed && (is_numeric(address->host) ? inet_pton(AF_INET, address->host, &ipv4) != 1
                                                  : !is_name(address->host)))
         return "the host is neither an address nor a name";
-    return parse_port(end + 1, &address->port) ? NULL : "the port is no number from 0 to 65535";
+    return parse_port(end + 1, &address->port) ? NULL : "the port is not a number from 0 to 65535";
 }
 
 int peer_address_parse(const char *text, struct peer_address *ret_address, char *message,
@@ -112,7 +112,7 @@ int peer_address_parse(const char *text, struct peer_address *ret_address, char 
     struct peer_address address = {.port = 0};
     const char *fault = parse(text, &address);
     if (fault) {
-        snprintf(message, size, "'%s' is no address: %s", text, fault);
+        snprintf(message, size, "'%s' is not a valid address: %s", text, fault);
         return -EINVAL;
     }
     *ret_address = address;

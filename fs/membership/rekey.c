@@ -41,7 +41,7 @@ static uint64_t newest_key(const struct membership *membership)
 static const char *why_not_now(const struct membership *membership)
 {
     if (membership->rekey.stage != REKEY_IDLE || membership->next_offer.number)
-        return "a new key is being handed out already";
+        return "a key change is already in progress";
     /* A node that is cut off may not know who votes. */
     const char *problem = node_log_problem(membership->node);
     if (problem || is_voter(membership, membership->cluster.id))
@@ -49,8 +49,8 @@ static const char *why_not_now(const struct membership *membership)
     for (const struct member *member = membership->members; member < members_end(membership);
          member++)
         if (member->stored->learner)
-            return "this machine is a spare, and learners connect only to voters: change the key "
-                   "on a voter";
+            return "this node is a spare, and learners connect only to voters; change the key on a "
+                   "voter";
     return NULL;
 }
 
@@ -137,7 +137,7 @@ static void finish(struct membership *membership, bool failed)
     struct text answer = {.data = buffer, .size = sizeof buffer - 1};
     if (failed)
         text_string(&answer,
-                    "the key stays as it is, because these members have not confirmed a new one:");
+                    "the key was not changed, because these members have not confirmed a new one:");
     for (const struct member *member = membership->members; member < members_end(membership);
          member++) {
         const char *name = lock_table_member_name(node_table(membership->node), member->id);
@@ -168,7 +168,7 @@ void membership__switch_stored(struct membership *membership, int error)
         /* A write that has failed may have changed the file all the same. */
         membership__store_later(membership);
         end_rekey(membership, true,
-                  "the key stays as it is, because the data directory cannot be written");
+                  "the key was not changed, because the data directory cannot be written");
         return;
     }
     /* This does nothing if another voter's later key has replaced this one. */

@@ -23,7 +23,7 @@ static bool describe_role(const struct membership *membership, const struct memb
             is_voter(membership, record.id) || (!record.learner && !record.leaves && !record.stops);
     }
     if (lock_table_get_member(table, self->replaces, &record)) {
-        snprintf(text, size, "It takes the place of %s when the claims there have ended.",
+        snprintf(text, size, "It takes the place of %s once the claims there have ended.",
                  record.name);
         return false;
     }
@@ -33,10 +33,11 @@ static bool describe_role(const struct membership *membership, const struct memb
         snprintf(text, size, "It is one of %zu voters, of which %zu may fail.", voters,
                  (voters - 1) / 2);
     else if (voters == RAFT_VOTERS_MAX)
-        snprintf(text, size, "It is a spare, and votes when one of the %zu voters goes.", voters);
+        snprintf(text, size, "It is a spare, and takes over if one of the %zu voters is lost.",
+                 voters);
     else
         snprintf(text, size,
-                 "It votes when one more server is there: %zu voters would survive no more "
+                 "It becomes a voter when one more node joins: %zu voters would survive no more "
                  "failures than %zu.",
                  voters + 1, voters);
     return self->learner || voters == RAFT_VOTERS_MAX || (voters % 2 == 1 && servers <= voters + 1);
@@ -67,15 +68,14 @@ static void report_role(const struct membership *membership, const char *name, c
     else if (!is_stopping(membership) && has_heard_leader(membership))
         membership__report(membership, MEMBERSHIP_WARNING,
                            "this machine has joined as node %" PRIu64
-                           ", and is still catching up. It grants no lock until that is done",
+                           ", and is still catching up. It grants no locks until then",
                            membership->cluster.id);
     else if (!is_stopping(membership))
-        membership__report(
-            membership, MEMBERSHIP_WARNING,
-            "this machine has joined as node %" PRIu64
-            ", but has not heard of a leader yet. It grants no lock until then: 'lockfs "
-            "member' shows whom it reaches",
-            membership->cluster.id);
+        membership__report(membership, MEMBERSHIP_WARNING,
+                           "this machine has joined as node %" PRIu64
+                           ", but has not heard from a leader yet. It grants no locks until then; "
+                           "'lockfs member' shows which nodes it can reach",
+                           membership->cluster.id);
 }
 
 bool membership_awaits_role(struct membership *membership)

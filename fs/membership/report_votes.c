@@ -49,11 +49,11 @@ void membership__watch_majority(struct membership *membership)
     if (watch->has_warned || now_ms < watch->reached_ms + LIMIT_SILENT_MS || !voters.count)
         return;
     watch->has_warned = true;
-    membership__report(membership, MEMBERSHIP_WARNING,
-                       "no lock is granted until %zu of these voters run and are reached: %s. If "
-                       "votes have moved since this node last heard a leader, the machines that "
-                       "were stopped last have them",
-                       voters.count / 2 + 1, voters.names);
+    membership__report(
+        membership, MEMBERSHIP_WARNING,
+        "no lock is granted until %zu of these voters are up and reachable: %s. If the voters have "
+        "changed since this node last heard from a leader, start the nodes that were stopped last",
+        voters.count / 2 + 1, voters.names);
 }
 
 void membership_report_votes(struct membership *membership)
@@ -64,7 +64,7 @@ void membership_report_votes(struct membership *membership)
         return;
     add_voters(membership, &voters);
     membership__report(membership, MEMBERSHIP_INFO,
-                       "this node %s. The cluster works while %zu of these voters run: %s",
+                       "this node %s. The cluster works while %zu of these voters are up: %s",
                        is_voter(membership, membership->cluster.id) ? "keeps its vote"
                                                                     : "has handed its vote over",
                        voters.count / 2 + 1, voters.names);

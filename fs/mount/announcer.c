@@ -67,7 +67,7 @@ void announcer_send(struct announcer *announcer, const char *mount_point,
     const int error = start(announcer, mount_point);
     if (error)
         report_limited(&limit, REPORT_WARNING,
-                       "inotify hears of removals late: cannot start a process: %s",
+                       "inotify will report removals late: cannot start a process: %s",
                        strerror(error));
     try_to_send(announcer, announcement);
 }

@@ -223,9 +223,9 @@ static int mount_while_open(struct fuse_session *session, const struct opening *
         close(directory);
     }
     if (!error && !is_aside)
-        report_warning("%s was unguarded for the moment of mounting, in which no file was created. "
-                       "To avoid that moment, lockfsd needs user namespaces, and the right to "
-                       "rename that directory",
+        report_warning("%s was briefly unguarded while it was being mounted; no file was created "
+                       "meanwhile. To avoid this gap, lockfsd needs user namespaces, and "
+                       "permission to rename that directory",
                        opening->path);
     return error;
 }

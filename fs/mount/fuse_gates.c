@@ -49,11 +49,11 @@ static const char *explain(int error)
         return "it needs root with CAP_SYS_ADMIN, CAP_DAC_READ_SEARCH and CAP_SETGID, outside of "
                "user namespaces";
     case EWOULDBLOCK:
-        return "a process has locked the directory while it had no gate";
+        return "a process locked the directory while the gatekeeper was not protecting it";
     case ENODEV:
         return "the mount is no longer on its mount point";
     case EPIPE:
-        return "the gatekeeper dies again and again";
+        return "the gatekeeper keeps dying";
     default:
         return strerror(error);
     }
@@ -65,8 +65,8 @@ static void report_missing_gate(struct fuse_gates *gates, int error)
 
     if (error != gates->last_error)
         report_limited(&limit, REPORT_WARNING,
-                       "flock of a directory may be granted on several machines at once, because "
-                       "no gate can be shut: %s",
+                       "flock of a directory may be granted on several nodes at once, because the "
+                       "gatekeeper cannot block it: %s",
                        explain(error));
     gates->last_error = error;
 }
@@ -89,8 +89,8 @@ int fuse_edge__refusal_without_gate(struct fuse_edge *edge, int why, uint32_t fl
     if (saves_working_directory(&caller))
         return EACCES;
     report_limited(&limit, REPORT_WARNING,
-                   "process %" PRIu32 " (%s) may open a directory only with O_DIRECTORY, since it "
-                   "might flock it, and no gate can be shut: %s",
+                   "process %" PRIu32 " (%s) may open a directory only with O_DIRECTORY, because "
+                   "it might flock it, and the gatekeeper cannot block that: %s",
                    caller.pid, caller.comm, explain(why));
     return EOPNOTSUPP;
 }
@@ -128,8 +128,10 @@ static int refusal_in_shortage(int error)
 {
     static struct report_limit limit;
 
-    report_limited(&limit, REPORT_ERROR,
-                   "directories cannot be opened, because no gate can be shut: %s", explain(error));
+    report_limited(
+        &limit, REPORT_ERROR,
+        "directories cannot be opened, because the gatekeeper cannot block flock on them: %s",
+        explain(error));
     return ENOLCK;
 }
 
@@ -172,8 +174,8 @@ static void report_waiter(uint32_t pid)
     if (process_identify(pid, &waiter) == 0)
         report_limited(&limit, REPORT_WARNING,
                        "process %" PRIu32
-                       " (%s) waits for flock of a directory, and will never get "
-                       "it, since that would exclude nobody on other machines: " ADVICE,
+                       " (%s) waits for flock of a directory, and will never get it, because that "
+                       "would not exclude other nodes: " ADVICE,
                        pid, waiter.comm);
 }
 
@@ -310,8 +312,8 @@ static int reach_keeper(struct fuse_edge *edge, int own)
     if (errno != ECONNREFUSED)
         return errno;
     if (edge->gates.open > edge->gates.awaited)
-        report_error("the gatekeeper has ended while directories were open: whoever waited for "
-                     "flock of one has got it, and excludes nobody on other machines");
+        report_error("the gatekeeper exited while directories were open: any process that was "
+                     "waiting for flock of one now has it, and does not exclude other nodes");
     const int listener = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (listener < 0)
         return errno;
@@ -477,11 +479,11 @@ static void report_suspect(struct fuse_gates *gates, const struct fuse_directory
     if (!directory->suspect || strcmp(gates->last_suspect, directory->comm) == 0)
         return;
     memcpy(gates->last_suspect, directory->comm, sizeof gates->last_suspect);
-    report_limited(
-        &limit, REPORT_INFO,
-        "process %" PRIu32 " (%s) has closed a directory without listing it. If it tried "
-        "flock, that was refused, since it would exclude nobody on other machines: " ADVICE,
-        directory->suspect, directory->comm);
+    report_limited(&limit, REPORT_INFO,
+                   "process %" PRIu32
+                   " (%s) has closed a directory without listing it. If it tried flock, that was "
+                   "refused, because it would not exclude other nodes: " ADVICE,
+                   directory->suspect, directory->comm);
 }
 
 void fuse_edge__release_gate(struct fuse_edge *edge, uint64_t handle)

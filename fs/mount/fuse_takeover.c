@@ -179,7 +179,7 @@ bool fuse_edge__find_unhandled(struct fuse_edge *edge)
             return true;
 
         struct fuse_out_header reply = {sizeof reply, -EIO, request.unique};
-        report_error("two servers have died of one request of process %u (FUSE opcode %u): it "
+        report_error("two workers crashed on the same request of process %u (FUSE opcode %u): it "
                      "fails with EIO",
                      request.pid, request.opcode);
         edge->requests_handled++;

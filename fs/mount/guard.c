@@ -184,9 +184,9 @@ static int refuse_mounted(const char *path, const struct mount_entry *entry, cha
 {
     if (is_lockfs(entry))
         return say(message, message_size, -EBUSY,
-                   "%s: another lockfsd serves it: stop that one first, whose process number is in "
-                   "the file 'lock' of its data directory. It ends when "
-                   "the locks of this machine are free, or after its --drain-timeout",
+                   "%s: another lockfsd serves it; stop that one first (its PID is in the file "
+                   "'lock' in its data directory). It exits once its locks are released, or after "
+                   "its --drain-timeout",
                    path);
     return say(message, message_size, -EBUSY, "%s: something else is mounted there: %s, of type %s",
                path, entry->source, entry->type);
@@ -229,11 +229,12 @@ static int check_empty(int directory, const char *path, bool covered, char *mess
     if (error != 0)
         return say(message, message_size, error, "%s: cannot be read: %s", path, strerror(-error));
     if (name[0] != '\0')
-        return say(message, message_size, -ENOTEMPTY,
-                   "%s: the directory is not empty (%s), and a lockfs would hide what is in it: "
-                   "locks taken there were local ones%s%s%s",
-                   path, name, covered ? "; lockfsd --remove-guard " : "", covered ? path : "",
-                   covered ? " lets you look" : "");
+        return say(
+            message, message_size, -ENOTEMPTY,
+            "%s: the directory is not empty (%s). Mounting would hide these files, and locks "
+            "taken there were local ones. Empty it first%s%s%s",
+            path, name, covered ? "; lockfsd --remove-guard " : "", covered ? path : "",
+            covered ? " lets you look inside" : "");
     return 0;
 }
 
@@ -358,8 +359,8 @@ static int mount_guard(const char *path, char *message, size_t message_size)
     int error = -errno;
     if (error == -EPERM)
         return say(message, message_size, error,
-                   "%s: the right to mount is needed to guard the mount point against locks taken "
-                   "while lockfsd is not running; --unguarded does without",
+                   "%s: permission to mount is needed to guard the mount point against locks taken "
+                   "while lockfsd is not running; to run without the guard, pass --unguarded",
                    path);
     return say(message, message_size, error, "%s: cannot mount the guard: %s", path,
                strerror(-error));
@@ -396,15 +397,15 @@ static int close_directory(int directory, const char *path, char *message, size_
         fchmod(directory, CLOSED_GUARD_MODE | (status.st_mode & MODE_EARLY)) != 0)
         return say(message, message_size, -EPERM,
                    "%s: only root and its owner can guard the mount point against locks taken "
-                   "while lockfsd is not running; --unguarded does without",
+                   "while lockfsd is not running; to run without the guard, pass --unguarded",
                    path);
     /* A file may have come since the first check. Some filesystems ignore modes. */
     int error = check_empty(directory, path, false, message, message_size);
     struct stat now;
     if (error == 0 && (fstat(directory, &now) != 0 || (now.st_mode & 0777)))
         error = say(message, message_size, -EPERM,
-                    "%s: its filesystem has no permissions, so only root can guard it; "
-                    "--unguarded does without",
+                    "%s: its filesystem has no permissions, so only root can guard it; to run "
+                    "without the guard, pass --unguarded",
                     path);
     if (error != 0)
         fchmod(directory, status.st_mode & 07777);
@@ -583,7 +584,7 @@ static int refuse_removal(const char *path, const struct mount_stack *stack, cha
             return refuse_mounted(path, entry, message, message_size);
         bool dead = i == stack->count && lockfs_probe(path) == -ENOTCONN;
         return say(message, message_size, -EBUSY,
-                   dead ? "%s: the mount of a dead lockfsd lies on the guard: first %s %s"
+                   dead ? "%s: the mount of a dead lockfsd covers the guard: first %s %s"
                         : "%s: a lockfs is mounted on the guard: first stop its lockfsd, "
                           "or %s %s",
                    path, geteuid() == 0 ? "umount" : "fusermount3 -u", path);

@@ -275,7 +275,7 @@ void peers_commit(struct peers *peers)
         /* A connection must have no gaps, because the node resends only after a reconnect. */
         peer->counts.overflows++;
         peer->counts.messages_dropped++;
-        peer__lost(connection, "too much waits to be sent");
+        peer__lost(connection, "the send queue is full");
         return;
     }
     const size_t bytes = connection->queue.len - peers->building_start;

@@ -215,7 +215,7 @@ static void on_strangers_timer(uv_timer_t *timer)
     while (peers->strangers &&
            now - peers->strangers->accepted_ms >= peer__greeting_limit_ms(peers)) {
         peers->counts.silent++;
-        peer__report_stranger(peers->strangers, "is refused: it has not said in time who it is");
+        peer__report_stranger(peers->strangers, "is refused: it did not identify itself in time");
         peer__connection_close(peers->strangers);
     }
     set_timer(peers);
@@ -249,7 +249,8 @@ static void limit_strangers(const struct peer__connection *newest)
     peers->counts.crowded++;
     if (oldest == newest)
         oldest = peers->strangers;
-    peer__report_stranger(oldest, "is refused: too many connections have not said who they are");
+    peer__report_stranger(oldest,
+                          "is refused: too many connections have not identified themselves");
     peer__connection_close(oldest);
 }
 
@@ -554,11 +555,11 @@ static const char *take_proof(const struct peer__connection *connection, struct 
     const uint64_t learner = peer__tls_learner(connection->tls);
     const bool is_invited = peer__tls_is_invited(connection->tls);
     if (is_invited != (hello->from == PEER_JOINING))
-        return "an invitation is for joining, and a key for members";
+        return "a join token can only be used to join, and a key only by members";
     if (learner && learner != hello->from)
-        return "a learner says that it is another member";
+        return "a learner claims to be another member";
     if (known && known->learner != (learner != 0))
-        return "its key is not that of its role";
+        return "its key does not match its role";
     hello->credential = peer__tls_credential(connection->tls);
     hello->learner = learner != 0;
     if (is_invited)

@@ -108,11 +108,10 @@ void peer__fault(struct peer__connection *connection, const char *why)
     if (peer) {
         peer->counts.faults++;
         report_limited(&peer->fault_limit, REPORT_WARNING,
-                       "%s sends what makes no sense: %s; the connection is closed", peer->name,
-                       why);
+                       "%s sent invalid data: %s; the connection is closed", peer->name, why);
     } else {
         peers->counts.faults++;
-        peer__report_stranger(connection, "sends what makes no sense: %s; it is closed", why);
+        peer__report_stranger(connection, "sent invalid data: %s; it is closed", why);
     }
     peer__lost(connection, why);
 }
@@ -240,7 +239,7 @@ static void count_backlog(struct peer__connection *connection)
     while (peers->learners_room < 0) {
         struct peer__connection *longest = longest_backlog(peers);
         longest->peer->counts.overflows++;
-        peer__lost(longest, "too much waits to be sent to learners");
+        peer__lost(longest, "the send queue for learners is full");
     }
 }
 
@@ -386,7 +385,7 @@ static void take_message(struct peer__connection *connection, struct span payloa
     struct peer_ping ping;
     const bool is_ping = peer_decode_ping(payload, &ping);
     if (!is_ping && codec_sender(payload) != peer->id) {
-        peer__fault(connection, "a message is no message of this node");
+        peer__fault(connection, "a message has the wrong sender");
         return;
     }
     peer->counts.messages_received++;

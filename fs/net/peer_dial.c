@@ -126,8 +126,8 @@ static void cannot_reach(struct peer *peer, const char *why)
     }
     if (!handler->unreachable && !peer->reported_unreachable) {
         peer->reported_unreachable = peer->reported_away = true;
-        report_limited(&peer->lost_limit, REPORT_WARNING,
-                       "%s cannot be reached: %s; it is tried again until it can", peer->name, why);
+        report_limited(&peer->lost_limit, REPORT_WARNING, "%s cannot be reached: %s; still trying",
+                       peer->name, why);
     }
     peer->failures++;
     wait_ms(peer, pause_ms(peer));
@@ -413,7 +413,7 @@ static void welcomed(struct peer *peer, const struct peer_welcome *welcome)
         connection->frame_bytes_max = LIMIT_PEER_FRAME_BYTES;
     }
     if (peer->reported_away)
-        report_limited(&peer->reached_limit, REPORT_INFO, "%s is reached", peer->name);
+        report_limited(&peer->reached_limit, REPORT_INFO, "%s is reachable", peer->name);
     peer->reported_unreachable = peer->reported_away = false;
     peer->counts.connects++;
     peers->in_turn = true;
@@ -428,9 +428,9 @@ static void on_answer(struct peer__connection *connection, struct span payload)
 
     peer->extra_wait_ms = 0;
     if (peer->state != PEER__GREETING) {
-        peer__fault(connection, "it answers what was not asked");
+        peer__fault(connection, "it sent an unexpected reply");
     } else if (!peer_decode_answer(payload, &carried, &answer)) {
-        peer__fault(connection, "the answer to the hello is none");
+        peer__fault(connection, "its reply to the hello is invalid");
     } else if (answer.refusal != PEER_WELCOME) {
         take_refusal(peer, answer.refusal, answer.reason);
     } else if (peer->id != PEER_JOINING && peer->id != PEER_ANYONE &&

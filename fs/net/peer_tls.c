@@ -201,7 +201,7 @@ static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
         return 1;
     }
     if (!has_proper_roles(tls)) {
-        set_fault(tls, "is wrong about who is a learner");
+        set_fault(tls, "disagrees about which node is a learner");
         return 1;
     }
     /* For an unknown key the handshake then fails as for a wrong one, which both sides report. */
@@ -368,7 +368,7 @@ static void explain(struct peer__tls *tls)
     switch (ERR_GET_REASON(ERR_peek_error())) {
     case SSL_R_BINDER_DOES_NOT_VERIFY:
         if (tls->invitation)
-            snprintf(fault, sizeof fault, "has an invitation that was not made with this key");
+            snprintf(fault, sizeof fault, "has a join token that was not made with this key");
         else
             snprintf(fault, sizeof fault, "has another key, and says that it is node %" PRIu64,
                      tls->from);
@@ -380,14 +380,15 @@ static void explain(struct peer__tls *tls)
         tls->keys_differ = !tls->fault[0];
         break;
     case SSL_AD_REASON_OFFSET + SSL_AD_HANDSHAKE_FAILURE:
-        snprintf(fault, sizeof fault, "is another node, or none of lockfs");
+        snprintf(fault, sizeof fault, "is another node, or not a lockfsd");
         break;
     case SSL_R_WRONG_VERSION_NUMBER:
     case SSL_R_HTTP_REQUEST:
         snprintf(fault, sizeof fault, "does not speak TLS");
         break;
     default:
-        snprintf(fault, sizeof fault, "fails at TLS (%s)", reason ? reason : "out of memory");
+        snprintf(fault, sizeof fault, "fails the TLS handshake (%s)",
+                 reason ? reason : "out of memory");
     }
     set_fault(tls, fault);
 }

@@ -222,7 +222,7 @@ static void write_taken(struct outlet *outlet, size_t taken, uint64_t left_out)
     if (!left_out)
         return;
     snprintf(message, sizeof message,
-             "%" PRIu64 " messages are missing here: nobody read those before them in time",
+             "%" PRIu64 " messages were dropped here, because the log was not read fast enough",
              left_out);
     make_line(outlet, REPORT_WARNING, message, line);
     outlet->write(outlet, REPORT_WARNING, line);

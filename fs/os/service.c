@@ -28,8 +28,8 @@ bool service_is_of_system(void)
 static void notify(const char *state, const int *files, size_t count)
 {
     if (!notify_send(state, files, count))
-        report_warning("NOTIFY_SOCKET does not take messages: the service manager will think that "
-                       "this start has failed");
+        report_warning("NOTIFY_SOCKET does not accept messages: the service manager will think "
+                       "that this start has failed");
 }
 
 void service_notify(const char *state)

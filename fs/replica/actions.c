@@ -103,7 +103,7 @@ static void on_role(struct replica *replica, enum raft_role role)
     if (raft_has_forgotten(replica->raft)) {
         step_emit(replica->step, &(struct node_action){.type = NODE_ACTION_OUTDATED});
         step_fail(replica->step,
-                  "the log lacks what this node had confirmed to the others: it is an older "
+                  "the log lacks entries that this node confirmed to the others: it is an older "
                   "copy, or its disk loses writes. This node must not vote again");
     }
     if (raft_has_diverged(replica->raft))

@@ -207,7 +207,7 @@ static void take_results(struct requests *requests, uint64_t last)
         uint64_t seq = session_applied_seq(requests->session) + 1;
         bool kept = lock_table_get_result(requests->table, requests->step->config.id, seq, &result);
         if (!kept) {
-            step_fail(requests->step, "a snapshot has lost what came of a command of this node");
+            step_fail(requests->step, "a snapshot lacks the result of a command of this node");
             return;
         }
         session_get_command(requests->session, seq, &command);

@@ -19,7 +19,7 @@ void step_fail_outdated(struct step *step)
     if (!step->failed)
         step_emit(step, &(struct node_action){.type = NODE_ACTION_OUTDATED});
     fail(step,
-         "the log has commands of this node that it has not sent: its machine was rolled back, or "
+         "the log has commands from this node that it never sent: its machine was rolled back, or "
          "has a clone",
          false);
 }

@@ -113,7 +113,7 @@ int data_dir_open(const char *path, const char *why_not_new, char *message, size
 int data_dir_inherit(const char *path, int lock_file, char *message, size_t size,
                      struct data_dir *ret_data_dir)
 {
-    return open_with(path, lock_file, "the data of the last server are gone", message, size,
+    return open_with(path, lock_file, "the data of the previous worker is gone", message, size,
                      ret_data_dir);
 }
 
@@ -164,8 +164,7 @@ static int check_place(const struct opening *opening)
         *at = '/';
     }
     return is_lock ? refuse(opening, -EINVAL,
-                            "lies where another lockfs is mounted: it would be a "
-                            "lock there")
+                            "is inside another lockfs mount, where it would be a lock")
                    : 0;
 }
 
@@ -213,7 +212,7 @@ static int make_directory(const struct opening *opening)
     }
     if (!error)
         error = make_one(path);
-    return error ? refuse(opening, error, "cannot be made: %s", strerror(-error)) : 0;
+    return error ? refuse(opening, error, "cannot be created: %s", strerror(-error)) : 0;
 }
 
 static int check_directory(struct opening *opening)
@@ -268,7 +267,7 @@ static int lock_directory(const struct opening *opening, int *ret_file)
 {
     for (;;) {
         if (opening->inherited >= 0 && !is_named(opening, opening->inherited))
-            return refuse(opening, -ESTALE, "has not the file 'lock' that the last server had");
+            return refuse(opening, -ESTALE, "lacks the file 'lock' that the previous worker had");
         int file = opening->inherited >= 0
                        ? fcntl(opening->inherited, F_DUPFD_CLOEXEC, 0)
                        : openat(opening->directory, "lock",
@@ -285,7 +284,7 @@ static int lock_directory(const struct opening *opening, int *ret_file)
                 return refuse(opening, error, "cannot be locked: %s", strerror(-error));
             if (pid <= 0)
                 return refuse(opening, -EBUSY, "is in use by another lockfsd");
-            return refuse(opening, -EBUSY, "is in use by another lockfsd (pid %ld)", pid);
+            return refuse(opening, -EBUSY, "is in use by another lockfsd (PID %ld)", pid);
         }
         if (is_named(opening, file)) {
             /* The directory is locked too, in case somebody removes 'lock' as a stale lockfile.
@@ -409,9 +408,10 @@ static int check_is_new(const struct opening *opening, const char *missing)
         return refuse(opening, -EBADMSG, "has a node's data, but its file '%s' is missing",
                       missing);
     if (foreign[0])
-        return refuse(opening, -ENOTEMPTY,
-                      "has '%s' in it, which is none of lockfs's: a new one must be empty",
-                      foreign);
+        return refuse(
+            opening, -ENOTEMPTY,
+            "contains '%s', which does not belong to lockfs; a new data directory must be empty",
+            foreign);
     return 0;
 }
 

@@ -186,7 +186,7 @@ static void begin(struct snapshot_writer *writer, const struct node *node)
     }
     const int error = pid < 0 ? pid : watch(writer, pid);
     if (error)
-        give_up(writer, "cannot make a process for it: %s", strerror(-error));
+        give_up(writer, "cannot start a process for it: %s", strerror(-error));
 }
 
 static void on_child_end(uv_poll_t *poll, int status, int events);

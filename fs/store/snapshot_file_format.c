@@ -250,7 +250,7 @@ static int read_records(struct input *input, snapshot_file__visitor *visitor, vo
         if (length == SNAPSHOT__END)
             break;
         if (!visitor(context, payload))
-            return refuse_damage(input, at, "a record of the snapshot makes no sense here");
+            return refuse_damage(input, at, "a record of the snapshot is invalid here");
         input->count++;
     }
     if (get64(payload.data) != input->count || input->offset != input->size)

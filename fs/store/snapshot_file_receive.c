@@ -146,7 +146,7 @@ static int write_received(struct snapshot_file__storing *storing)
     disk->unlink(disk->context, storing->path.text); /* a leftover of an earlier failure */
     const int file = disk->open(disk->context, storing->path.text, O_RDWR | O_CREAT | O_EXCL);
     if (file < 0)
-        return complain(storing, file, "%s: it cannot be made: %s", storing->path.text,
+        return complain(storing, file, "%s: it cannot be created: %s", storing->path.text,
                         strerror(-file));
     const int error = write_and_sync(storing, file);
     disk->close(disk->context, file);

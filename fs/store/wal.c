@@ -57,7 +57,7 @@ static int prepare_room(struct wal *wal, char *message, size_t message_size)
         (void)add_segment(wal); /* if this fails, it is made later */
     if (!error || wal_room(wal) >= START_BYTES)
         return 0;
-    wal__message(message, message_size, "%s: cannot make a file of %llu bytes for the log: %s",
+    wal__message(message, message_size, "%s: cannot create a file of %llu bytes for the log: %s",
                  wal->directory, (unsigned long long)wal->segment_bytes, strerror(-error));
     return error == -EDQUOT ? -ENOSPC : error;
 }
@@ -66,7 +66,7 @@ static int start_writer(struct wal *wal, char *message, size_t message_size)
 {
     int error = worker_open(wal->loop, write_batch, written, wal, &wal->writer);
     if (error)
-        wal__message(message, message_size, "%s: cannot make a thread for the log: %s",
+        wal__message(message, message_size, "%s: cannot create a thread for the log: %s",
                      wal->directory, strerror(-error));
     return error;
 }

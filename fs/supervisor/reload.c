@@ -41,7 +41,7 @@ enum exit_code reload_ask(pid_t daemon)
 
     /* SIGUSR2 ends most programs, and the number may be from a daemon that ended long ago. */
     if (process_identify((uint32_t)daemon, &process) != 0 || !strstr(process.comm, "lockfsd")) {
-        report_answer("--reload: process %d is no lockfsd", (int)daemon);
+        report_answer("--reload: process %d is not a lockfsd", (int)daemon);
         return EXIT_UNAVAILABLE;
     }
     sigemptyset(&signals);
@@ -57,10 +57,10 @@ enum exit_code reload_ask(pid_t daemon)
     }
     const enum exit_code outcome = (enum exit_code)answer.si_value.sival_int;
     if (outcome == EXIT_UNAVAILABLE)
-        report_answer("the reload was refused, and the daemon serves as before. Its log says why, "
-                      "unless it runs with --alone");
+        report_answer("the reload was refused, and the daemon keeps running unchanged. Its log "
+                      "says why, unless it runs with --alone");
     else if (outcome != EXIT_DONE)
-        report_answer("the reload has failed, and the locks of this machine are lost: see the log");
+        report_answer("the reload has failed, and the locks of this node are lost; see the log");
     return outcome;
 }
 

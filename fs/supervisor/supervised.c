@@ -87,9 +87,9 @@ void supervised_keep(int fuse, int shared, int data_lock)
     const int error =
         datagram_send(to_supervisor, SERVER_KEEP, (int[]){fuse, shared, data_lock}, 3);
     if (error)
-        report_warning("a restart will end the locks of this machine: the supervisor cannot be "
-                       "reached: %s",
-                       strerror(-error));
+        report_warning(
+            "a restart will end the locks of this node: the supervisor cannot be reached: %s",
+            strerror(-error));
     send_listener();
 }
 
@@ -112,7 +112,7 @@ static void on_supervisor_ended(uv_poll_t *handle, int status, int events);
 static void start_watch(uv_loop_t *loop, uv_poll_cb on_event)
 {
     if (watched < 0 || uv_poll_init(loop, &watch, watched) != 0) {
-        report_warning("there is no supervisor: a crash will end the locks of this machine");
+        report_warning("there is no supervisor: a crash will end the locks of this node");
         return;
     }
     uv_poll_start(&watch, UV_READABLE, on_event);
@@ -162,8 +162,7 @@ static void on_store_dropped(uv_poll_t *handle, int status, int events)
     (void)status;
     (void)events;
     uv_poll_stop(handle);
-    report_warning(
-        "the supervisor has ended, and systemd starts no other one that could take over");
+    report_warning("the supervisor has exited, and systemd is not starting a new one");
     kill(getpid(), SIGINT);
 }
 

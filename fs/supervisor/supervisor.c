@@ -152,7 +152,7 @@ static void start_server(struct supervisor *self)
         become_server(self, ends[1], parent);
     self->server = pid < 0 ? -1 : sys_pidfd_open(pid, 0);
     if (self->server < 0) {
-        report_error("cannot start a server: %s", strerror(errno));
+        report_error("cannot start a worker: %s", strerror(errno));
         if (pid > 0)
             kill(pid, SIGKILL);
         finish(self, EXIT_UNAVAILABLE);
@@ -229,12 +229,12 @@ static bool count_death(struct supervisor *self, int signal_number)
     const bool survives = self->deaths < LIMIT_SERVER_DEATHS &&
                           self->faults < LIMIT_SERVER_FAULTS &&
                           (self->ready_ms || keeps_mount(self));
-    report_error("the server, process %u, has died (%s): %s", self->record->server_pid,
+    report_error("the worker, process %u, has died (%s): %s", self->record->server_pid,
                  signal_number ? strsignal(signal_number) : "cause unknown",
-                 !survives ? "giving up, since one server after the other dies"
+                 !survives ? "giving up, because the workers keep dying"
                  : keeps_mount(self) || self->config->no_mount
-                     ? "another one takes over"
-                     : "the locks of this machine are lost; starting over");
+                     ? "a new one takes over"
+                     : "the locks of this node are lost; starting over");
     return survives;
 }
 
@@ -296,10 +296,9 @@ static bool waits_for_entry(struct supervisor *self)
     if (!index || !self->record->hung_index || !process_is_busy(self->record->server_pid))
         return false;
     if (self->awaited_index != index)
-        report_warning(
-            "entry %" PRIu64
-            " of the log takes long to apply: the server is given the time, and calls wait",
-            index);
+        report_warning("entry %" PRIu64
+                       " of the log is slow to apply: the worker gets more time, and requests wait",
+                       index);
     self->awaited_index = index;
     return true;
 }
@@ -325,7 +324,7 @@ static void watch_steps(struct supervisor *self, uint64_t now_ms)
         return;
     if (index)
         self->record->hung_index = index;
-    report_error("the server, process %u, has hung for %.1f s, and is killed",
+    report_error("the worker, process %u, has hung for %.1f s, and is killed",
                  self->record->server_pid, (double)self->overdue_ms / 1000);
     signal_server(self, SIGKILL);
     start_deadline(self);
@@ -364,7 +363,7 @@ static void check_deadlines(struct supervisor *self)
         close_channel(self);
         self->starts_over = true;
         let_go(self);
-        report_error("no server has taken over in time: the locks of this machine are lost");
+        report_error("no worker has taken over in time: the locks of this node are lost");
     }
 }
 
@@ -379,7 +378,7 @@ static void adopt(struct supervisor *self)
     self->server = sys_pidfd_open((pid_t)record->server_pid, 0);
     self->ready_ms = clock_ms();
     if (origin != ORIGIN_SERVER && obstacle && record->mount_source[0])
-        report_warning("this restart ends the locks of this machine: %s", obstacle);
+        report_warning("this restart ends the locks of this node: %s", obstacle);
     self->starts_over = origin != ORIGIN_SERVER && (obstacle || record->end == END_FINAL);
     if (self->server < 0 || !process_alive(record->server_pid, record->server_start)) {
         close(self->server);
@@ -415,7 +414,7 @@ static bool is_in_transition(const struct supervisor *self)
 static void begin_reload(struct supervisor *self, pid_t reloader)
 {
     if (self->checker || is_in_transition(self)) {
-        report_warning("not reloading: a server is starting or stopping");
+        report_warning("not reloading: a worker is starting or stopping");
         reload_answer(reloader, EXIT_UNAVAILABLE);
         return;
     }
@@ -434,9 +433,9 @@ static void on_checked(struct supervisor *self, const siginfo_t *status)
 {
     self->kill_at_ms = 0;
     if (status->si_code != CLD_EXITED || status->si_status != SUPERVISOR_CAN_TAKE_OVER) {
-        refuse_reload(self, "it cannot take over");
+        refuse_reload(self, "it cannot do a live restart");
     } else if (is_in_transition(self)) {
-        refuse_reload(self, "a server is starting or stopping");
+        refuse_reload(self, "a worker is starting or stopping");
     } else {
         const int error = supervision_hand_over(self->supervision, self->program, ORIGIN_RELOAD);
         refuse_reload(self, strerror(-error));
@@ -481,13 +480,13 @@ static void on_signal(struct supervisor *self)
         signal_server(self, SIGKILL);
         self->starts_over = true;
         let_go(self);
-        report_error("the server does not stop, and is killed");
+        report_error("the worker does not stop, and is killed");
     } else if (number == SIGUSR1 && self->has_store) {
-        report_info("restarting: the server stays until the next supervisor replaces it");
+        report_info("restarting: the worker stays until the next supervisor replaces it");
         self->is_done = true;
     } else if (number == SIGUSR1) {
-        report_warning("SIGUSR1 stops the daemon, since systemd does not store its descriptors. "
-                       "SIGUSR2 would restart it without ending a lock");
+        report_warning("SIGUSR1 stops the daemon, because systemd does not store its descriptors. "
+                       "For a live restart, which keeps all locks, use SIGUSR2");
         /* This is the server's own first signal, so the SIGTERM of systemd is not a second one. */
         signal_server(self, SIGTERM);
     } else if (number != SIGCHLD && (number != SIGHUP || !self->record->in_background)) {
@@ -541,7 +540,7 @@ static void turn(struct supervisor *self)
     } else if (sources[LIFELINE].revents) {
         self->has_store = false;
         introduce_to_fencer(self);
-        report_warning("'systemctl restart' will end the locks of this machine: the unit lacks "
+        report_warning("'systemctl restart' will end the locks of this node: the unit lacks "
                        "FileDescriptorStoreMax=%d",
                        KEPT_COUNT);
     } else if (sources[SIGNALS].revents) {
@@ -564,7 +563,7 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
         error = -errno;
     if (error) {
         report_answer("cannot start: %s", error == -EFBIG
-                                              ? "the limit on the size of files is too low for the "
+                                              ? "the file size limit is too low for the "
                                                 "supervisor: raise it (ulimit -f), or use --alone"
                                               : strerror(-error));
         return EXIT_UNAVAILABLE;
@@ -592,11 +591,11 @@ const char *supervisor_obstacle(const struct supervision *supervision, const str
     const struct supervision_record *record = supervision->record;
 
     if (supervision->files[KEPT_FUSE] < 0 && record->mount_point[0])
-        return "the server has not handed its mount over";
+        return "the worker has not handed its mount over";
     if (strcmp(record->mount_point, config->mount_point) != 0 ||
         strcmp(record->data, config->data) != 0)
         return "the options name another mount point or data directory";
     if (!config->no_mount && !can_take_over(supervision->files[KEPT_SHARED]))
-        return "this version cannot read the state of the server";
+        return "this version cannot read the state of the worker";
     return NULL;
 }

@@ -75,7 +75,7 @@ def rebooted(cluster, one, two, learner):
     t.same((result.returncode, one.cat("long", "holders")), (0, ""),
            "root on a voter frees the lock by --dead, without a delay")
     for node in (one, two, learner):
-        t.ok(node.says("on node2 declared node2 dead, and so ended the claim " + token),
+        t.ok(node.says("on node2 declared node2 dead, which ended the claim " + token),
              "the log of %s says who declared which machine dead" % node.name)
     t.ok('"declared_dead"' in one.cat(".lockfs", "events"), "`events` has the declaration")
 

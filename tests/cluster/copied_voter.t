@@ -93,9 +93,9 @@ def remove_copy(machine, copy):
 def beside_the_node(cluster, victim):
     """Somebody tries a backup, and it reaches the others."""
     copy = copy_of_running(cluster, victim)
-    t.same((start_copy(victim, copy).wait(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
+    t.same((start_copy(victim, copy).wait(), "is still running" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
            "a copy of a node that runs is refused, and stops")
-    t.ok(t.comes_true(lambda: any("still runs" in node.log() for node in cluster.others(victim))),
+    t.ok(t.comes_true(lambda: any("is still running" in node.log() for node in cluster.others(victim))),
          "another node logs that it has refused the copy")
     t.ok(victim.lives(), "a refused copy does not end the original")
     remove_copy(victim, copy)

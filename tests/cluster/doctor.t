@@ -42,7 +42,7 @@ def finds_on(node, when, *patterns):
 
 
 def wait_until_away(node, *others):
-    t.wait_until(lambda: all(node.members()[one.name][2] in ("down", "silent") for one in others))
+    t.wait_until(lambda: all(node.members()[one.name][2] == "down" for one in others))
 
 
 def healthy(node):
@@ -83,10 +83,10 @@ def daemon_stops(node, late):
 
 
 def voter_is_late(node, late):
-    """A stopped daemon accepts connections and is silent, like one that has just started far away."""
+    """A stopped daemon accepts connections and does not answer, like one that has just started far away."""
     late.stop_clock()
     wait_until_away(node, late)
-    finds_on(node, "with a voter that stays silent", r"^ports +FAULT +%s .* but is silent" % late.name)
+    finds_on(node, "with a voter that never answers", r"^ports +FAULT +%s .* but does not answer" % late.name)
 
     said = second_check(node, late.go_on, lambda: healthy(node))
     t.same(re.findall(r"^ports +(\w+)", said, re.M), ["ok"],
@@ -122,7 +122,7 @@ def of_a_cluster():
 
     cluster.cut(leader, one)
     wait_until_away(leader, one)
-    finds_on(leader, "with a cut network", r"^ports +FAULT +%s .* (does not answer|has no route)" % one.name,
+    finds_on(leader, "with a cut network", r"^ports +FAULT +%s \(\S+\) (does not answer|has no route)" % one.name,
           r"^votes +FAULT +only 1 of 3 voters")
     cluster.heal()
 

@@ -118,7 +118,7 @@ def forecasts():
     node, other, _ = f.cluster()
     stopped(node, other)
     not_stopped(node, other)
-    t.ok(re.search("fence +ok +fencing is on.*only in this pid namespace", tool(node, "doctor", node.mount)),
+    t.ok(re.search("fence +ok +fencing is on.*only in this PID namespace", tool(node, "doctor", node.mount)),
          "the doctor says that fencing is on, and how far it reaches")
 
 

@@ -79,7 +79,7 @@ def full(cluster, victim, name):
     result = victim.eye().shell(tool + "run -n %s true" % victim.path("refused"))
     t.ok(result.returncode == 69 and "lockfs doctor" in result.stderr, name + ": " + result.stderr.strip())
     t.ok(t.comes_true(lambda: victim.state()["state"] == "disk_full"), name + ": the status says disk_full")
-    t.ok(t.comes_true(lambda: "this node's disk is full: make room" in
+    t.ok(t.comes_true(lambda: "this node's disk is full: free up space" in
                       victim.eye().shell(tool + "top --mount " + victim.mount).stdout),
          name + ": lockfs top says that the disk is full")
     t.ok(t.comes_true(lambda: "\nlockfs_failures_tolerated 0\n" in victim.cat(".lockfs", "metrics")),

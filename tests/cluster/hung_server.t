@@ -69,7 +69,7 @@ def slow_entry():
     open(slow_while, "x").close()
     leader.eye().shell("mv %s %s" % (leader.path(name), leader.path("moved")))
 
-    t.wait_until(lambda: "takes long to apply" in node.log() or node.log().count("has hung") > 1, 60)
+    t.wait_until(lambda: "is slow to apply" in node.log() or node.log().count("has hung") > 1, 60)
     os.unlink(slow_while)
     t.same(node.log().count("has hung"), 1, "one server is killed at the entry, and the next one is not")
     t.ok(t.wait_until(lambda: node.eye().shell("test -e " + node.path("moved")).returncode == 0, 60),

@@ -79,7 +79,7 @@ def without_cluster(node):
     t.same(os.listdir(node.mount), ["NO-CLUSTER-YET", ".lockfs"], "ls shows that there is no cluster")
     reason = node.path("NO-CLUSTER-YET")
     user = t.Agent(uid=65534)
-    t.ok("'lockfs join INVITATION'" in user.shell("cat " + reason).stdout, "any user can read what to do")
+    t.ok("'lockfs join JOIN_TOKEN'" in user.shell("cat " + reason).stdout, "any user can read what to do")
     t.same(user.shell("%s init --mount %s" % (t.for_all_users(LOCKFS), node.mount)).returncode, 77,
            "an ordinary user cannot begin the cluster")
     t.ok(node.says("belongs to no cluster"), "the log says that the node belongs to no cluster")
@@ -145,7 +145,7 @@ def failed_joins(first, node):
     first.stop()
     code, said = node.lockfs("join", "--timeout", "200ms", invitation)
     t.same((code, "in time" in said), (t.EXIT_REFUSED, True), "a join that nobody answers gives up")
-    t.ok("let TCP through" in said, "a join that nobody answers says what to do")
+    t.ok("allow TCP" in said, "a join that nobody answers says what to do")
     for number in (signal.SIGINT, signal.SIGKILL):
         join = subprocess.Popen(node.argv_of("join", invitation), stderr=subprocess.PIPE, text=True)
         t.note(join.stderr.readline())
@@ -174,7 +174,7 @@ def own_cluster(first, node):
     """The machine has been a cluster by itself, as after an upgrade from an earlier package."""
     node.options.remove("--wait-for-cluster")
     node.start()
-    t.ok(node.says("begins a cluster of its own"), "lockfsd by hand begins a cluster, and says so")
+    t.ok(node.says("starts a single-node cluster"), "lockfsd by hand begins a cluster, and says so")
     invitation = first.invite("add", "--learner")
     os.mkdir(node.path("mine"))
     node.make_unlimited()
@@ -189,7 +189,7 @@ def own_cluster(first, node):
     os.unlink(node.path("job.lock"))
     pid = t.status(node)["pid"]
     code, said = node.lockfs("join", "nonsense")
-    t.same((code, "not a whole invitation" in said, t.status(node)["pid"], os.path.exists(node.data + "/invited")),
+    t.same((code, "not a complete join token" in said, t.status(node)["pid"], os.path.exists(node.data + "/invited")),
            (t.EXIT_REFUSED, True, pid, False), "a malformed invitation leaves a cluster of one as it was")
     t.same(node.lockfs("join", mistyped(invitation))[0], t.EXIT_REFUSED,
            "a cluster of one cannot join with a mistyped invitation")

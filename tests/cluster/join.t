@@ -92,7 +92,7 @@ def third_node(cluster, used):
     refused(three, "an invitation that was used", "used up", "--join", used)
     t.ok(t.comes_true(lambda: three.address() + " is refused" in one.log()),
          "the inviting node logs a refused invitation")
-    refused(three, "an invitation of another cluster", "of another cluster", "--join", foreign)
+    refused(three, "an invitation of another cluster", "is for another cluster", "--join", foreign)
     t.same(len(one.members()), 2, "no refused invitation has made a member")
     with standard_input(three, good):
         three.start("--join", "-")
@@ -172,7 +172,7 @@ def was_away():
     three.stop()
     cluster.wait_ready(one, two)
     four.name = two.name
-    refused(four, "a wrong option, after the invitation is used,", "has joined the cluster all the same",
+    refused(four, "a wrong option, after the invitation is used,", "has joined the cluster anyway",
             "--join", one.invite("replace", two.name), "--ttl", "20")
     four.start()
     t.same(two.wait(), t.EXIT_REMOVED, "a voter is replaced while another one is away")

@@ -167,7 +167,7 @@ def unnamed(node):
 
 def recovery(node, tokens):
     said = node.refused("--recover")[1]
-    t.ok("Kept: 2 claims of 'lockfs lock'" in said, "--recover says that it keeps the manual claims")
+    t.ok("Kept: 2 manual locks" in said, "--recover says that it keeps the manual claims")
     node.is_answered(re.search(r"abandon-\w+", said)[0])
     node.start("--recover", "--others-stopped")
     t.same((t.eventually(manual, node), tries(node, "db", "b"), tries(node, "deploy")), (tokens, "EAGAIN", "EAGAIN"),

@@ -4,6 +4,7 @@ the while: nobody else gets it, and numbers only grow."""
 
 import http.client
 import json
+import re
 import shutil
 
 import cluster_test as c
@@ -40,19 +41,22 @@ def ends_removed(node, what):
 
 def hangs(one, three):
     three.stop_clock()
-    t.ok(t.comes_true(lambda: "silent" in one.member()[1]), "a daemon that hangs is shown as silent")
-    t.note(one.member()[1])
-    t.ok("One more loss stops all grants. To replace node3" in one.member()[1],
-         "lockfs member says how to replace a silent voter")
+    t.ok(t.comes_true(lambda: one.members()["node3"][2] != "up"), "a daemon that hangs is not shown as up")
+    t.same(one.members()["node3"][2], "down", "a daemon that hangs with its connections open is down in .lockfs/members")
+    said = one.member()[1]
+    t.note(said)
+    t.ok(re.search(r"^node3 .* down \d+s", said, re.M), "lockfs member says for how long that node has been down")
+    t.ok("One more failure stops all locking. To replace node3" in one.member()[1],
+         "lockfs member says how to replace a voter that is down")
     metrics = dict(line.rsplit(" ", 1) for line in one.cat(".lockfs", "metrics").splitlines())
     t.same((metrics["lockfs_failures_tolerated"],
             float(metrics['lockfs_peer_silent_seconds{peer="node3"}']) >= 3,
-            'lockfs_peer_lag_entries{peer="node2"}' in metrics), ("0", True, True), "the metrics show a silent voter")
+            'lockfs_peer_lag_entries{peer="node2"}' in metrics), ("0", True, True), "the metrics show a voter that is down")
     code, said = one.member("lead", "node3")
-    t.same((code, "is silent" in said), (t.EXIT_REFUSED, True), "lockfs member lead refuses a silent voter at once")
+    t.same((code, "is down" in said), (t.EXIT_REFUSED, True), "lockfs member lead refuses a hung voter at once")
     code, said = one.member("remove", "node2")
-    t.same((code, "no majority" in said), (t.EXIT_REFUSED, True),
-           "a voter cannot be removed while another one is silent")
+    t.same((code, "no quorum" in said), (t.EXIT_REFUSED, True),
+           "a voter cannot be removed while another one is down")
     t.same(one.member("remove", "node9")[0], 66, "removing an unknown member exits with 66")
 
 

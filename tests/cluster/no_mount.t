@@ -90,7 +90,7 @@ def while_it_waits(first, manager):
            "no-mount leaves neither a guard nor a plain directory")
     t.ok(reloads(service), "the service can be reloaded while it waits without a mount")
     code, said = tiny.lockfs("init")
-    t.same((code, "begins no cluster" in said), (t.EXIT_REFUSED, True), "lockfs init is refused without a mount")
+    t.same((code, "cannot start a cluster" in said), (t.EXIT_REFUSED, True), "lockfs init is refused without a mount")
     t.same(tiny.lockfs("join", first.invite("add", "--valid", "1ms"))[0], t.EXIT_REFUSED,
            "a join with an expired invitation fails")
     invitation = first.invite()
@@ -102,7 +102,7 @@ def while_it_waits(first, manager):
     code, said = tiny.lockfs("join", invitation)
     t.same((code, "already" in said), (0, True), "a second join changes nothing")
     code, said = tiny.lockfs("join", "nonsense")
-    t.same((code, "stays as it was" in said), (t.EXIT_REFUSED, True),
+    t.same((code, "nothing has changed" in said), (t.EXIT_REFUSED, True),
            "a join with another invitation leaves a member as it was")
 
 

@@ -123,7 +123,7 @@ def no_majority(cluster):
     t.wait_until(lambda: os.path.exists(t.base() + "/begun"))
     for other in dead:
         other.kill()
-    t.ok(comes(node, "NO NEW LOCKS HERE: no majority", "check nodes", "as far as this node knows",
+    t.ok(comes(node, "NO NEW LOCKS HERE: no quorum", "lockfs doctor", "as far as this node knows",
                "down: " + ", ".join(other.name for other in dead)),
          "top says that there is no majority, who is down, and what to do")
     result = job.finish()
@@ -158,7 +158,7 @@ def full_disks(cluster):
     # The end of that claim has given back the room that was reserved for it.
     t.wait_until(lambda: t.outcome(writer.chmod, node.mount, 0o1777) == "ENOSPC")
     for each in cluster:
-        t.ok(comes(each, "NO NEW LOCKS HERE: the leader's disk is full: make room"),
+        t.ok(comes(each, "NO NEW LOCKS HERE: the leader's disk is full: free up space"),
              "top on %s says that the disk is full, and what to do" % each.name)
 
         def refused():
@@ -204,7 +204,7 @@ def holders_and_status():
            [[(other.name, "db/x")]] * 3, "each machine shows the holder of a lock in the root's `holders`")
     leader.kill()
     other.kill()
-    t.ok(t.comes_true(lambda: status(follower)[1]["locking"].startswith("FAILS: no majority")),
+    t.ok(t.comes_true(lambda: status(follower)[1]["locking"].startswith("FAILS: no quorum")),
          "status says that locking fails without a majority")
     code, lines = status(follower)
     t.same((code, lines["held"], lines["state"]), (0, "unknown", "stalled"),

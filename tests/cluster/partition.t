@@ -62,9 +62,9 @@ def misses(node, other):
     Returns whether the node's last log line about `other` says that it is unreachable. A node
     notices that only if it has something to send.
     """
-    said = re.findall(r"node (?:node)?%d \(.*?\) (is lost|cannot be reached|is reached)" % other.number,
+    said = re.findall(r"node (?:node)?%d \(.*?\) (is lost|cannot be reached|is reachable)" % other.number,
                       node.log())
-    return said[-1:] not in ([], ["is reached"])
+    return said[-1:] not in ([], ["is reachable"])
 
 
 def minority(cluster, alone, name):
@@ -103,7 +103,7 @@ def minority(cluster, alone, name):
            name + ": O_EXCL without a majority fails with ETIMEDOUT")
     t.ok(time.monotonic() - began < OP_TIMEOUT_S * t.SLOW,
          name + ": after the first timeout calls fail at once: five in %.3f s" % (time.monotonic() - began))
-    t.ok(alone.says("no majority"), name + ": the log of the cut-off node says that there is no majority")
+    t.ok(alone.says("no quorum"), name + ": the log of the cut-off node says that there is no majority")
     t.fails("ETIMEDOUT", name + ": mkdir without a majority", alone.eye().mkdir, alone.path("new"))
     t.fails("ESTALE", name + ": the loser's read of `token` by its path",
             holder.agent.cat, alone.path("job", "token"))
@@ -120,7 +120,7 @@ def minority(cluster, alone, name):
          name + ": the cut-off node logs that it cannot reach the others")
     cluster.heal()
     t.ok(t.comes_true(alone.serves, 30), name + ": the node serves again after the cut")
-    t.ok(t.comes_true(lambda: "answered again" in alone.log().rpartition("no majority")[2]),
+    t.ok(t.comes_true(lambda: "answered again" in alone.log().rpartition("no quorum")[2]),
          name + ": the log says that the majority has answered again")
     t.ok(t.comes_true(lambda: not any(misses(a, b) for a in cluster for b in cluster)),
          name + ": all nodes log that they reach each other again")
@@ -285,7 +285,7 @@ def wrong_mtu():
     leader.init.run("sh", "-c", 'head -c 3000 /dev/zero >"$0"', leader.path("files", "data"))
     t.ok(t.comes_true(is_known, 40 * t.SLOW), "all nodes learn that a voter without large packets is stuck")
     t.ok(all_tolerate(0), "no node tolerates a failure beside a stuck voter")
-    t.ok("would be no majority" in str(sound.member("remove", leader.name)),
+    t.ok("would leave no quorum" in str(sound.member("remove", leader.name)),
          "a removal that would rely on a stuck voter is refused")
     cluster.heal()
     t.ok(t.comes_true(lambda: all_tolerate(1), 40 * t.SLOW), "a voter counts again when large packets reach it")

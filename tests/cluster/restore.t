@@ -44,7 +44,7 @@ def quarantine(node):
     t.ok(t.comes_true(lambda: node.state()["waiters"] == "1"), "a request can wait in the quarantine")
     said = t.base() + "/run.log"
     run = c.Process(node.init, [t.BUILD + "/lockfs", "run", node.path("other"), "true"], said, {})
-    why = "lockfs: waiting for %s: the cluster was restored, and waits: see lockfs(7)\n" % node.path("other")
+    why = "lockfs: waiting for %s: the cluster was restored, and is in quarantine for now\n" % node.path("other")
     t.ok(t.comes_true(lambda: why in t.cat(said)), "lockfs run says why it waits, without a terminal too")
     node.put("quarantine 0\n", ".lockfs", "settings")
     t.ok(waiter.token_of(call.finish(30)) > max(numbers), "a waiter is granted when the operator ends the quarantine")
@@ -163,8 +163,8 @@ def join_again(node, member):
 def wrong_backups(node, backup):
     with open(backup) as file:
         text = file.read()
-    for wrong, why in ((text[:-22], "ends too early"), (text.replace("/db", "/dc"), "damaged"),
-                       ("root:x:0:0\n", "is not a file that")):
+    for wrong, why in ((text[:-22], "truncated"), (text.replace("/db", "/dc"), "damaged"),
+                       ("root:x:0:0\n", "is not a backup")):
         with open(backup + ".wrong", "w") as file:
             file.write(wrong)
         is_refused(node, why, "a backup is refused: " + why, "--restore", backup + ".wrong")

@@ -121,7 +121,7 @@ def with_its_machine(cluster, dying, living):
          "lockfs log names the file that is set aside")
     t.ok(" unsigned.lock " in says(living, tool + " log ./" + aside), "lockfs log finds the former name of that file")
     t.ok("set aside" in says(living, tool + " status ./" + aside), "lockfs status explains that file")
-    t.ok("may be data: 1 in all" in says(living, tool + " doctor ."), "doctor counts the files that are set aside")
+    t.ok("may contain data: 1 in total" in says(living, tool + " doctor ."), "doctor counts the files that are set aside")
 
 
 def body():

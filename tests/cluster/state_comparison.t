@@ -17,8 +17,8 @@ COMPARISON_S = 150
 RIGHT, WRONG = "as it was put", "as it was hit"
 # Larger mappings are a sanitizer's shadow memory, which is too large to be searched.
 MAPPING_BYTES = 1 << 30
-DIFFERS = "has another lock table than the majority"
-SNAPSHOT = "has come from the leader"
+DIFFERS = "differs from that of the quorum"
+SNAPSHOT = "received a snapshot"
 
 
 def overwrite(pid, old, new):

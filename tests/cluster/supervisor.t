@@ -100,8 +100,8 @@ def no_successor():
     holder = Holder(node)
     s.stall(node)()
     holder.check_told()
-    t.ok(t.comes_true(lambda: "no server has taken over in time" in node.log()),
-         "the log says that no server has taken over within the lease")
+    t.ok(t.comes_true(lambda: "no worker has taken over in time" in node.log()),
+         "the log says that no worker has taken over within the lease")
     other.agent().flock_file(other.path("job", "c"), t.EXCLUSIVE)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.ok(t.comes_true(node.serves), "the next server starts over")
@@ -235,7 +235,7 @@ def test():
         t.note(part.__name__)
         part()
     t.same((hung.wait(), hung.is_up()), (0, False), "SIGTERM also ends a daemon whose servers hang")
-    t.ok(deserted.says("no server has taken over in time"), "a single node, whose lease cannot end, waits 30 seconds")
+    t.ok(deserted.says("no worker has taken over in time"), "a single node, whose lease cannot end, waits 30 seconds")
     holder.check_told()
     deserted.die()
 

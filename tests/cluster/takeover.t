@@ -123,7 +123,7 @@ def upgrade(node, agent):
     t.ok(s.crash(node) and agent.changed() == (0, 0), "a build with another layout survives its own crash")
     s.install(node, t.LOCKFSD)
     t.same((s.reload(node), agent.changed()), (t.EXIT_REFUSED, (0, 0)), "a reload back to the older layout is refused")
-    t.ok(t.comes_true(lambda: "cannot read the state of the server" in node.log()),
+    t.ok(t.comes_true(lambda: "cannot read the state of the worker" in node.log()),
          "the log says that the older build cannot read the state")
 
 

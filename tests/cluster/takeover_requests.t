@@ -55,7 +55,7 @@ def every_point():
 
     agent.write(held, b"x")
     t.fails("EIO", "a request of which two servers die fails", agent.stat, node.path("poison"))
-    t.ok(node.says("two servers have died of one request"), "the log says that two servers have died of one request")
+    t.ok(node.says("two workers crashed on the same request"), "the log says that two servers have died of one request")
     t.same(agent.token_of(held), token, "a claim outlives the deaths of servers at all points")
 
 
@@ -164,7 +164,7 @@ def cannot_take_over():
     fd = agent.acquire(node.unlimited("other"))
     spoil(node, 0)
     t.ok(s.reload(node) != 0 and agent.token_of(fd), "a build that cannot read the state is not started")
-    starts_over(node, agent, fd, "this one cannot read")
+    starts_over(node, agent, fd, "this version cannot read")
 
     node = s.Lone(environment=dict(t.preload("die_at"), LOCKFS_TEST_ACCEPTS_TWICE="1")).start()
     node.make_unlimited()
@@ -182,7 +182,7 @@ def shared_file_in_use():
         os.unlink(node.environment["LOCKFS_TEST_FLAG"])
         t.fails(("ECONNABORTED", "ENOTCONN"), "no server takes over while another process has locked the shared file",
                 agent.token_of, fd)
-    t.ok(node.says("the last server still runs") and t.comes_true(lambda: s.starts(node) == 2),
+    t.ok(node.says("the previous worker is still running") and t.comes_true(lambda: s.starts(node) == 2),
          "a server starts over if the shared file stays locked")
 
 

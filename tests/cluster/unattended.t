@@ -72,7 +72,7 @@ def cluster_comes_late(first, invitation):
     t.ok(node.says("cannot be reached"), "a machine whose cluster is away says so")
     t.fails("ENONET", "open on a machine whose cluster is away", t.plain, node.path("x"))
     code, said = t.code_and_output([LOCKFS, "init", "--mount", node.mount])
-    t.same((code, "is to join" in said), (t.EXIT_REFUSED, True), "lockfs init is refused on a machine that is to join")
+    t.same((code, "configured to join" in said), (t.EXIT_REFUSED, True), "lockfs init is refused on a machine that is to join")
     by_hand = node.join(LOCKFS_INVITATION=invitation)
     t.ok(t.comes_true(lambda: "LOCKFS_INVITATION=xxx" in t.cat("/proc/%d/environ" % by_hand.pid)),
          "lockfs join wipes the invitation from its environment")
@@ -124,7 +124,7 @@ def cloned(node):
         return
     write(node.data + "/original", re.sub("machine .*", "machine " + "0" * 32, original))
     result = t.attempt(node)
-    t.same((result.returncode, "machine image" in result.stderr), (t.EXIT_REFUSED, True),
+    t.same((result.returncode, "cloned from an image" in result.stderr), (t.EXIT_REFUSED, True),
            "an image that has the data of a member is refused")
 
 
@@ -168,9 +168,9 @@ def listed(first):
 
 def wrong_terms(first):
     for option, value, reason in (("--valid", "400d", "365d"), ("--valid", "0", "365d"),
-                                  ("--uses", "99999999999", "number of machines"), ("--only", "/ci/../x", "'..'"),
-                                  ("--only", "/", "confine"), ("--only", first.mount, "confine"),
-                                  ("--only", first.mount + "//", "confine")):
+                                  ("--uses", "99999999999", "number of nodes"), ("--only", "/ci/../x", "'..'"),
+                                  ("--only", "/", "restrict nothing"), ("--only", first.mount, "restrict nothing"),
+                                  ("--only", first.mount + "//", "restrict nothing")):
         code, said = first.member("add", option, value)
         t.same((code, reason in said), (64, True), "add %s %s is refused, with the reason" % (option, value))
 

@@ -105,12 +105,12 @@ def not_removed():
     stop_all(nodes[:1])
     begin(nodes)
     nodes[2].kill()
-    t.wait_until(lambda: "One more loss" in nodes[0].member()[1])
+    t.wait_until(lambda: "One more failure" in nodes[0].member()[1])
     t.ok(t.comes_true(lambda: "first remove or replace" in refusal(names()[0])),
          "one of the last two living voters is not removed")
     nodes[1].kill()
-    t.wait_until(lambda: "No majority" in nodes[0].member()[1])
-    t.ok("lockfsd --recover" in refusal(names()[1]), "without a majority, the advice is to recover")
+    t.wait_until(lambda: "no quorum" in nodes[0].member()[1])
+    t.ok("Recover from a lost quorum" in refusal(names()[1]), "without a majority, the advice is to recover")
     nodes[0].kill()
 
 
@@ -129,7 +129,7 @@ def grow_log(path):
 
 
 def refusals(node):
-    return node.log().count("a snapshot from the leader was of no use")
+    return node.log().count("cannot use a snapshot from the leader")
 
 
 def tries_again():
@@ -152,7 +152,7 @@ def tries_again():
         t.time.sleep(3)
         t.ok(refusals(full) <= 3, "a snapshot that found no room is not sent again without a pause")
         os.remove(os.path.join(full.data, "junk"))
-        t.ok(t.comes_true(lambda: "has come from the leader" in full.log()[before:]),
+        t.ok(t.comes_true(lambda: "received a snapshot" in full.log()[before:]),
              "the leader's snapshot arrives once there is room")
         stop_all(nodes)
     finally:

@@ -85,7 +85,7 @@ def voter_reboots(cluster):
 def voter_is_away(cluster):
     one, two, three, four = cluster
     two.kill()
-    t.ok(t.comes_true(lambda: "A spare gets the vote of node2 after 5m00s" in one.member()[1], 30),
+    t.ok(t.comes_true(lambda: "A spare takes over the vote of node2 once that has been down for 5m00s" in one.member()[1], 30),
          "`lockfs member` says that a silent voter need not be replaced")
     before = len(three.log())
     t.eventually(one.put, "away %d\n" % AWAY_S, ".lockfs", "settings")
@@ -138,7 +138,7 @@ def zones(cluster):
                  "`lockfs member` and the metrics say that two zones are too few")
         node.start(*node.first_options(), *OPTIONS, "--zone", zone)
         cluster.wait_ready(node)
-    t.ok(t.comes_true(lambda: "The loss of any one zone is survived" in in_c.member()[1] and
+    t.ok(t.comes_true(lambda: "survives the loss of any one zone" in in_c.member()[1] and
                       len(in_c.voters()) == 3 and zone_loss(in_c) == "1", 60),
          "`lockfs member` and the metrics say that three zones are enough")
     t.note(in_c.member()[1])
@@ -162,7 +162,7 @@ def third_without_mount(cluster):
                                    "-f", "--no-mount", "--data", third.data, *options]
     third.answers = lambda: False
     code, said = third.refused("--ttl", "15")
-    t.same((code, "begins no cluster" in said), (t.EXIT_REFUSED, True), "without a mount, a node needs an invitation")
+    t.same((code, "cannot start a cluster" in said), (t.EXIT_REFUSED, True), "without a mount, a node needs an invitation")
     third.spawn("--join", cluster.invitation())
     t.ok(vote(one, one, two, third), "a node without a mount becomes the third voter, as an ordinary user")
     third.says("without a mount, data in")

@@ -120,7 +120,7 @@ def numbers(lines):
     """Returns the numbers of the claims that the lines name, and the counts of missing messages."""
     told = [int(found[1]) for line in lines for found in [re.search(r"/claim(\d+): ", line)] if found]
     missing = [int(found[1]) for line in lines
-               for found in [re.search(r"(\d+) messages are missing", line)] if found]
+               for found in [re.search(r"(\d+) messages were dropped", line)] if found]
     return told, missing
 
 
@@ -133,7 +133,7 @@ def syslog_stands_still():
     if not t.ok(revoke(node, 150), "locks are granted and revoked while nobody reads the log"):
         os.kill(pid, signal.SIGKILL)
         return
-    t.ok(log.has("are missing"), "syslog reports missing messages once it is read again")
+    t.ok(log.has("were dropped"), "syslog reports missing messages once it is read again")
     told, missing = numbers(log.lines)
     t.same(told, list(range(len(told))), "syslog has the messages before the gap, in order")
     t.same(len(told) + sum(missing), 150, "the count of messages missing from syslog is right")
@@ -166,7 +166,7 @@ def stderr_stands_still():
         node.kill()
         return
     text = b""
-    while b"are missing" not in text and t.select.select([read], [], [], 20 * t.SLOW)[0]:
+    while b"were dropped" not in text and t.select.select([read], [], [], 20 * t.SLOW)[0]:
         text += os.read(read, 65536)
     lines = text.decode(errors="replace").splitlines()
     told, missing = numbers(lines)
@@ -202,7 +202,7 @@ def start_stands_still():
     t.ok(t.comes_true(node.is_up), "the daemon starts although nobody reads syslog or stderr")
     t.ok(log.has("serves " + node.mount), "syslog gets the message of the start once it is read")
     t.same([line for line in log.lines if "is new" in line and node.data in line],
-           [node.data + " is new: this node begins a cluster of its own, whose tokens begin at 1. "
+           [node.data + " is new: this node starts a single-node cluster, whose tokens begin at 1. "
             "Its locks exclude only the machines that join it"],
            "syslog gets the messages from before the daemon went to the background")
     os.close(write)

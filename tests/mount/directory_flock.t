@@ -121,7 +121,7 @@ def refusals(node):
     result = t.shell('{ command exec 9<"$L/"; } && exit 3; cd "$L"; pwd -P', L=node.path("slash"))
     t.same((result.returncode, result.stdout), (0, node.path("slash") + "\n"),
            "a final slash fails, and the shell then finds the directory again")
-    t.ok(t.comes_true(lambda: "'%s/' as if to flock it" % node.path("slash") in node.log()) and "without a slash" in node.log(), "the log says why")
+    t.ok(t.comes_true(lambda: "'%s/' as if to flock it" % node.path("slash") in node.log()) and "and no slash" in node.log(), "the log says why")
     for name in ("slash/", "slash/.", "taken", "files", "files/plain", ".", ".lockfs"):
         result = t.run(["flock", "-n", node.path(name), "echo", "granted"])
         t.ok(result.returncode not in (0, 1, None) and not result.stdout, "flock of %s is an error" % name)

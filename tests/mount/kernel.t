@@ -65,7 +65,7 @@ def request_timeout():
         state = dict(line.split(None, 1) for line in t.cat(node.path(".lockfs/status")).splitlines())
         t.same((state["wait_max_ms"], state["wait_max_ms_follows_from"]), (str(wait_max_ms), name),
                name + " limits how long one may wait, as status says")
-        t.ok(t.comes_true(lambda: "with the setting " + name in node.log()),
+        t.ok(t.comes_true(lambda: "because " + name in node.log()),
              "the log names the sysctl that limits waits")
         os.close(t.flock_file(node.path("x"), t.EXCLUSIVE))
         node.stop()

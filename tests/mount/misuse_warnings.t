@@ -17,7 +17,7 @@ KEEPS = '(set -Ce; exec 9>"$1"; echo $$ >&9; %s); a=$?; (set -Ce; { echo $$; %s;
 
 def warnings(node, lock):
     return [line for line in node.log().splitlines()
-            if " %s/" % lock in line and "belongs in %s/files" % node.mount in line]
+            if " %s/" % lock in line and "an ordinary directory to %s/files" % node.mount in line]
 
 
 def warns(node, lock, words, act):
@@ -75,7 +75,7 @@ def lock_as_folder():
         proper_use(node)
         warns(node, lock, words, act)
         t.same([line for line in node.log().splitlines()
-                if "expects a folder" in line and line not in warnings(node, lock)], [],
+                if "expect an ordinary directory" in line and line not in warnings(node, lock)], [],
                lock + ": the proper use of other locks has caused no warning")
         node.stop()
 

@@ -167,7 +167,7 @@ def ends():
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in reversed(pids):
             os.kill(pid, number)
-    t.ok(node.says("the gatekeeper has ended while directories were open"), "the log tells of the loss of both")
+    t.ok(node.says("the gatekeeper exited while directories were open"), "the log tells of the loss of both")
     os.listdir(node.path("files"))
     t.fails("EAGAIN", "flock of a directory that was open at that loss", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
     with stopped_keeper(node):
@@ -189,8 +189,8 @@ def without_gates():
     node = Restricted("setpriv", "--bounding-set", "-dac_read_search").start()
     t.fails("EOPNOTSUPP", "without the capability, an open that may be meant for flock", os.open, node.mount, 0)
     t.ok("files" in os.listdir(node.mount), "without the capability, directories can be listed")
-    t.ok(node.says("no gate can be shut: it needs root with"), "the log says what is missing")
-    t.ok("the kernel grants flock of a directory" in doctor(node), "the doctor warns that there are no gates")
+    t.ok(node.says("cannot block it: it needs root with"), "the log says what is missing")
+    t.ok("flock of a directory is granted locally" in doctor(node), "the doctor warns that there are no gates")
     t.same(t.shell('cd "$M"/files && mkdir -p a/b c/d && test -d c/d', M=node.mount).returncode, 0,
            "without gates, mkdir -p finds its way back")
 
@@ -202,7 +202,7 @@ def without_gates():
         fds.append(t.outcome(os.open, node.path("files", str(number)), DIRECTORY))
     t.same(fds[-1], "ENOLCK", "without descriptors for its gate, no directory opens")
     fds = [fd for fd in fds if fd != "ENOLCK"]
-    t.ok(node.says("no gate can be shut: Too many open files"), "the log says that descriptors are short")
+    t.ok(node.says("cannot block flock on them: Too many open files"), "the log says that descriptors are short")
     for fd in fds:
         os.close(fd)
     t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "gates return with the descriptors")

@@ -240,7 +240,7 @@ def backup(node):
     t.put(damaged, text.replace(":UTC", ":UTC x", 1), os.O_WRONLY | os.O_CREAT)
     line = 1 + text[:text.index(":UTC")].count("\n")
     refused = t.attempt(t.Node(), "--restore", damaged, "--others-stopped")
-    t.ok(refused.returncode and "is damaged or ends too early, at line %d " % line in refused.stderr,
+    t.ok(refused.returncode and "is damaged or truncated, at or before line %d;" % line in refused.stderr,
          "a backup with a damaged record is refused, by its line")
     restored = t.Node().start("--restore", saved, "--others-stopped")
     t.same(dict(job_of(restored, "/db"), id=None, deadline=None), dict(before, id=None, deadline=None),

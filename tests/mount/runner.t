@@ -75,10 +75,10 @@ def repetitions():
 
 def crashes():
     logs = "t.put(t.Node().log_path, %r + 100 * '\\nmore', t.PLAIN)"
-    assertion = logs % "stopping: a mistake in lockfs 1.0, please report it"
+    assertion = logs % "stopping: a bug in lockfs 1.0, please report it"
     for what, body in {
             "a failed assertion early in a log": assertion,
-            "a crash that the supervisor reports": logs % "the server, process 7, has died (Aborted)",
+            "a crash that the supervisor reports": logs % "the worker, process 7, has died (Aborted)",
             "a silent crash of a daemon": "node = t.Node(); node.argv = lambda: ['sh', '-c', 'ulimit -c 0; kill -SEGV $$']; "
                                           "node.spawn(); node.wait()",
             "ASan's report in captured output": "t.shell('echo ==7==ERROR: AddressSanitizer: overflow >&2')",

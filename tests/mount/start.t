@@ -174,7 +174,7 @@ def failed_join():
     t.ok(host in listens_on(7103), "an invitation to a loopback address opens no port to the network")
     refused(other, "an expired invitation", "expired", options=["--join", expired, "--listen", host + ":7104"])
     shutil.copytree(other.data, clone.data, ignore=shutil.ignore_patterns("original"), dirs_exist_ok=True)
-    refused(other, "a cluster of its own after a failed join", "was to join")
+    refused(other, "a cluster of its own after a failed join", "has not finished joining")
     join = ["--join", node.invite()]
     other.start(*join)
     t.ok(host in listens_on(7101), "a node that joins by loopback opens no port to the network")
@@ -195,11 +195,11 @@ def data_lost():
             os.remove(os.path.join(node.data, name))
     refused(node, "the log of an only node is gone before its first snapshot", "log is gone")
     empty(node.data, "identity")
-    refused(node, "all data of an only node but its identity are gone", "been started on this mount point before",
+    refused(node, "all data of an only node but its identity are gone", "has run on this mount point before",
             "--remove-guard")
     empty(node.data)
     refused(node, "all data of an only node are gone",
-            "been started on this mount point before", "lockfs(7)", "--remove-guard")
+            "has run on this mount point before", "A node has lost its data", "--remove-guard")
     t.same(os.listdir(node.data), [], "a refused start after a loss of data leaves the directory empty")
     t.run([t.LOCKFSD, "--remove-guard", node.mount])
     node.start()
@@ -225,7 +225,7 @@ def among_locks():
     node = t.Node().start()
     other = t.Node()
     other.data = node.path("data", "other")
-    refused(other, "--data in another mount", "another lockfs is mounted")
+    refused(other, "--data in another mount", "inside another lockfs mount")
     t.same(os.path.exists(node.path("data")), False, "a refused --data makes no lock in the other mount")
     node.stop()
 

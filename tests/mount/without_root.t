@@ -170,7 +170,7 @@ def while_mounting():
 
     user = User("fixed")
     user.does("mkdir locks .local; chmod 555 ~")
-    t.ok("unguarded for the moment" in user.does("lockfsd ~/locks"),
+    t.ok("was briefly unguarded" in user.does("lockfsd ~/locks"),
          "a directory that cannot be renamed is opened in its place, with a warning")
     user.stop()
     code, said = user.run("chmod 755 ~; touch taken; chmod 555 ~; " + takes_lock)
@@ -208,7 +208,7 @@ def daily_use():
     t.same(user.does("for i in 1 2; do lockfs run --once-per 1000d locks/n.lock -- echo ran || true; done"), "ran\n",
            "--once-per runs a job once")
     said = user.run("lockfs doctor locks")[1]
-    t.same([word for word in ("no guard", "flock of a directory, which", "run it as root", "systemctl") if word in said], [],
+    t.same([word for word in ("no guard", "is granted locally", "run it as root", "systemctl") if word in said], [],
            "the doctor has no advice for root")
     root = t.Node().start()
     t.ok(root.mount in t.run([t.BUILD + "/lockfs", "status"]).stdout, "root's tool passes over the mounts of users")
@@ -256,7 +256,7 @@ def without_user_namespaces():
     subprocess.run(["mount", "--bind", user.home, user.home, "--make-shared"], check=True)
     subprocess.run(["mount", "--rbind", "/", top], check=True)
     said = t.run(["chroot", top, *user.argv("! unshare -U true 2>/dev/null; lockfsd ~/locks")]).stderr
-    t.ok("unguarded for the moment" in said, "without user namespaces the start warns")
+    t.ok("was briefly unguarded" in said, "without user namespaces the start warns")
     directories(user, "without user namespaces")
     user.stop()
     subprocess.run(["umount", "-l", top], check=True)

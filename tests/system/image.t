@@ -114,7 +114,7 @@ def test():
     second.must("podman rm -f lockfsd")
     second.must(DAEMON.replace("--pid=host", "") % ("", ""))
     second.soon(TOKEN + " || [ $? = 75 ]", "a daemon serves without --pid=host, too")
-    second.check(DOCTOR % "'fence +[^o ].*pid namespace'", "the doctor doubts that fencing works without --pid=host")
+    second.check(DOCTOR % "'fence +[^o ].*PID namespace'", "the doctor doubts that fencing works without --pid=host")
     second.must(BREAK + start_job(second, "unseen", "nobody: the holder is outside"))
     second.check("podman exec unseen true", "a daemon without --pid=host stops no job of another container")
     first.must("podman exec app killall sleep")

@@ -24,7 +24,7 @@ EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
 SETTLE_S = 150
 
 # No fault excuses these lines of a daemon's log.
-_CRASH = re.compile(r"Assertion|Sanitizer|runtime error|has died \((?!Killed|cause unknown)|mistake in lockfs")
+_CRASH = re.compile(r"Assertion|Sanitizer|runtime error|has died \((?!Killed|cause unknown)|bug in lockfs")
 # Only a damaged disk or a failed join excuses this one.
 _GAVE_UP = re.compile(r"error: stopping: ")
 

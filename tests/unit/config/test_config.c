@@ -79,8 +79,8 @@ static void test_votes(void)
     accepted("--no-mount --data /nowhere/d");
     tap_ok(config.no_mount && !config.mount_point[0] && !config.makes_mount_point,
            "--no-mount leaves no mount point");
-    refused("--no-mount /m", "do not go together");
-    refused("--no-mount --mount /m", "do not go together");
+    refused("--no-mount /m", "cannot be combined");
+    refused("--no-mount --mount /m", "cannot be combined");
 }
 
 static void test_options(void)
@@ -108,7 +108,8 @@ static void test_options(void)
            "--metrics-listen takes an address with a port");
     refused("--metrics-listen '' /m", "--metrics-listen: ");
     refused("--metrics-listen 70000 /m", "--metrics-listen: ");
-    refused("--metrics-listen 10.0.0.1 /m", "--metrics-listen: '10.0.0.1' is no address: a port");
+    refused("--metrics-listen 10.0.0.1 /m",
+            "--metrics-listen: '10.0.0.1' is not a valid address: a port");
 
     tap_equal(parse("--help"), CONFIG_HELP, "--help asks for help");
     tap_equal(parse("-h"), CONFIG_HELP, "-h asks for help");
@@ -178,7 +179,7 @@ static void test_durations(void)
     for (size_t i = 0; i < sizeof outside / sizeof outside[0]; i++) {
         snprintf(line, sizeof line, "--election-ms 500 --heartbeat-ms 100 --ttl %s /m", outside[i]);
         refused(line, strncmp(outside[i], "4.9", 3) == 0
-                          ? "are less than ten times --election-ms, 5 seconds"
+                          ? "is less than ten times --election-ms, 5 seconds"
                           : "out of range: 0.2 to 3600 seconds");
     }
     refused("--op-timeout 0.099 /m", "out of range: 0.1 to 3600 seconds");
@@ -209,7 +210,7 @@ static void test_join(void)
     tap_ok(config.joins && !config.invitation.number,
            "--join - leaves the invitation to standard input");
     refused("--join 192.0.2.1:7101 /m", "lockfs member add");
-    refused("--join 192.0.2.1:7101/" CODE " /m", "not a whole invitation");
+    refused("--join 192.0.2.1:7101/" CODE " /m", "not a complete join token");
     refused("--listen 127.0.0.1 /m", "a port is missing");
     refused("--address 127.0.0.1:0 /m", "port 0");
 }
@@ -271,10 +272,10 @@ static void test_later_starts(void)
     fits(JOIN " --ttl 10 --max-drift 5 /m", NULL);
     fits("--data /nowhere/d --join 192.0.2.1:7101/r" CODE " /m", "another cluster");
     fits("--data /nowhere/d --ttl 8 /m", NULL);
-    fits("--data /nowhere/d --ttl 11 /m", "began with 8, and cannot be started with 11");
+    fits("--data /nowhere/d --ttl 11 /m", "created with 8, and cannot be started with 11");
     fits("--data /nowhere/d --election-ms 499 /m", "--election-ms");
     fits("--data /nowhere/d --heartbeat-ms 99 /m", "--heartbeat-ms");
-    fits("--data /nowhere/d --max-drift 4 /m", "began with 5, and cannot be started with 4");
+    fits("--data /nowhere/d --max-drift 4 /m", "created with 5, and cannot be started with 4");
 }
 
 /* Both as names below `base`. */
@@ -553,7 +554,8 @@ static void test_drop_ins(void)
                strstr(message, "conf.d/2.conf:2: --name"),
            "a mistake in conf.d is located");
     if (chown(path, 65534, 65534) == 0 && geteuid() == 0)
-        tap_ok(parse_file("", 0, "--config") == CONFIG_USAGE_ERROR && strstr(message, "another"),
+        tap_ok(parse_file("", 0, "--config") == CONFIG_USAGE_ERROR &&
+                   strstr(message, "not owned by"),
                "the conf.d of another user is refused");
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         in_base(names[i], path);
@@ -594,7 +596,7 @@ static void test_sources_of_invitations(void)
     accepted(line);
     tap_ok(is_invited_to(3), "--join-file counts before the environment");
     put_in_base("invitation", "a:3/q");
-    refused(line, "invitation: this is not a whole invitation");
+    refused(line, "invitation: this is not a complete join token");
     in_base("invitation", line);
     remove(line);
 }

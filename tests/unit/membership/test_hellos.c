@@ -43,7 +43,7 @@ static void test_older_original(void)
         machine_start(m[id]);
     tap_ok(machine_dial(m[1], m[2]) == PEER_REFUSED_OUTDATED && machine_said(m[2], "older copy"),
            "a hello from an earlier start is refused, and logged");
-    tap_ok(!m[1]->run.has_stopped && machine_said(m[1], "no part in elections") &&
+    tap_ok(!m[1]->run.has_stopped && machine_said(m[1], "stays out of elections") &&
                !machine_sends(m[1], 3, RAFT_MESSAGE_PRE_VOTE),
            "an original that one voter calls outdated only abstains");
     machine_dial(m[1], m[3]);
@@ -127,8 +127,8 @@ static void test_copy_beside_original(uint64_t id, const char *what)
     machine_start(copy);
     machine_cut(m[id]);
     site_connect(site);
-    tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_COPY && machine_said(m[1], "still runs") &&
-               is_refused_for_good(copy),
+    tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_COPY &&
+               machine_said(m[1], "is still running") && is_refused_for_good(copy),
            "a copy of %s that runs is refused, and stops for good", what);
     tap_ok(!m[id]->run.has_stopped && machine_start(m[id]) == 0 &&
                machine_dial(m[id], m[1]) == PEER_WELCOME,

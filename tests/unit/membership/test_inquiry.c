@@ -254,7 +254,8 @@ static void test_ports(void)
     machine->edge.listen_for_probe = refuse_port;
     machine_begin(machine, MEMBERSHIP_JOIN);
     refuse(machine, PEER_REFUSED_UNREACHED, "");
-    tap_ok(go_on(machine) == -EIO && machine_said(machine, "the port is taken; --listen"),
+    tap_ok(go_on(machine) == -EIO &&
+               machine_said(machine, "the port is taken; choose another address"),
            "a join fails if the port cannot be opened");
     site_close(machine->site);
 }
@@ -284,7 +285,7 @@ static int welcome(const struct machine *machine, uint64_t from)
 
 static void check_nonsense(const struct machine *machine, const char *what)
 {
-    tap_ok(welcome(machine, 1) == -EIO && machine_said(machine, "makes no sense") &&
+    tap_ok(welcome(machine, 1) == -EIO && machine_said(machine, "invalid description") &&
                !machine->stores && machine->data.has_log,
            "a welcome %s is refused, and the old data stay", what);
 }

@@ -122,7 +122,7 @@ static void test_failed_invitations(void)
     const struct membership_edge usual = machine->edge;
     for (size_t i = 0; i < sizeof unusable / sizeof *unusable; i++)
         tap_ok(!invites(machine, unusable[i]) && !cluster->listen[0] && !cluster->address[0] &&
-                   answers(machine, i ? "nobody can connect" : "is no address"),
+                   answers(machine, i ? "nobody can connect" : "is not a valid address"),
                "an invitation to %s is refused", unusable[i]);
     machine->edge.open = refuse_open;
     tap_ok(!invites(machine, "10.0.0.7") && answers(machine, "the port is taken") &&
@@ -130,7 +130,7 @@ static void test_failed_invitations(void)
            "a port that cannot be opened is forgotten, and there is no invitation");
     machine->edge = usual;
     machine->edge.write_invitation = refuse_signature;
-    tap_ok(!invites(machine, "") && answers(machine, "no invitation can be made"),
+    tap_ok(!invites(machine, "") && answers(machine, "cannot create a join token"),
            "an invitation that cannot be signed is not made");
     machine->store_error = -ENOSPC;
     tap_ok(!invites(machine, "") && answers(machine, "No space left"),

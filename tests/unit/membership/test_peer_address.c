@@ -79,7 +79,7 @@ static void test_reasons(void)
     static const char *const reasons[][2] = {{"a", "a port is missing"},
                                              {"[::1", "']' is missing"},
                                              {":7", "the host is missing"},
-                                             {"::1:7000", "stands in brackets"}};
+                                             {"::1:7000", "needs brackets"}};
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
         struct peer_address address;
         char message[512] = "";

@@ -88,7 +88,7 @@ static void test_member_that_cannot_store(void)
         site_run(site, CONFIRM_MS + LIMIT_PING_MS);
     }
     tap_ok(
-        m[1]->run.task == TASK_FAILED && strstr(m[1]->run.answer, "stays as it is") &&
+        m[1]->run.task == TASK_FAILED && strstr(m[1]->run.answer, "was not changed") &&
             strstr(m[1]->run.answer, ": 3") && key_of(m[1]) == SITE_FIRST_KEY,
         "the key stays while a member that is up cannot store a new one, and that member is named");
     m[3]->store_error = 0;
@@ -216,7 +216,7 @@ static void test_room_for_offers(void)
     for (uint64_t id = 1; id <= 3; id++)
         offer(m[5], id, 10 + id);
     rekey(m[5]);
-    tap_ok(m[5]->run.task == TASK_FAILED && strstr(m[5]->run.answer, "earlier changes"),
+    tap_ok(m[5]->run.task == TASK_FAILED && strstr(m[5]->run.answer, "earlier key changes"),
            "a voter without room begins no change, and says why");
     membership_ping(m[5]->run.membership, 1,
                     &(struct peer_ping){.key = 11, .newest_key = 20, .offer.number = 20});

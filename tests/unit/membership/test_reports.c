@@ -37,12 +37,12 @@ static void test_refusals(void)
            "a failed handshake is not reported as the refusal of a member");
     machine_stored(m[3], 1)->identity++;
     machine_hear(m[1], &m[3]->file, of_three);
-    tap_ok(machine_said(m[1], "node 1 has another data directory"),
+    tap_ok(machine_said(m[1], "node 1 has a different data directory"),
            "a node that is taken for another one names itself");
     machine_stored(m[3], 1)->identity--;
     machine_stored(m[3], 3)->identity++;
     machine_hear(m[1], &m[3]->file, of_three);
-    tap_ok(machine_said(m[1], "node 3 has another data directory"),
+    tap_ok(machine_said(m[1], "node 3 has a different data directory"),
            "a member with another data directory is named");
     site_close(site);
 }

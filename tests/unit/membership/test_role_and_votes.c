@@ -52,7 +52,7 @@ static const struct {
     {"one of an even number of voters waits for the next", 2, 0, .waits_ms = ROLE_WAIT_MS,
      .says = "one of 2 voters"},
     {"a learner reports at once", 2, 1, {.learner = true}, .says = "does not vote"},
-    {"a single spare reports at once", 1, 1, .says = "when one more server is there"},
+    {"a single spare reports at once", 1, 1, .says = "when one more node joins"},
     {"one of two spares waits for its vote", 1, 2, .waits_ms = ROLE_WAIT_MS, .says = "has joined"},
     {"a spare expects no vote because of a learner", 1, 2, .second.learner = true,
      .says = "has joined"},
@@ -89,7 +89,7 @@ static void test_roles(void)
     }
 }
 
-/* The nodes of this site have not heard of a leader. */
+/* The nodes of this site have not heard from a leader. */
 static struct site *open_leaderless(void)
 {
     struct site *site = site_open(1, 1, 0);
@@ -104,7 +104,7 @@ static void test_waits(void)
     static const uint64_t waits_ms[] = {ROLE_WAIT_MS, 8000, CATCH_UP_WAIT_MS};
     for (size_t i = 0; i < sizeof waits_ms / sizeof *waits_ms; i++) {
         const struct machine *machine = join_last(open_leaderless(), elections_ms[i]);
-        tap_ok(wait_for_role(machine) == waits_ms[i] && machine_said(machine, "not heard of a"),
+        tap_ok(wait_for_role(machine) == waits_ms[i] && machine_said(machine, "not heard from a"),
                "without a leader, a start waits for %u ms if elections take %u ms",
                (unsigned)waits_ms[i], (unsigned)elections_ms[i]);
         site_close(machine->site);
@@ -146,7 +146,7 @@ static bool says_within(struct machine *machine, const char *words, uint64_t ms)
 
 static void test_majority(void)
 {
-    static const char warning[] = "no lock is granted until 2 of these voters run";
+    static const char warning[] = "no lock is granted until 2 of these voters are up";
     struct site *site = site_open_running(3, 1, 0);
     struct machine *machine = site->machines[3];
     site_run(site, 2 * (uint64_t)LIMIT_SILENT_MS);

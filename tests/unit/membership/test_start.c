@@ -29,14 +29,14 @@ static void test_refusals(void)
     tap_ok(is_refused(machine, "the log is gone"), "a voter does not start without its log");
     machine = twin_of(site, 2);
     machine->data.identity++;
-    tap_ok(is_refused(machine, "not of one data directory"),
+    tap_ok(is_refused(machine, "different data directories"),
            "the files of two data directories are refused");
     machine = twin_of(site, 2);
     machine->load_error = -EBADMSG;
     tap_ok(is_refused(machine, "is damaged"), "a damaged file begins no new cluster");
     machine = twin_of(site, 2);
     machine->data.is_of_other_machine = machine->config.joins = true;
-    tap_ok(is_refused(machine, "A machine image must have none"),
+    tap_ok(is_refused(machine, "cloned from an image"),
            "a machine that is to join refuses the data of another");
     machine = twin_of(site, 1);
     machine->file.id = 0;
@@ -44,7 +44,7 @@ static void test_refusals(void)
            "the log of a cluster does not begin another one");
     machine = site_add(site);
     machine->data.is_invited = true;
-    tap_ok(is_refused(machine, "was to join a cluster"),
+    tap_ok(is_refused(machine, "has not finished joining"),
            "a machine whose join is unfinished begins no cluster");
     site_close(site);
 }
@@ -62,7 +62,7 @@ static void test_first_node(void)
     tap_ok(machine->run.task == TASK_DONE && machine->file.listen[0] &&
                machine_stored(machine, 1)->starts == 1,
            "the first invitation opens the port for good, and counts the start");
-    tap_ok(is_refused(site_copy(machine), "tokens would go back"),
+    tap_ok(is_refused(site_copy(machine), "tokens would go backwards"),
            "the only voter does not start on a copy");
     site_close(site);
 }

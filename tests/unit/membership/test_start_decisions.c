@@ -58,7 +58,7 @@ struct decision {
 };
 
 static const struct decision to_serve[] = {
-    {"an empty directory begins a cluster", 0, 0, NOTHING, "begins a cluster of its own"},
+    {"an empty directory begins a cluster", 0, 0, NOTHING, "starts a single-node cluster"},
     {"a first start that was cut short is continued", ONLY_LOG, 0, NOTHING, NULL},
     {"a log without a cluster is not replaced by a join", ONLY_LOG | JOINS | INVITATION, -EINVAL,
      NOTHING, "there is a log here"},
@@ -101,7 +101,7 @@ static const struct decision to_serve[] = {
      VOTER | REMOVED | JOINS | INVITATION | MARKS_FAIL, -EROFS, NOTHING, "Read-only"},
     {"a node that is alone and marked asks to join", ALONE | MARKED | JOINS | FOREIGN_INVITATION,
      -EKEYREJECTED, ASKS_TO_JOIN, "refuses this node"},
-    {"a node without an invitation asks nobody", JOINS, -EIO, MARKS, "no invitation, or"},
+    {"a node without an invitation asks nobody", JOINS, -EIO, MARKS, "join token is missing"},
     {"a node that cannot be marked does not ask", JOINS | INVITATION | MARKS_FAIL, -EIO, NOTHING,
      NULL},
     {"a learner without the key and without an invitation keeps its data",
@@ -118,9 +118,9 @@ static const struct decision to_begin[] = {
     {"init gives no new cluster to an old log", ONLY_LOG, -EBADMSG, NOTHING, "there is a log"},
     {"init does not revive a removed node", VOTER | REMOVED | MARKED, -EPERM, NOTHING,
      "was removed"},
-    {"a second init is refused", ALONE, -EEXIST, NOTHING, "has a cluster already"},
+    {"a second init is refused", ALONE, -EEXIST, NOTHING, "already has a cluster"},
     {"init is refused after a join that was stored", VOTER | MARKED, -EEXIST, NOTHING,
-     "has a cluster already"},
+     "already has a cluster"},
 };
 
 static const struct decision to_leave[] = {
@@ -128,23 +128,23 @@ static const struct decision to_leave[] = {
     {"a file that cannot be read is not given up", ALONE | FOREIGN_INVITATION | UNREADABLE, -EIO,
      NOTHING, "Input/output error"},
     {"a voter does not leave for another cluster", VOTER | FOREIGN_INVITATION, -EEXIST, NOTHING,
-     "a member of a cluster already"},
+     "already a member of a cluster"},
     {"a learner does not leave for another cluster", LEARNER | FOREIGN_INVITATION | KEY_REFUSED,
-     -EEXIST, NOTHING, "a member of a cluster already"},
+     -EEXIST, NOTHING, "already a member of a cluster"},
     {"a removed voter may leave", VOTER | REMOVED | INVITATION, 0, MARKS, NULL},
     {"a removed learner may leave without trying its key", LEARNER | REMOVED | INVITATION, 0, MARKS,
      NULL},
-    {"a cluster is not given up without an invitation", ALONE, -EINVAL, NOTHING, "not a whole"},
+    {"a cluster is not given up without an invitation", ALONE, -EINVAL, NOTHING, "not a complete"},
     {"a cluster is not given up for its own invitation", ALONE | INVITATION, -EEXIST, NOTHING,
-     "has made the invitation"},
+     "created the join token"},
     {"a learner with a good key stays", LEARNER | INVITATION, -EEXIST, TRIES_KEY,
-     "a member of a cluster already"},
+     "already a member of a cluster"},
     {"a learner without the key may leave", LEARNER | INVITATION | KEY_REFUSED, 0,
      TRIES_KEY | MARKS, NULL},
     {"a learner does not leave for a torn invitation", LEARNER | TORN_INVITATION | KEY_REFUSED,
-     -EEXIST, NOTHING, "a member of a cluster already"},
+     -EEXIST, NOTHING, "already a member of a cluster"},
     {"a learner that has only just joined stays", LEARNER | NEW | INVITATION | KEY_REFUSED, -EEXIST,
-     NOTHING, "a member of a cluster already"},
+     NOTHING, "already a member of a cluster"},
 };
 
 static const struct decision to_check_key[] = {

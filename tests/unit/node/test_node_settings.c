@@ -268,6 +268,9 @@ static void test_members(void)
                 "2 voter follower self b:1 0 0 - 0 - - - -\n"
                 "3 voter follower down odd\\040one - 0 - 0 - - - -\n"
                 "4 learner follower - - - 0 - 0 - - - -\n");
+    server->peers[C - 1].connected = true;
+    tap_ok(has(nodes, B, "members", "\n3 voter follower down "),
+           "a member that does not answer is down even if its connection is open");
     tap_ok(has(nodes, B, "metrics", "\nlockfs_peers_up 3\n"),
            "`.lockfs/metrics` counts the links that are up");
     tap_ok(has(nodes, B, "metrics", "\nlockfs_leader 0\n"),

@@ -125,7 +125,7 @@ static void test_lock(void)
     }
     ssize_t len = read(opened[0], &byte, 1);
     tap_ok(len == 1 && byte, "a process locks the directory");
-    snprintf(expected, sizeof expected, "(pid %ld)", (long)child);
+    snprintf(expected, sizeof expected, "(PID %ld)", (long)child);
     expect_refused("locked", -EBUSY, expected, "a second process is refused");
     expect_refused("locked", -EBUSY, expected, "a second process is refused again");
     unlink(in_scratch("locked/lock"));
@@ -212,10 +212,10 @@ static void test_not_fit(void)
     chmod(in_scratch("shared"), 0770);
     expect_refused("shared", -EPERM, "770", "a directory that others can write to");
     error = data_dir_open("/proc/self/lockfs", NULL, message, sizeof message, &data_dir);
-    tap_ok(error && strstr(message, "cannot be made"),
+    tap_ok(error && strstr(message, "cannot be created"),
            "a directory that cannot be made is refused: %s", message);
     error = data_dir_open("/sys/kernel", NULL, message, sizeof message, &data_dir);
-    tap_ok(error && strstr(message, geteuid() ? "belongs to" : "none of lockfs's"),
+    tap_ok(error && strstr(message, geteuid() ? "belongs to" : "does not belong to lockfs"),
            "a directory of the system is refused: %s", message);
     if (geteuid() == 0) {
         mkdir(in_scratch("foreign"), 0700);

@@ -10,7 +10,7 @@
 #define SELF       "a voter leader self a:7101 0 0 1.0 0 0 - - -\n"
 #define VOTER_B    "b voter follower up b:7101 0 0 1.0 0 0 - - -\n"
 #define VOTER_C    "c voter follower up c:7101 0 0 1.0 0 0 - - -\n"
-#define ABSENT_B   "b voter follower silent b:7101 - 0 1.0 9 0 - - -\n"
+#define ABSENT_B   "b voter follower down b:7101 - 0 1.0 9 0 - - -\n"
 #define ABSENT_C   "c voter follower down c:7101 - 0 1.0 9 0 - - -\n"
 #define THREE      SELF VOTER_B VOTER_C
 #define NO_RESERVE "lockfs_failures_tolerated 0\n"
@@ -105,9 +105,9 @@ static void test_gates(void)
     facts.mount.gates = GATES_SHUT;
     expect(AREA_MOUNT, SEVERITY_OK, "refuses flock of a directory");
     facts.mount.gates = GATES_MISSING;
-    expect(AREA_MOUNT, SEVERITY_WARNING, "the kernel grants flock of a directory");
+    expect(AREA_MOUNT, SEVERITY_WARNING, "flock of a directory is granted locally");
     facts.mount.gates = GATES_HANG;
-    expect(AREA_MOUNT, SEVERITY_WARNING, "directories cannot be opened");
+    expect(AREA_MOUNT, SEVERITY_WARNING, "opening a directory hangs");
     strcpy(facts.mount.directory_waiter, "java (7)");
     expect(AREA_MOUNT, SEVERITY_WARNING, "java (7) waits for flock of a directory");
 }
@@ -150,7 +150,7 @@ static void test_mount(void)
         enum mount_state state;
         enum severity severity;
         const char *part;
-    } cases[] = {{MOUNT_UNKNOWN, SEVERITY_UNCHECKED, "which lockfs is meant"},
+    } cases[] = {{MOUNT_UNKNOWN, SEVERITY_UNCHECKED, "which lockfs to check"},
                  {MOUNT_NOT_WANTED, SEVERITY_FAULT, "only votes here, is not running"},
                  {MOUNT_ABSENT, SEVERITY_FAULT, "no lockfs is mounted"},
                  {MOUNT_GUARD_ONLY, SEVERITY_FAULT, "its guard refuses"},
@@ -175,7 +175,7 @@ static void test_mount(void)
     expect(AREA_MOUNT, SEVERITY_OK, "runs with no-mount");
     lose_daemon(MOUNT_NOT_WANTED);
     facts.disk = (struct disk_facts){.state = DISK_UNKNOWN};
-    expect(AREA_MOUNT, SEVERITY_UNCHECKED, "only root can see");
+    expect(AREA_MOUNT, SEVERITY_UNCHECKED, "only root can check");
     lose_daemon(MOUNT_REFUSES);
     facts.mount.is_subdirectory = true;
     facts.mount.error = ENOENT;
@@ -221,9 +221,9 @@ static void test_clocks(void)
                            "lockfs_peer_date_ahead_seconds{peer=\"c\"} -59\n");
     expect(AREA_CLOCKS, SEVERITY_WARNING, "60 s ahead of that of b c,");
     prepend(status, "date disputed\nwrong_dates b\n");
-    expect(AREA_CLOCKS, SEVERITY_FAULT, "that of b, and no majority");
+    expect(AREA_CLOCKS, SEVERITY_FAULT, "that of b, and no quorum");
     strcpy(facts.metrics, "lockfs_serving 1\n");
-    expect(AREA_CLOCKS, SEVERITY_UNCHECKED, "no other voter has sent");
+    expect(AREA_CLOCKS, SEVERITY_UNCHECKED, "no other voter has reported");
     prepend(status, "role follower\nleader b\n");
     expect(AREA_CLOCKS, SEVERITY_OK, "only the leader checks rates");
     set_members(SELF);
@@ -265,15 +265,16 @@ static void test_disk(void)
 static void test_ports(void)
 {
     set_members(SELF VOTER_B "c voter follower stuck\n");
-    expect(AREA_PORTS, SEVERITY_FAULT, "c runs, but stores nothing from the leader: a wrong MTU");
+    expect(AREA_PORTS, SEVERITY_FAULT,
+           "c is running, but stores nothing from the leader: a wrong MTU");
     prepend(status, "stuck 1\n");
-    expect(AREA_PORTS, SEVERITY_FAULT, "a runs, but stores nothing");
+    expect(AREA_PORTS, SEVERITY_FAULT, "a is running, but stores nothing");
     static const char *const parts[] = {[PORT_NOT_PROBED] = "unknown reason",
                                         [PORT_NAME_UNKNOWN] = "does not resolve",
                                         [PORT_NO_ROUTE] = "has no route",
                                         [PORT_REFUSES] = "refuses connections",
                                         [PORT_SILENT] = "c (c:7101) does not answer",
-                                        [PORT_ACCEPTS] = "but is silent"};
+                                        [PORT_ACCEPTS] = "but does not answer"};
 
     for (enum port_state state = PORT_NOT_PROBED; state <= PORT_ACCEPTS; state++) {
         set_members(SELF VOTER_B ABSENT_C);
@@ -285,7 +286,7 @@ static void test_ports(void)
     expect(AREA_PORTS, SEVERITY_FAULT, "refuse each other: another key");
     set_members(SELF VOTER_B ABSENT_C);
     facts.ports[2] = PORT_ACCEPTS;
-    expect(AREA_PORTS, SEVERITY_FAULT, "let TCP through to a:7101");
+    expect(AREA_PORTS, SEVERITY_FAULT, "allow TCP to a:7101");
     facts.ports[0] = PORT_REFUSES;
     expect(AREA_PORTS, SEVERITY_WARNING, "own address, a:7101,");
     lose_daemon(MOUNT_GUARD_ONLY);
@@ -300,11 +301,11 @@ static void test_votes(void)
     expect(AREA_VOTES, SEVERITY_FAULT, "only 1 of 3 voters");
     set_members(SELF ABSENT_B ABSENT_C);
     facts.ports[0] = PORT_ACCEPTS;
-    expect(AREA_VOTES, SEVERITY_FAULT, "--recover");
+    expect(AREA_VOTES, SEVERITY_FAULT, "Recover from a lost quorum");
     tap_ok(!verdicts.may_be_transient, "a lost majority is reported at once");
     set_members(SELF ABSENT_B ABSENT_C);
     facts.ports[1] = PORT_ACCEPTS;
-    expect(AREA_VOTES, SEVERITY_FAULT, "a majority is running\nrepair the connections");
+    expect(AREA_VOTES, SEVERITY_FAULT, "a quorum is running\nrepair the connections");
     tap_ok(verdicts.may_be_transient, "a voter that listens may be starting");
     prepend(status, "leader -\n");
     expect(AREA_VOTES, SEVERITY_FAULT, "there is no leader");
@@ -332,11 +333,11 @@ static void test_votes(void)
     prepend(status, "zone_loss fatal\ncritical_zone east\n");
     expect(AREA_VOTES, SEVERITY_WARNING, "the loss of zone east");
     prepend(status, "zone_loss fatal\ncritical_zone -\n");
-    expect(AREA_VOTES, SEVERITY_WARNING, "the machines without a zone");
-    set_members(THREE "d spare follower down\ne spare follower silent\n");
+    expect(AREA_VOTES, SEVERITY_WARNING, "the nodes without a zone");
+    set_members(THREE "d spare follower down\ne spare follower down\n");
     expect(AREA_VOTES, SEVERITY_WARNING, "lockfs member remove d e");
     set_members(THREE "d learner follower down\n");
-    expect(AREA_VOTES, SEVERITY_WARNING, "learners that are silent: d");
+    expect(AREA_VOTES, SEVERITY_WARNING, "learners that are down: d");
     set_members(THREE "d ephemeral follower down\ne learner follower -\n");
     expect_quiet("if an ephemeral member is away, or a learner has no connection to this node");
     set_members(THREE "d learner follower up - 0 0 0.9\n");
@@ -354,7 +355,7 @@ static void test_fence(void)
     prepend(settings, "fence off\n");
     expect(AREA_FENCE, SEVERITY_OK, "echo fence on >/locks/.lockfs/settings");
     prepend(settings, "fence all\n");
-    expect(AREA_FENCE, SEVERITY_OK, "also for unsigned");
+    expect(AREA_FENCE, SEVERITY_OK, "also for lockfiles without a PID");
     prepend(status, "fencer -\n");
     expect(AREA_FENCE, SEVERITY_OK, "too old for it");
     prepend(status, "fencer none\n");
@@ -379,7 +380,7 @@ static void test_fence(void)
     prepend(status, "fencer lacks:supervisor\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "without --alone");
     prepend(status, "pid_namespace 7\n");
-    expect(AREA_FENCE, SEVERITY_OK, "only in this pid namespace");
+    expect(AREA_FENCE, SEVERITY_OK, "only in this PID namespace");
     facts.kernel.is_in_first_namespace = true;
     prepend(status, "pid_namespace 7\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "--pid=host");
@@ -407,7 +408,7 @@ static void test_layers(void)
     facts.path_was_given = true;
     expect(AREA_LAYERS, SEVERITY_FAULT, "/lock/x is on ext4");
     facts.path = (struct path_facts){"/mnt", PATH_NO_ANSWER, ""};
-    expect(AREA_LAYERS, SEVERITY_FAULT, "on the way does not answer");
+    expect(AREA_LAYERS, SEVERITY_FAULT, "on this path does not answer");
     strcpy(facts.link, "/run/lock/app");
     expect(AREA_LAYERS, SEVERITY_WARNING, "/run/lock/app is a symbolic link");
     facts.exports_are_hidden = true;
@@ -420,7 +421,7 @@ static void test_layers(void)
     expect(AREA_LAYERS, SEVERITY_FAULT, "/locks is a stale bind mount");
     facts.mount.has_guard = false;
     facts.mount.daemon_is_remote = true;
-    expect(AREA_LAYERS, SEVERITY_WARNING, "a bind mount of the mount itself");
+    expect(AREA_LAYERS, SEVERITY_WARNING, "a bind mount of the mount point itself");
     strcpy(facts.nfs_exports, "/srv *(ro)\n\"/locks/a b\" *(rw)\n");
     expect(AREA_LAYERS, SEVERITY_FAULT, "/locks/a b is exported by NFS");
     strcpy(facts.samba_config, "[locks]\n\tPath = /locks/files \n");

@@ -232,7 +232,7 @@ static void test_question_lapses(void)
 static void test_trouble(void)
 {
     static const char *const states[][2] = {
-        {"stalled", "network, disks"},     {"full", "make room"},
+        {"stalled", "no quorum"},          {"full", "free up space"},
         {"disk_full", "this node's disk"}, {"quarantined", "was restored"},
         {"draining", "being stopped"},     {"failed", "its log"}};
     struct top_view view = {.sort = TOP_BY_WAIT};
