@@ -1,5 +1,5 @@
 # The daemon, and a static `lockfs` that other images can copy. `make image` builds this file.
-# lockfs(7) says how to run the image, and examples/kubernetes has manifests.
+# docs/recipes.md says how to run the image, and examples/kubernetes has manifests.
 
 ARG BASE=docker.io/library/debian:bookworm-slim
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
 """
-The table in the section PROGRAMS of lockfs(5): each row is read from the manual, and tried with the
+The table of programs in docs/compatibility.md: each row is read from that page, and tried with the
 real programs on two nodes. They keep a second one out, also under contention, and after the death of
 a process or a machine their locks are as the table says. So is the setting of `fence` that stops them
 when their machine is cut off.
@@ -57,10 +57,9 @@ class Row(collections.namedtuple("Row", "way place process machine cut")):
 
 
 def read_table():
-    with open(t.REPOSITORY + "/docs/man/lockfs.5") as file:
-        text = file.read().replace("\\\n", "")
+    text = t.cat(t.REPOSITORY + "/docs/compatibility.md")
     table = {name: results
-             for *results, names in re.findall(r"^\.It /locks/?(\w*) Ta (\w+) Ta (\w+) Ta (\w+) Ta (.*)$", text, re.M)
+             for *results, names in re.findall(r"^\| `/locks/?(\w*)` \| (\w+) \| (\w+) \| (\w+) \| (.*) \|$", text, re.M)
              for name in names.split(", ")}
     t.same(sorted(table), sorted({way.name for way in k.WAYS}), "the manual lists the known programs")
     t.ok(len(table) >= 50, "the manual lists at least 50 programs")

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
 """
-The mistakes that lockfs(5) and lockfs(7) warn of: what happens then, and that what they advise
+The mistakes that lockfs(5) and the guide warn of: what happens then, and that what they advise
 instead works.
 """
 

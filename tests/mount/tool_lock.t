@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 
+import documents
 import lockfs_test as t
 
 NOBODY, DAEMON = 65534, 1
@@ -187,11 +188,9 @@ def slots(node):
 
 
 def pipelines(node):
-    """The two recipes of lockfs(7), step by step, for two pipelines on one runner."""
+    """The two recipes of docs/recipes.md, step by step, for two pipelines on one runner."""
     def steps(title):
-        section = t.cat(t.REPOSITORY + "/docs/man/lockfs.7").partition(".Ss " + title)[2]
-        block = section.partition("-offset indent\n")[2].partition(".Ed")[0]
-        return re.split("^# .*\n", block.replace("\\e", "\\").replace("\\&", "").replace("/locks", node.mount), flags=re.M)[1:]
+        return re.split("^# .*\n", documents.example(title).replace("/locks", node.mount), flags=re.M)[1:]
 
     def pipeline(name):
         folder = os.path.join(t.base(), name)
@@ -201,7 +200,7 @@ def pipelines(node):
         return lambda step: subprocess.Popen(["bash", "-o", "pipefail", "-c", 'sh -c "$0" 2>&1 | cat >>log', step], cwd=folder,
                                              env=dict(os.environ, PATH=t.BUILD + ":" + os.environ["PATH"], PIPELINE=name))
 
-    first, work, last = steps("Lock across the steps")
+    first, work, last = steps("A lock across the steps of a CI job")
     one, two = pipeline("steps-1"), pipeline("steps-2")
     t.same([one(first).wait(), one(work).wait()], [0, 0], "the lock lasts across steps")
     waiting = two(first)
@@ -210,7 +209,7 @@ def pipelines(node):
            "the second pipeline begins after the last step of the first")
     t.same([one("set -e\n" + step).wait() for step in (first, work, last)], [0, 0, 0], "a workspace can be used again")
 
-    first, work, last = steps("Hand a lock from")
+    first, work, last = steps("A lock across the jobs of a CI pipeline")
     one, two = pipeline("jobs-1"), pipeline("jobs-2")
     t.same([run(step).wait() for run, step in ((one, first), (two, first), (two, last), (one, work), (one, last), (one, work))],
            [0, 75, 0, 0, 0, 70], "a refused pipeline's clean-up frees nothing, and a job does not go on without the lock")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The archive under systemd: the commands of lockfs(7) install it, upgrade it under a held lock, and remove it."""
+"""The archive under systemd: the commands of docs/install.md install it, upgrade it under a held lock, and remove it."""
 
 import glob
 import shutil
@@ -20,7 +20,7 @@ def test():
     def check(script, label):
         return box.check("PATH=/usr/local/sbin:/usr/local/bin:$PATH\n" + script, label)
 
-    said = check(s.recipe("From the archive").replace("sudo ", "").replace("VERSION", "*"), "the archive is installed")
+    said = check(s.example("From the archive", "docs/install.md").replace("sudo ", "").replace("VERSION", "*"), "the archive is installed")
     t.ok("lockfs init" in said, "the installation says what to do next")
     check("! flock -n /locks/x true && systemctl is-enabled lockfsd", "the service is enabled, and grants no lock yet")
     check("lockfs init; systemd-run -u holder lockfs run /locks/job -- sleep infinity", "a cluster begins")

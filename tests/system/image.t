@@ -7,7 +7,7 @@ containers keep their locks' directory over stops and kills of the daemon, and n
 import image_test as i
 from image_test import t
 
-# The options of lockfs(7).
+# The options of "Containers" in docs/recipes.md.
 DAEMON = ("podman run -d --name lockfsd --privileged --pid=host --network=host --stop-timeout 60 "
           "-v lockfs:/var/lib/lockfs -v /run/lockfs:/run/lockfs:rshared %s localhost/lockfs %s")
 VOLUME = "-v /run/lockfs:/run/lockfs:ro,rslave"

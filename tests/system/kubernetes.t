@@ -13,7 +13,7 @@ import time
 import image_test as i
 import kubernetes_test as k
 from image_test import t
-from system_test import recipe
+from system_test import example
 
 K = "kubectl -n lockfs "
 MEMBERS = K + "exec voter-1 -- cat /locks/.lockfs/members"
@@ -112,7 +112,7 @@ def check_voters(scene):
 def test():
     i.build()
     scene = Scene(PATH)
-    scene.control.check(recipe("Kubernetes"), "the recipe succeeds", 400)
+    scene.control.check(example("Kubernetes"), "the recipe succeeds", 400)
     scene.control.must(PATCH_CRONJOB % '"schedule": "* * * * *", "successfulJobsHistoryLimit": 100')
     scene.start_probes()
     scene.check_members("there are three voters, and a learner on each node")

@@ -9,8 +9,7 @@ from system_test import t
 
 def readme():
     """The commands of the block that installs the package, without their comments."""
-    block = re.search(r"^```sh\n(make deb.*?)^```", t.cat(t.REPOSITORY + "/README.md"), re.M | re.S)[1]
-    return [line.partition("#")[0].strip() for line in block.splitlines()]
+    return [line.partition("#")[0].strip() for line in s.example("Install", "README.md").splitlines()]
 
 
 def refuses(box, when, mount="/locks"):
@@ -30,7 +29,7 @@ def three_nodes(boxes):
     printed = first.check(invite)
     t.note(printed)
     invitation = re.search(r"lockfs join (\S+)", printed)[1]
-    join = join.replace("INVITATION", invitation)
+    join = join.replace("JOIN_TOKEN", invitation)
 
     second.check(init + "; mkdir /locks/mine")
     t.note(second.check("! flock -o /locks/busy " + join, "a machine that holds a lock does not join"))
@@ -88,6 +87,7 @@ def timer(boxes):
 
 def boot(box):
     box.check("cd /usr/share/doc/lockfs/examples; test -x lockfs-trace -a -e monitoring/alerts.yml")
+    box.check("cd /usr/share/doc/lockfs; ls README.md CHANGELOG.md docs/tutorial.md docs/images/architecture.svg")
     box.check("systemd-analyze verify --man=no lockfsd.service 2>&1 | { ! grep .; }", "the unit is clean")
     box.check("""mkdir /mnt/locks; echo '/srv/lockfs /mnt/locks fuse.lockfs _netdev 0 0' >>/etc/fstab
         echo '@reboot root flock /locks/boot touch /root/locked' >/etc/cron.d/boot""",

@@ -1,11 +1,12 @@
 #!/usr/bin/python3 -B
-"""The recipes of lockfs(7), as they are printed there. kubernetes.t runs the one for Kubernetes."""
+"""The "Other layouts" of docs/operations.md, as they are printed there."""
 
 import re
 
 import system_test as s
 from system_test import c, t
 
+PAGE = "docs/operations.md"
 PACKAGES = "cloud-init curl"
 
 
@@ -25,8 +26,8 @@ class Site:
 
     def follow(self, title, **boxes):
         """Types each line on the machine of its prompt. What --print-only prints is the invitation."""
-        for name, line in re.findall(r"^(\w+)# ((?:.*\\\n)*.*)$", s.recipe(title), re.M):
-            said = boxes[name].check(line.replace("INVITATION", self.invitation or ""), line)
+        for name, line in re.findall(r"^(\w+)# ((?:.*\\\n)*.*)$", s.example(title, PAGE), re.M):
+            said = boxes[name].check(line.replace("JOIN_TOKEN", self.invitation or ""), line)
             if "--print-only" in line:
                 self.invitation = said.strip()
 
@@ -78,7 +79,7 @@ def cloud_init(site, web1):
     box.check("""apt install %s; mkdir -p /var/lib/cloud/seed/nocloud; cd /var/lib/cloud/seed/nocloud
         echo 'instance-id: one' >meta-data
         printf 'datasource_list: [NoCloud]\\nnetwork: {config: disabled}\\n' >/etc/cloud/cloud.cfg.d/99.cfg
-        cat >user-data <<'END'\n%sEND""" % (PACKAGES, s.recipe("cloud-init").replace("INVITATION", site.invitation)),
+        cat >user-data <<'END'\n%sEND""" % (PACKAGES, s.example("cloud-init", PAGE).replace("JOIN_TOKEN", site.invitation)),
               "cloud-init has the user data, and lockfs is not installed")
     box.shut_down()
     box.boot()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The recipe of lockfs(7) for a service with standbys, as it is printed there, on three machines with systemd."""
+"""The recipe of docs/recipes.md for a service with standbys, as it is printed there, on three machines with systemd."""
 
 import system_test as s
 from system_test import t
@@ -31,7 +31,7 @@ while True:
         notify("WATCHDOG=1")
     time.sleep(0.3)
 """
-RECIPE = s.recipe("A service with standbys")
+RECIPE = s.example("A service with standbys")
 
 
 def show(box, name):

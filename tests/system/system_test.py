@@ -14,6 +14,7 @@ import tempfile
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 import cluster_test as c  # noqa: E402
 from cluster_test import t  # noqa: E402
+from documents import example  # noqa: E402, F401
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin", "DEBIAN_FRONTEND": "noninteractive"}
 # systemd makes its control groups below $2. Only this machine sees the mounts.
@@ -30,13 +31,6 @@ def must(*argv, **named):
     if result.returncode != 0:
         raise RuntimeError("%s: %s" % (" ".join(argv), result.stdout[-3000:]))
     return result.stdout
-
-
-def recipe(title):
-    """What lockfs(7) displays under that title."""
-    manual = t.cat(t.REPOSITORY + "/docs/man/lockfs.7")
-    block = re.search(r"^\.Ss %s\n.*?^\.Bd .*?\n(.*?)^\.Ed" % title, manual, re.M | re.S)[1]
-    return block.replace("\\e", "\\")
 
 
 def package():

@@ -1,0 +1,111 @@
+#!/usr/bin/python3 -B
+"""
+The terminal sessions of docs/concepts.md, and those recipes of docs/recipes.md that need no systemd.
+tests/mount/tool_lock.t runs the recipes for CI, and tests/system/ those for systemd and containers.
+"""
+
+import os
+import re
+
+import installed
+from installed import c, documents, t
+
+
+def crontab(machines):
+    """The same line on all of them: one runs the job and is killed, another takes over, and the third
+    has nothing to do or to say. PATH is that of cron, and the place of `make install`.
+    once_per.t lets a whole machine die under this line."""
+    line = documents.example("A cron job")
+    command = line.split(None, 5)[5].replace(" run ", " run --pause 1s ")
+    home = installed.folder_with("cron", nightly="#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done\n"
+                                                 "[ -e killed ] || { touch killed; kill -9 $PPID; sleep 1000; }\n")
+    for machine in machines:
+        machine.agent.begin("run_script", machine.root,
+                            "export TZ=%s; PATH=/usr/bin:/bin:/usr/local/bin; cd %s; %s" %
+                            (t.zone_at_noon(), home, command))
+    t.wait_until(lambda: os.path.exists(home + "/ran"))
+    with open(home + "/end", "w"):
+        pass
+    results = [machine.agent.finish() for machine in machines]
+    t.ok((0, "") in results and (75, "") in results, "the crontab's line: one succeeds, one is silent: %s" % results)
+    t.same(t.cat(home + "/ran"), "\n\n", "the job has had two attempts")
+
+
+def care_of_a_job(machine):
+    _, weekdays, commands = documents.examples("A cron job")
+    home = installed.folder_with("care", bills="#!/bin/sh\necho billed\n", nightly="#!/bin/sh\necho caught up\n")
+    t.same(machine.run("cd %s; %s" % (home, weekdays.split(None, 5)[5]), "the job for weekdays"), "billed\n", "the job for weekdays runs")
+    jobs, pause, resume, end, by_hand = commands.splitlines()
+    machine.run("lockfs jobs --forget nightly.lock; lockfs run --once-per day /locks/nightly.lock -- sleep 600 >/dev/null 2>&1 &\n"
+                "until lockfs jobs | grep -q running; do sleep 0.05; done\n" + "\n".join((jobs, end, pause, resume)),
+                "a run that hangs is shown and ended, and its job is paused and resumed")
+    t.ok("caught up" in machine.run("cd %s; %s" % (home, by_hand), "--by-hand"), "the run is made up for")
+
+
+def lockfile_script(machines):
+    script = documents.example("A lockfile")
+    first, second = machines[:2]
+
+    def is_there(machine):
+        return machine.status("test -e /locks/job.lock") == 0
+
+    for shell in ("dash", "bash"):
+        home = installed.folder_with(shell, script="#!/bin/%s\n%s" % (shell, script),
+                         job='#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done; eval "$THEN"\n')
+        start = "cd %s; ./script.sh" % home
+        first.agent.begin("run_script", first.root, start)
+        t.wait_until(lambda: os.path.exists(home + "/ran"))
+        t.same([machine.status(start) for machine in machines[1:]], [75, 75],
+               shell + ": the script exits with 75 while another machine has the lockfile")
+        t.same((is_there(second), t.cat(home + "/ran")), (True, "\n"),
+               shell + ": a refused script neither removes the lockfile nor runs the job")
+        c.touch(home + "/end")
+        t.same((first.agent.finish()[0], is_there(second)), (0, False), shell + ": a success removes the lockfile")
+        for then, status in (("exit 3", 3), ("kill $PPID", 1)):
+            t.same((second.status("export THEN='%s'; %s" % (then, start)), is_there(first)), (status, False),
+                   "%s: after '%s' in the job, the script fails and removes the lockfile" % (shell, then))
+    second.status("export THEN='kill -9 $PPID'; " + start)
+    t.ok(is_there(first), "the lockfile stays after kill -9")
+    first.run("lockfs break /locks/job.lock; " + start, "lockfs break lets the script run again")
+
+
+def python_program(machines):
+    program = documents.example("A lock in Python")
+    home = installed.folder_with("python")
+    waits = "    import os, time\n    os.mkdir('begun')\n    while not os.path.exists('end'): time.sleep(0.05)\n"
+    for name, text in (("plain", program), ("slow", program + waits), ("hasty", program.replace("=60", "=0.2"))):
+        t.put("%s/%s.py" % (home, name), text, t.PLAIN)
+    start = "cd %s; /usr/bin/python3 %%s.py" % home
+    first, second, third = machines
+    first.agent.begin("run_script", first.root, start % "slow")
+    t.wait_until(lambda: os.path.exists(home + "/begun"))
+    second.agent.begin("run_script", second.root, start % "plain")
+    status, said = third.agent.run_script(third.root, start % "hasty")
+    t.ok(status == 1 and "Timeout" in said, "FileLock raises Timeout while another machine has the lock")
+    c.touch(home + "/end")
+    t.same([machine.agent.finish() for machine in (first, second)], [(0, "one machine at a time\n")] * 2,
+           "two machines get the FileLock, one after the other")
+
+
+def short_recipes(machine):
+    script = '#!/bin/sh\necho "ran $LOCKFS_SLOT/$LOCKFS_TOKEN_1"\n'
+    home = installed.folder_with("short", job=script, deploy=script)
+    for heading, printed in (("A lock in a script", r"ran /\nran /\nran /\d+\n"), ("A pool", r"ran 1/\n"),
+                             ("A lock for several users", ""),
+                             ("A deployment freeze", r"\d+\n.*no releases during the sale\nnot deployed\n")):
+        said = machine.run("cd %s\n%s" % (home, documents.example(heading)), heading)
+        t.ok(re.fullmatch(printed, said), "the recipe '%s' does what it says" % heading)
+
+
+def test():
+    machines = installed.three_machines()
+    installed.form_cluster(machines)
+    installed.Session("docs/concepts.md", machines).play_page()
+    crontab(machines)
+    care_of_a_job(machines[0])
+    lockfile_script(machines)
+    python_program(machines)
+    short_recipes(machines[0])
+
+
+t.main(test)
