@@ -46,6 +46,7 @@ Locks survive the failure of a machine if there are at least three.
 %install
 %make_install %{make_arguments}
 echo '.so man8/lockfsd.8' >%{buildroot}%{_mandir}/man8/mount.fuse.lockfs.8
+cp -a examples %{buildroot}%{_datadir}/doc/lockfs
 # Where sbin is a part of bin, as on Fedora from 42 on.
 if [ %{_sbindir} != %{_prefix}/sbin ]; then
     mv %{buildroot}%{_prefix}/sbin/* %{buildroot}%{_sbindir}
@@ -104,7 +105,7 @@ if [ "$1" = 0 ]; then
 fi
 
 %files
-%doc CHANGELOG.md README.md examples
+%doc %{_datadir}/doc/lockfs
 %{_bindir}/lockfs
 %{_sbindir}/lockfsd
 %{_sbindir}/mount.fuse.lockfs

@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
 """The subcommands of `lockfs` but `run`: what they show, change, and refuse."""
 
+import glob
 import json
 import os
 import re
@@ -676,7 +677,10 @@ def installs(_):
                               "share/bash-completion/completions/lockfs",
                               "share/bash-completion/completions/lockfsd",
                               "share/fish/vendor_completions.d/lockfs.fish",
-                              "share/fish/vendor_completions.d/lockfsd.fish"]),
+                              "share/fish/vendor_completions.d/lockfsd.fish",
+                              *("share/doc/lockfs/" + name
+                                for pattern in ("README.md", "SECURITY.md", "CHANGELOG.md", "docs/*.md", "docs/images/*")
+                                for name in glob.glob(pattern, root_dir=t.REPOSITORY))]),
            "make install installs exactly the expected files")
     for name in ("man1/lockfs.1", "man5/lockfs.5", "man7/lockfs.7", "man8/lockfsd.8"):
         path = root + "/usr/share/man/" + name
