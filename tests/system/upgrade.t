@@ -53,7 +53,7 @@ def test():
     first.soon("[ $(lockfs member | grep -c voter) = 3 ]", "three nodes vote")
     for box in boxes:
         box.check(START % t.zone_at_noon(), "programs take locks of each kind")
-    first.soon("[ $(cat /locks/holders /locks/*.lock/holders | wc -l) = 15 ]", "all hold their locks")
+    first.soon("[ $(wc -l </locks/holders) = 15 ]", "all hold their locks")
     before = [state(box) for box in boxes]
     t.note(before[0])
 
