@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client-tools/base/fields.h"
 #include "client-tools/base/tool.h"
 #include "fs/base/version.h"
 #include "fs/os/kernel.h"
@@ -114,16 +115,6 @@ static int count_typos(const char *a, const char *b, int limit)
     return 1 + MIN(changed, MIN(added, dropped));
 }
 
-static bool has_word(const char *list, const char *word)
-{
-    for (size_t length; list != NULL && *list != '\0'; list += length + (list[length] == ' ')) {
-        length = strcspn(list, " ");
-        if (length == strlen(word) && strncmp(list, word, length) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* Returns the listed command that the user most likely meant by `word`, or NULL. */
 static const char *suggest_command(const char *word)
 {
@@ -132,7 +123,7 @@ static const char *suggest_command(const char *word)
     const char *best = NULL;
 
     for (const struct subcommand *each = commands; each->name != NULL; each++) {
-        if (has_word(each->synonyms, word) ||
+        if ((each->synonyms != NULL && word_position(word, each->synonyms) != 0) ||
             (length >= 3 && each->summary != NULL && strncmp(each->name, word, length) == 0))
             return each->name;
         const int typos = count_typos(word, each->name, fewest - 1);

@@ -250,13 +250,22 @@ static void print_revoked(const struct breaking *breaking, const struct row *row
     print_message("%s: revoked the claim of %.*s", breaking->options->path, (int)text.len, words);
 }
 
+static int compare_tokens(const void *a, const void *b)
+{
+    const uint64_t *first = a;
+    const uint64_t *second = b;
+
+    return (*first > *second) - (*first < *second);
+}
+
 static int compare_others_first(const void *a, const void *b)
 {
     const struct row *first = a;
     const struct row *second = b;
-    const int by_user = (first->uid == geteuid()) - (second->uid == geteuid());
+    const uid_t user = geteuid();
+    const int by_user = row_is_of_user(first, user) - row_is_of_user(second, user);
 
-    return by_user ? by_user : (first->token > second->token) - (first->token < second->token);
+    return by_user != 0 ? by_user : compare_tokens(&first->token, &second->token);
 }
 
 /* Returns 0 or a negative errno; -ENODATA if nothing was held. */
@@ -304,14 +313,6 @@ static int revoke_claims(struct breaking *breaking)
     if (error == 0 && breaking->count == 0 && only == 0 && breaking->lock_path.file[0] != '\0')
         return remove_file(breaking, LOCKFS_IDLE_FILE);
     return error == 0 && breaking->count == 0 ? -ENODATA : error;
-}
-
-static int compare_tokens(const void *a, const void *b)
-{
-    const uint64_t *first = a;
-    const uint64_t *second = b;
-
-    return (*first > *second) - (*first < *second);
 }
 
 /* The next holder's lockfile has another inode number. */
