@@ -88,6 +88,8 @@ def test():
     install(machines, package)
     installed.Session("README.md", machines).play(session)
     machines[1].type("exec 9>&-", "alice")
+    # Not before the session, whose tokens begin at 1.
+    t.ok(all(machine.serves() for machine in machines), "each node grants locks after lockfs init or lockfs join")
     one_liners(machines[0], flock, lockfile)
     in_sentences(machines[0])
     without_systemd(machines)
