@@ -13,12 +13,13 @@ import shutil
 import cron_machines as m
 from cluster_test import t
 
-README = t.cat(t.REPOSITORY + "/README.md")
+import documents
+
 ALERTS = t.REPOSITORY + "/examples/monitoring/alerts.yml"
 # When cron starts the job on web3, it is the evening before for the others.
 ZONES = {"web1": "Europe/Berlin", "web2": "Europe/Berlin", "web3": "Asia/Tokyo"}
 # These machines have lockfs in /usr/local/bin, and not where the package puts it.
-CRONTAB = "PATH=/usr/local/bin:/usr/bin\n" + re.search(r"```crontab\n(.*?)```", README, re.S)[1] + \
+CRONTAB = "PATH=/usr/local/bin:/usr/bin\n" + documents.only_block("README.md", "crontab") + \
     "0 */6 * * *  lockfs run --once-per 6h --time-zone Europe/Berlin /locks/sync.lock -- ./sync.sh\n"
 SCRIPTS = {
     "nightly.sh": """#!/bin/sh
@@ -203,7 +204,7 @@ def screen(world):
     def without_ids(text):
         return re.sub(r"(PID|token) \d+", r"\1 N", text)
 
-    shown = re.search(r"```console\n(.*?)```", t.cat(t.REPOSITORY + "/examples/monitoring/README.md"), re.S)[1]
+    shown = documents.only_block("examples/monitoring/README.md", "console")
     printed = "".join("$ lockfs %s\n%s" % (words, report(world.machines[0], words))
                       for words in re.findall(r"^\$ lockfs (.*)", shown, re.M))
     if not t.ok(without_ids(printed) == without_ids(shown), "the example shows what the commands print on Friday"):

@@ -8,6 +8,8 @@ import time
 import cluster_test as c
 import lockfs_test as t
 
+import documents
+
 TTL_S = 5
 
 LOCKFS = os.path.join(t.BUILD, "lockfs")
@@ -51,7 +53,7 @@ def success_in_doubt(cluster, node):
 
 def dying_machine():
     """README's line for cron on three machines, of which the first dies in the job; and `lockfs run --ttl`."""
-    line = re.search(r"```crontab\n(?:\S+ +){5}(.*)", t.cat(t.REPOSITORY + "/README.md"))[1]
+    line = documents.only_block("README.md", "crontab").strip().split(None, 5)[5]
     with open(t.base() + "/nightly.sh", "w") as file:
         file.write("#!/bin/sh\necho >>ran; mkdir first 2>/dev/null && sleep 1000; true\n")
     os.chmod(t.base() + "/nightly.sh", 0o755)

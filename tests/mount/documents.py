@@ -20,6 +20,12 @@ def blocks(page):
     return found
 
 
+def only_block(page, language):
+    """The text of the one code block of this language in a page."""
+    text, = (block.text for block in blocks(page) if block.language == language)
+    return text
+
+
 def examples(heading, page="docs/recipes.md"):
     """The texts of the code blocks below this heading."""
     return [block.text for block in blocks(page) if block.heading == heading]
