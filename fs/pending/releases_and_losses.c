@@ -325,7 +325,7 @@ void pending__forget_commands(struct requests *requests)
             tree_at(&requests->tree, inode->parent)->waits_proposed = 0;
         }
         handle->commands = handle->unlocks_pending = 0;
-        handle->unlink_seq = handle->unlock_seq = handle->give_back_seq = 0;
+        handle->unlink_seq = handle->unlock_seq = handle->shared_seq = handle->give_back_seq = 0;
         handle->run = 0;
         view__handle_drop_unused(requests, handle);
     }

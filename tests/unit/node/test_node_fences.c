@@ -220,6 +220,29 @@ static void test_upgrade_in_snapshot(void)
     nodes_close(nodes);
 }
 
+/* A node that has not yet applied a downgrade still shows the claim as exclusive. */
+static void test_exclusive_again_in_snapshot(bool after_downgrade)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin_ordinary(&file);
+    nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    if (after_downgrade)
+        nodes_interrupt(nodes, N, nodes_ask_flock(nodes, &file, NODE_FLOCK_SHARED, true, HOLDER));
+    nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, HOLDER);
+    hide_result(nodes);
+    struct nodes_file next;
+    nodes_open_file(nodes, C, "l", "data", WAITER, &next);
+    nodes_wait(nodes, C, nodes_ask_flock(nodes, &next, NODE_FLOCK_SHARED, true, WAITER),
+               NODES_TTL_MS);
+    nodes_release(nodes, &next);
+    tap_equal(heal_by_snapshot(nodes), after_downgrade ? FENCE_RUN : FENCE_KILL,
+              "a second exclusive flock %s",
+              after_downgrade ? "after an interrupted downgrade is an upgrade, so nothing is lost"
+                              : "gives nothing back, so the expired claim is lost");
+    nodes_close(nodes);
+}
+
 static void test_no_grace(void)
 {
     struct nodes_file file;
@@ -493,6 +516,8 @@ int main(void)
         test_conversion_in_snapshot(first, true);
     }
     test_upgrade_in_snapshot();
+    test_exclusive_again_in_snapshot(false);
+    test_exclusive_again_in_snapshot(true);
     test_no_grace();
     test_answer_after_doubt();
     test_stall_before_report();
