@@ -21,7 +21,7 @@
 enum { SPARE_ROWS = 256 };
 
 struct header {
-    uint64_t place; /* see place_of(); 0 while rows are being written */
+    uint64_t place; /* see place_of() */
     uint64_t table;
     uint64_t device;
     int64_t heard_ms;
@@ -103,9 +103,9 @@ static uint32_t version_of(const struct fence_table *table, const struct header 
     return version;
 }
 
-static int write_at(int file, uint32_t row, const void *data, size_t size)
+static int write_at(int file, size_t offset, const void *data, size_t size)
 {
-    const ssize_t len = pwrite(file, data, size, (off_t)(row * sizeof(struct row)));
+    const ssize_t len = pwrite(file, data, size, (off_t)offset);
 
     return len < 0 ? -errno : (size_t)len < size ? -ENOSPC : 0;
 }
@@ -125,34 +125,30 @@ static int write_row(int file, const struct fence_table *table, uint32_t number)
         row.removal = table->removals[number - 1];
     if (laps(table->killed_end, LIMIT_FENCE_MEMORIES, number))
         row.killed = table->killed[number - 1];
-    return write_at(file, number, &row, sizeof row);
+    return write_at(file, number * sizeof row, &row, sizeof row);
 }
 
-/* The place is erased first and written last. So a daemon that is killed while its disk hangs
- * leaves no fences that have ended long before. The changes are listed beforehand, to keep that
- * time short. A table that may lack promises erases the whole header, since it may overwrite some.
- */
+/* The daemon may be killed after any write, and the next one must still find the holders. So the
+ * old header stays valid until the rows are written, and each row is either old or new. A table
+ * that may lack promises says so first, since its rows may overwrite some. */
 int fence_file_save(int directory, const struct fence_table *table, struct fence_file *file)
 {
     const int fd = openat(directory, FILE_NAME, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     int error = fd < 0 ? -errno : 0;
     const struct header header = header_of(directory, table);
     struct stat status;
-    uint32_t count = 0;
 
     /* A file that has been removed is written anew. */
     const bool is_new = error || fstat(fd, &status) < 0 || status.st_size == 0;
-    for (uint32_t row = 1; row < header.rows_end; row++) {
+    if (!error && !header.has_all_promises)
+        error = write_at(fd, offsetof(struct header, has_all_promises), &header.has_all_promises,
+                         sizeof header.has_all_promises);
+    for (uint32_t row = 1; row < header.rows_end && !error; row++) {
         const uint32_t version = version_of(table, &header, row);
         if (is_new || version != file->versions[row])
-            file->changed[count++] = row;
+            error = write_row(fd, table, row);
         file->versions[row] = version;
     }
-    if (!error)
-        error = write_at(fd, 0, &(struct header){0},
-                         header.has_all_promises ? sizeof header.place : sizeof header);
-    for (uint32_t i = 0; i < count && !error; i++)
-        error = write_row(fd, table, file->changed[i]);
     if (!error)
         error = write_at(fd, 0, &header, sizeof header);
     if (!error) /* not every filesystem can do this */

@@ -16,7 +16,6 @@
 /* What the writer remembers, so that it writes only the rows that have changed. Zeros at first. */
 struct fence_file {
     uint32_t versions[FENCE_TABLE_ROWS]; /* of the rows in the file; 0: unknown */
-    uint32_t changed[FENCE_TABLE_ROWS];
 };
 
 /* Both return 0 or a negative errno. After a failed save the file may be out of date, and must be

@@ -110,7 +110,8 @@ static void test_foreign_file(void)
     must(fence_file_remove(other) == 0 && close(other) == 0 && rmdir(path) == 0);
 }
 
-static void test_failures(void)
+/* Leaves the file as a daemon would that is killed before it has written FAR_ROW. */
+static void save_in_part_and_load(void)
 {
     struct rlimit before;
 
@@ -120,9 +121,21 @@ static void test_failures(void)
     setrlimit(RLIMIT_FSIZE, &(struct rlimit){8192, before.rlim_max});
     const int error = fence_file_save(directory, table, &writer);
     setrlimit(RLIMIT_FSIZE, &before);
+    must(error == -EFBIG);
     load_from(directory);
-    tap_ok(error == -EFBIG && !loaded_fence(), "a save that is cut short leaves no fences");
-    tap_ok(loaded_promise(ROW).handle == 9, "a save that is cut short leaves the earlier promises");
+}
+
+static void test_failures(void)
+{
+    save_in_part_and_load();
+    tap_equal(loaded_fence(), 17, "a save that is cut short leaves the earlier fences");
+    tap_ok(loaded_promise(ROW).handle == 9 && loaded->has_all_promises,
+           "a save that is cut short leaves the earlier promises");
+    table->has_all_promises = false;
+    save_in_part_and_load();
+    tap_ok(loaded_fence() == 17 && !loaded->has_all_promises,
+           "if the table may lack promises, so may the file from the start of the save");
+    table->has_all_promises = true;
     must(fence_file_remove(directory) == 0);
     save_and_load();
     tap_ok(loaded_fence() == 17 && loaded_promise(FAR_ROW).handle == 10,
