@@ -194,15 +194,13 @@ static void check_expiry(const struct applied *applied, unsigned number)
     }
 }
 
-/* Whoever empties a lockfile takes it into their own container. */
 static void check_container(const struct applied *applied, unsigned number)
 {
     const struct held_name *name = &applied->world->names[number];
     const struct script *maker = &applied->world->scripts[name->maker];
 
     if (is_ordinary(applied->world, number) || name->type != HELD_SIGNED ||
-        holder_lives(applied->sim, maker) ||
-        (name->state.content != 0 && (!maker->has_container || maker->running != 0)))
+        holder_lives(applied->sim, maker) || !maker->has_container || maker->running != 0)
         sim_fail(applied->sim, SIM_SAFETY, "name %u goes, but not with its container", number);
     applied->world->contents -= name->state.content;
     applied->sim->stats->containers_ended++;

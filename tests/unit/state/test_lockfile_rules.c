@@ -432,6 +432,26 @@ static void test_containers(void)
     }
 }
 
+/* A script or its child works on, and one of its steps runs in a sandbox. */
+static void test_sandboxed_step(uint32_t creator, bool is_signed, const char *text)
+{
+    begin();
+    root.pid_namespace.pid = creator;
+    root_mkdir("files/d.lock");
+    if (is_signed) {
+        make("files/d.lock/pid", "7");
+        end_holder();
+    } else {
+        root.now_ms += LIMIT_LOCKFILE_EMPTY_MS;
+    }
+    root.pid_namespace.pid = CONTAINER + 1;
+    const int64_t inode = root_create("files/d.lock/note");
+    const bool is_written = inode > 0 && write_text(inode, text) == 0;
+    tap_ok(is_written && !end_holder() && root_is_lockfile("files/d.lock"),
+           "%s lockfile of %s outlasts another container that writes \"%s\" into it",
+           is_signed ? "a signed" : "an unsigned", creator == 1 ? "the host" : "a container", text);
+}
+
 int main(void)
 {
     for (uint64_t node = 1; node <= 2; node++) {
@@ -456,6 +476,11 @@ int main(void)
     test_killed_while_locked();
     test_boot_returns();
     test_containers();
+    for (uint32_t creator = 1; creator <= CONTAINER; creator += CONTAINER - 1) {
+        test_sandboxed_step(creator, true, "text");
+        test_sandboxed_step(creator, true, "7");
+        test_sandboxed_step(creator, false, "7");
+    }
     tap_equal(root_wrong_snapshots, 0, "a snapshot after any of the commands gives the same table");
     root_end();
     return tap_done();
