@@ -148,6 +148,15 @@ void pending__note_killed(struct requests *requests, const struct fence_report *
     pending->holder_watches.report_ms = 0;
 }
 
+bool pending__was_killed(const struct requests *requests, const struct process_id *holders)
+{
+    for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
+        if (recent_has(&requests->pending->killed_processes,
+                       process_hash(holders[i].pid, holders[i].start)))
+            return true;
+    return false;
+}
+
 static enum holder_ending ending_of(const struct requests *requests,
                                     const struct holder_view *holder)
 {
@@ -155,11 +164,7 @@ static enum holder_ending ending_of(const struct requests *requests,
         return ENDING_STOPPED;
     if (holder->daemon_namespace)
         return ENDING_CONTAINER;
-    for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
-        if (recent_has(&requests->pending->killed_processes,
-                       process_hash(holder->processes[i].pid, holder->processes[i].start)))
-            return ENDING_KILLED;
-    return ENDING_EXITED;
+    return pending__was_killed(requests, holder->processes) ? ENDING_KILLED : ENDING_EXITED;
 }
 
 /* The end of a process may be seen before the fencer reports that it has killed it. The fencer also

@@ -106,6 +106,26 @@ static void test_spared(void)
     nodes_close(nodes);
 }
 
+/* A holder that has locked its own lockfile has two fences, and the second kill finds nobody. */
+static void test_killed_twice(void)
+{
+    struct fence_report report;
+    struct nodes *nodes = begin("l", &report);
+    tell(nodes, &report, FENCE_KILLED);
+    report = (struct fence_report){.fence = report.fence, .why_spared = SPARED_NOT_FOUND};
+    report.fence.kind = FENCE_LOCKFILE;
+    for (uint32_t pid = 7; pid <= 9; pid += 2) {
+        report.fence.id++;
+        report.fence.processes[0] = (struct process_id){pid, 1};
+        tell(nodes, &report, FENCE_KILLED);
+        nodes_run(nodes, 1000);
+        tap_equal(count_in(nodes, C, "history", "not_found"), pid == 9,
+                  "the holder of a lockfile %s",
+                  pid == 7 ? "is not missed if it was killed already" : "is missed otherwise");
+    }
+    nodes_close(nodes);
+}
+
 static void test_pauses(void)
 {
     struct fence_report report;
@@ -191,6 +211,7 @@ int main(void)
 {
     test_kill_during_cut();
     test_spared();
+    test_killed_twice();
     test_pauses();
     test_greedy_user();
     test_long_path();
