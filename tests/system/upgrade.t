@@ -35,10 +35,8 @@ def state(box):
     return box.output("%s; systemctl show -p MainPID -p SubState %s" % (HOLDERS, UNITS))
 
 
-def refusal(revision):
+def refusal(box, old):
     """The package stops at old data, and the commands that it prints carry them over."""
-    old = package_of(revision)
-    box, = s.containers(1)
     shutil.copy(old, "/proc/%d/root/root/old.deb" % box.systemd)
     box.check("apt install ./old.deb; lockfs init; lockfs lock --reason kept /locks/manual")
     installed = "dpkg-query -W lockfs; cksum /usr/sbin/lockfsd; cat /var/lib/lockfs/lock"
@@ -55,12 +53,13 @@ def test():
     revision = revisions.last_release()
     if not revision:
         t.skip("an archive has no history")
-    if not revisions.can_upgrade_from(revision):
-        refusal(revision)
-        t.note("the format of the last release is refused, so the package of the last commit is upgraded")
-        revision = "HEAD~"
     old = package_of(revision)
-    first, *others = boxes = s.containers(3)
+    refuser, *boxes = s.containers(4)
+    if not revisions.can_upgrade_from(revision):
+        refusal(refuser, old)
+        t.note("the format of the last release is refused, so the package of the last commit is upgraded")
+        old = package_of("HEAD~")
+    first, *others = boxes
     for box in boxes:
         shutil.copy(old, "/proc/%d/root/root/old.deb" % box.systemd)
         box.check("apt install ./old.deb")
