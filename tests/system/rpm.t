@@ -21,6 +21,8 @@ EXPECTED = [
     "manpage-not-compressed", "no-manual-page-for-binary",
     # Both programs share their completions, and the dots in mount.fuse.lockfs.8 mislead rpmlint.
     "files-duplicate", "bad-manual-page-folder",
+    # The check for old data only prints an mv command, for the operator to run.
+    "dangerous-command-in-%pre",
 ]
 SERVER = "awk '/^pid / { print $2 }' /locks/.lockfs/status"
 
