@@ -48,6 +48,9 @@ struct snapshot_info {
  * snapshot's name may not be durable until wal_open() has synced the directory. */
 int snapshot_load(const struct disk *disk, const char *directory, struct node *node,
                   struct snapshot_info *ret_info, char *message, size_t message_size);
+/* Like snapshot_load(), but changes no file. */
+int snapshot_peek(const struct disk *disk, const char *directory, struct node *node,
+                  struct snapshot_info *ret_info, char *message, size_t message_size);
 
 struct snapshot_writer;
 

@@ -140,8 +140,8 @@ static int restore(const struct disk *disk, const char *path, uint64_t index, st
     return 0;
 }
 
-int snapshot_load(const struct disk *disk, const char *directory, struct node *node,
-                  struct snapshot_info *ret_info, char *message, size_t message_size)
+static int load(const struct disk *disk, const char *directory, bool tidies, struct node *node,
+                struct snapshot_info *ret_info, char *message, size_t message_size)
 {
     struct listing listing = {0};
     struct snapshot_info info = {0};
@@ -160,13 +160,13 @@ int snapshot_load(const struct disk *disk, const char *directory, struct node *n
     }
     /* A daemon that was killed may have renamed the newest snapshot without syncing the directory.
      * That name must be durable before an older snapshot goes. */
-    if (!error && has_older_snapshot(&listing)) {
+    if (!error && tidies && has_older_snapshot(&listing)) {
         error = disk->sync_directory(disk->context, directory);
         if (error)
             snprintf(message, message_size, "%s: cannot sync this directory: %s", directory,
                      strerror(-error));
     }
-    if (!error)
+    if (!error && tidies)
         error = remove_others(disk, directory, &listing, message, message_size);
     free(listing.others);
     if (error == -ENOMEM)
@@ -174,4 +174,16 @@ int snapshot_load(const struct disk *disk, const char *directory, struct node *n
     if (!error)
         *ret_info = info;
     return error;
+}
+
+int snapshot_load(const struct disk *disk, const char *directory, struct node *node,
+                  struct snapshot_info *ret_info, char *message, size_t message_size)
+{
+    return load(disk, directory, true, node, ret_info, message, message_size);
+}
+
+int snapshot_peek(const struct disk *disk, const char *directory, struct node *node,
+                  struct snapshot_info *ret_info, char *message, size_t message_size)
+{
+    return load(disk, directory, false, node, ret_info, message, message_size);
 }

@@ -87,6 +87,7 @@ int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
     wal->snapshot_index = options->snapshot_index;
     wal->snapshot_received = options->snapshot_received;
     wal->was_left_durable = options->was_left_durable;
+    wal->access = options->access;
     wal->sync_times = options->sync_times;
     wal->offset = WAL__SEGMENT_HEADER_BYTES;
     wal->number = 1;
@@ -97,7 +98,7 @@ int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
         error = start_writer(wal, message, message_size);
     if (!error)
         error = wal__recover(wal, message, message_size);
-    if (!error)
+    if (!error && wal->access == WAL_READ_WRITE)
         error = prepare_room(wal, message, message_size);
     if (error) {
         wal_close(wal);

@@ -59,7 +59,16 @@ struct wal_handler {
     void (*failed)(void *context, int error, const char *file);
 };
 
+enum wal_access {
+    WAL_READ_WRITE,
+    WAL_READ_ONLY, /* wal_open() changes no file, and only wal_close() may follow */
+    /* The same, while a daemon may be appending. The log ends before the first missing record,
+     * even if later records appear while it is read. */
+    WAL_READ_IN_USE,
+};
+
 struct wal_options {
+    enum wal_access access;
     uint64_t segment_bytes;  /* of new segments; 0: LIMIT_SEGMENT_BYTES */
     uint64_t snapshot_index; /* of the last entry that the snapshot covers; 0: there is none */
     bool snapshot_received;  /* it came from a leader, see snapshot_file.h */

@@ -173,9 +173,10 @@ struct wal {
 
     int error; /* why the log has failed, or 0 */
     bool out_of_memory;
-    bool urgent;           /* the queue is to be written without delay */
-    bool held;             /* see wal_hold() */
-    bool halted;           /* see wal_halt() */
+    bool urgent; /* the queue is to be written without delay */
+    bool held;   /* see wal_hold() */
+    bool halted; /* see wal_halt() */
+    enum wal_access access;
     bool was_left_durable; /* see struct wal_options */
     bool snapshot_received;
     bool short_of_room; /* the last try to make a segment failed */

@@ -55,7 +55,7 @@ int wal__recover(struct wal *wal, char *message, size_t message_size)
         .window = {.file = -1},
     };
     int error = list_segments(&recovery);
-    if (!error)
+    if (!error && wal->access == WAL_READ_WRITE)
         error = remove_leftovers(&recovery);
     if (!error)
         error = open_segments(&recovery);
@@ -63,7 +63,7 @@ int wal__recover(struct wal *wal, char *message, size_t message_size)
         error = scan(&recovery);
     if (!error)
         error = check_snapshot(&recovery);
-    if (!error && wal->segments_count)
+    if (!error && wal->segments_count && wal->access == WAL_READ_WRITE)
         error = repair(&recovery);
     if (!error)
         error = hand_over(&recovery);
@@ -401,6 +401,8 @@ static int refuse_lost(struct recovery *recovery);
 static int check_tail(struct recovery *recovery)
 {
     const struct wal *wal = recovery->wal;
+    if (wal->access == WAL_READ_IN_USE)
+        return 0;
     for (size_t i = wal->segment; i < wal->segments_count; i++) {
         int found = look_at(recovery, i);
         if (found)
