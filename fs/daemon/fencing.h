@@ -49,4 +49,9 @@ bool fencing_is_saving(const struct fencing *self);
 void fencing_end_mount(struct fencing *self, enum fence_cause cause);
 void fencing_close(struct fencing *self);
 
+/* Kills the holders that a crashed daemon has left running, according to the file `holders` in the
+ * locked data directory. Call it before the data are set aside: the new cluster knows nothing of
+ * their locks, and would grant them to others. */
+void fencing_end_old_cluster(const struct config *config, int directory);
+
 #endif
