@@ -67,6 +67,9 @@ static const struct subcommand commands[] = {
      .synonyms = "health diagnose"},
     {"backup", backup_main, &backup_syntax, "save all locks and their settings to a file",
      .synonyms = "snapshot dump"},
+    {"restore", restore_main, &restore_syntax, .summary = "start a new cluster from a backup"},
+    {"recover", recover_main, &recover_syntax,
+     .summary = "start a new cluster from this node after the quorum is lost"},
 
     {"help", help_main, &help_syntax, "show this list, or the options of a command",
      .heading = "Get help:"},

@@ -18,11 +18,12 @@ struct subcommand {
 
 subcommand_main run_main, lock_main, unlock_main, wait_main, ls_main, status_main, top_main,
     web_main, jobs_main, log_main, token_main, check_main, break_main, create_main, set_main,
-    init_main, join_main, member_main, doctor_main, backup_main, release_main;
+    init_main, join_main, member_main, doctor_main, backup_main, restore_main, recover_main,
+    release_main;
 extern const struct syntax run_syntax, lock_syntax, unlock_syntax, wait_syntax, ls_syntax,
     status_syntax, top_syntax, web_syntax, jobs_syntax, log_syntax, token_syntax, check_syntax,
     break_syntax, create_syntax, set_syntax, init_syntax, join_syntax, member_syntax, doctor_syntax,
-    backup_syntax;
+    backup_syntax, restore_syntax, recover_syntax;
 
 /* `lockfs --complete`. `subcommands` ends with a row of zeros. */
 int complete_main(const struct subcommand *subcommands, int count, char *words[]);

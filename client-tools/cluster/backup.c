@@ -21,7 +21,7 @@ static const struct option_row option_rows[] = {
 const struct syntax backup_syntax = {
     .usage = "Usage: lockfs backup [--mount DIR] FILE\n"
              "Saves all locks, their settings and the highest token to FILE ('-' is standard\n"
-             "output). 'lockfsd --restore FILE' starts a new cluster from it. The backup\n"
+             "output). 'lockfs restore FILE' starts a new cluster from it. The backup\n"
              "includes job records and manual locks, but not the locks that programs hold,\n"
              "nor the history.\n",
     .options = option_rows,

@@ -183,6 +183,8 @@ static const char *explain_no_cluster(const struct facts *facts)
     if (facts->status.join == NODE_JOIN_UNFINISHED)
         return ": 'lockfs join' has not succeeded\n"
                "unless it is still running, run it again to see why: lockfs join JOIN_TOKEN";
+    if (facts->status.join == NODE_JOIN_REPLACING)
+        return ": " REPLACING_REASON "\nunless it is still running, run that command again";
     if (facts->mount.is_personal)
         return "\nlockfs init --mount MOUNT, or: lockfs join --mount MOUNT JOIN_TOKEN";
     return "\non the first machine: lockfs init; on the others: lockfs join JOIN_TOKEN";
@@ -725,8 +727,7 @@ static void judge_majority(struct judge *judge, const struct census *census)
     else if (up <= census->voters / 2)
         add(judge, SEVERITY_FAULT,
             "only %zu of %zu voters are reachable from here, so there is no quorum\n"
-            "bring back%s; if they are lost for good, see \"Recover from a lost quorum\" in the "
-            "lockfs guide",
+            "bring back%s; if they are lost for good, run on one survivor: lockfs recover",
             up, census->voters, census->absent_voters.text);
     else if (facts->status.leader[0] == '\0')
         add(judge, SEVERITY_FAULT,
@@ -784,7 +785,8 @@ static void judge_distance(struct judge *judge, const struct census *census)
     if (census->self_votes && election_ms > 0 && 2 * longest_ms > election_ms)
         add(judge, SEVERITY_WARNING,
             "a round trip to %s takes %.0f ms, so an election may outlast the leases\n"
-            "lockfs backup, then: lockfsd --restore FILE --election-ms %ld --ttl %lds",
+            "stop all nodes, put 'election-ms %ld' and 'ttl %lds' into their options, and run on "
+            "one of them: lockfs recover",
             farthest, longest_ms, advised_ms, advised_ms * 20 / 1000);
     if (20 * longest_ms > (double)facts->status.op_timeout_ms)
         add(judge, SEVERITY_WARNING,

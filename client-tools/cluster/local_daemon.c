@@ -3,12 +3,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/time.h>
 #include <sys/vfs.h>
@@ -22,16 +22,30 @@
 
 #define UNIT "lockfsd.service"
 
-bool local_daemon_has_data(const struct local_daemon *daemon)
+enum {
+    /* How long another command that changes the service's cluster is waited for. */
+    TURN_MS = 8000,
+    /* How long the mount may be gone while the daemon executes itself. */
+    EXECUTE_MS = 15 * 1000,
+};
+
+/* The PID of the worker that is using the data directory, or 0. */
+static pid_t find_worker(const struct local_daemon *daemon)
 {
     char path[PATH_MAX + 32];
     char text[64];
 
     snprintf(path, sizeof path, "%s/lock", daemon->data);
     if (read_file(path, text, sizeof text) <= 0)
-        return false;
-    snprintf(path, sizeof path, "/proc/%ld/comm", strtol(text, NULL, 10));
-    return read_file(path, text, sizeof text) > 0 && strstr(text, "lockfsd");
+        return 0;
+    const long pid = strtol(text, NULL, 10);
+    snprintf(path, sizeof path, "/proc/%ld/comm", pid);
+    return read_file(path, text, sizeof text) > 0 && strstr(text, "lockfsd") ? (pid_t)pid : 0;
+}
+
+bool local_daemon_has_data(const struct local_daemon *daemon)
+{
+    return find_worker(daemon) != 0;
 }
 
 static const char *daemon_program(void);
@@ -130,7 +144,7 @@ static bool read_arguments(struct local_daemon *daemon)
     for (char *word = line + strlen(line) + 1; word < line + len; word += strlen(word) + 1) {
         if (count == DAEMON_ARGUMENTS_MAX - 1)
             return false;
-        if (strcmp(word, "-f") != 0 && strcmp(word, "--foreground") != 0)
+        if (strcmp(word, "-f") != 0 && strcmp(word, "--foreground") != 0 && strcmp(word, "--") != 0)
             daemon->arguments[count++] = word;
         const char *config = value_of("--config", previous, word);
         daemon->has_relative_paths |=
@@ -183,9 +197,34 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
     if (strcmp(daemon->mount, service_mount) != 0)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s: no lockfsd is running there; mount it first, or start 'lockfsd "
-                    "--wait-for-cluster' on it",
+                    "--wait-for-cluster' on it. If it cannot start with its data, see 'Disaster "
+                    "recovery' in lockfsd(8)",
                     daemon->mount);
     return take_service(daemon, ret_failure);
+}
+
+/* Two commands at once would both start the service's daemon, and one would report a failure. The
+ * lock lasts until this process ends. Any user can hold it, so the wait is limited. */
+static void await_turn(void)
+{
+    const int64_t began_ms = now_ms();
+    const int file = open(SERVICE_CONFIG, O_RDONLY | O_CLOEXEC);
+
+    while (file >= 0 && flock(file, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK &&
+           now_ms() - began_ms < TURN_MS)
+        pause_for(DAEMON_POLL_MS);
+}
+
+/* The guard of the mount point shows while a daemon executes itself, as after an interrupted
+ * command. That daemon gets a moment to come back. */
+static void await_status(const char *mount, struct node_status *ret_status)
+{
+    const int64_t began_ms = now_ms();
+    int error;
+
+    while ((error = node_status_read(mount, ret_status)) != 0 && error != -ENOENT &&
+           now_ms() - began_ms < DAEMON_NOTICE_MS)
+        pause_for(DAEMON_POLL_MS);
 }
 
 int local_daemon_find(const char *mount, struct local_daemon *daemon, struct failure *ret_failure)
@@ -193,15 +232,17 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
     static struct configured service;
     struct node_status status;
 
-    if (!mount)
+    if (!mount) {
+        await_turn();
         local_daemon_configured(SERVICE_CONFIG, &service);
+    }
     if (!mount && !service.mount[0]) {
         strcpy(daemon->data, service.data);
         daemon->state = local_daemon_has_data(daemon) ? DAEMON_SERVES : DAEMON_ABSENT;
         return take_service(daemon, ret_failure);
     }
     resolve(mount ? mount : service.mount, daemon->mount);
-    node_status_read(daemon->mount, &status);
+    await_status(daemon->mount, &status);
     daemon->state = status.state == NODE_UNREAD       ? DAEMON_ABSENT
                     : status.state == NODE_NO_CLUSTER ? DAEMON_WAITS
                                                       : DAEMON_SERVES;
@@ -262,12 +303,18 @@ static const char *daemon_program(void)
     return "lockfsd";
 }
 
-static int run_daemon(const struct local_daemon *daemon, const char *option, const char *input,
-                      int64_t timeout_ms)
+/* Runs lockfsd with the daemon's arguments, then `option`, and then `more`, which NULL ends. */
+static int run_daemon(const struct local_daemon *daemon, const char *option,
+                      const char *const *more, const char *input, int64_t timeout_ms)
 {
-    const char *argv[2 + DAEMON_ARGUMENTS_MAX] = {daemon_program(), option};
+    const char *argv[2 * DAEMON_ARGUMENTS_MAX] = {daemon_program()};
+    size_t count = 1;
 
-    memcpy(argv + 2, daemon->arguments, sizeof daemon->arguments);
+    for (const char *const *each = daemon->arguments; *each; each++)
+        argv[count++] = *each;
+    argv[count++] = option;
+    while (*more)
+        argv[count++] = *more++;
     return run_program(argv, input, timeout_ms);
 }
 
@@ -277,22 +324,7 @@ int local_daemon_prepare(const struct local_daemon *daemon, const char *step, co
     char option[32];
 
     snprintf(option, sizeof option, "--prepare=%s", step);
-    return run_daemon(daemon, option, input, timeout_ms);
-}
-
-bool local_daemon_stop(const struct local_daemon *daemon)
-{
-    /* A unit that keeps failing is stopped as well. */
-    if (daemon->is_service)
-        return run_program((const char *[]){"systemctl", "stop", UNIT, NULL}, "", 0) == 0;
-    if (daemon->state == DAEMON_ABSENT)
-        return true;
-    struct pollfd ended = {.fd = sys_pidfd_open(daemon->pid, 0), .events = POLLIN};
-    const bool has_ended =
-        ended.fd >= 0 && sys_pidfd_send_signal(ended.fd, SIGTERM) == 0 && poll(&ended, 1, -1) == 1;
-    if (ended.fd >= 0)
-        close(ended.fd);
-    return has_ended;
+    return run_daemon(daemon, option, daemon->step_options, input, timeout_ms);
 }
 
 bool local_daemon_start(const struct local_daemon *daemon)
@@ -300,16 +332,105 @@ bool local_daemon_start(const struct local_daemon *daemon)
     if (daemon->is_service)
         return run_program((const char *[]){"systemctl", "enable", "--now", UNIT, NULL}, "", 0) ==
                0;
-    return run_daemon(daemon, "--wait-for-cluster", "", 0) == 0;
+    return run_daemon(daemon, "--wait-for-cluster", (const char *[]){NULL}, "", 0) == 0;
 }
 
-bool local_daemon_reload(const struct local_daemon *daemon)
+static bool reload(int64_t pid)
 {
     char text[32];
+
+    snprintf(text, sizeof text, "%lld", (long long)pid);
+    return pid > 0 &&
+           run_program((const char *[]){daemon_program(), "--reload", text, NULL}, "", 0) == 0;
+}
+
+/* A daemon without a mount shows no status. It counts as waiting if no worker has its data. */
+static void read_state(const struct local_daemon *daemon, struct node_status *ret_status)
+{
+    if (daemon->mount[0]) {
+        node_status_read(daemon->mount, ret_status);
+        return;
+    }
+    const pid_t worker = find_worker(daemon);
+    *ret_status =
+        (struct node_status){.state = worker ? NODE_SERVING : NODE_NO_CLUSTER, .pid = worker};
+}
+
+/* Stops the worker, and any successor that a reload or a crash brings. Returns false if the daemon
+ * has exited instead of waiting. */
+static bool stop_worker(const struct local_daemon *daemon)
+{
+    struct node_status status;
+    int64_t seen_ms = now_ms();
+    int64_t stopped = 0;
+    int64_t insist_ms = INT64_MAX;
+
+    for (; now_ms() - seen_ms < EXECUTE_MS; pause_for(DAEMON_POLL_MS)) {
+        read_state(daemon, &status);
+        if (status.state == NODE_NO_CLUSTER)
+            return true;
+        if (status.pid <= 0)
+            continue;
+        seen_ms = now_ms();
+        /* Without a leader the holders are paused and cannot finish. A second signal tells the
+         * worker not to wait for them. */
+        if (status.pid == stopped && (status.leader[0] || seen_ms < insist_ms))
+            continue;
+        if (kill((pid_t)status.pid, SIGTERM) < 0 && errno != ESRCH)
+            return false;
+        insist_ms = status.pid == stopped ? INT64_MAX : seen_ms + DAEMON_NOTICE_MS;
+        stopped = status.pid;
+    }
+    return false;
+}
+
+bool local_daemon_make_wait(const struct local_daemon *daemon)
+{
     struct node_status status;
 
-    node_status_read(daemon->mount, &status);
-    snprintf(text, sizeof text, "%lld", (long long)status.pid);
-    return status.pid > 0 &&
-           run_program((const char *[]){daemon_program(), "--reload", text, NULL}, "", 0) == 0;
+    /* The state may have changed while the user was thinking about the answer. */
+    read_state(daemon, &status);
+    if (daemon->state == DAEMON_WAITS && status.join == NODE_JOIN_REPLACING)
+        reload(status.pid); /* this ends its own attempts to join */
+    if ((daemon->state != DAEMON_ABSENT || status.state != NODE_UNREAD) && stop_worker(daemon))
+        return true;
+    /* The unit may be in the middle of a start that is going to fail. */
+    if (daemon->is_service)
+        run_program((const char *[]){"systemctl", "stop", UNIT, NULL}, "", 0);
+    if (local_daemon_start(daemon))
+        return true;
+    local_daemon_report_absence(daemon, "this command can be repeated");
+    return false;
+}
+
+bool local_daemon_reaches_leader(const struct local_daemon *daemon, int64_t timeout_ms)
+{
+    const int64_t began_ms = now_ms();
+    bool has_reloaded = false;
+    struct node_status status;
+
+    while (now_ms() - began_ms < timeout_ms) {
+        node_status_read(daemon->mount, &status);
+        if (status.leader[0] != '\0')
+            return true;
+        /* A daemon that still waits has read other options. */
+        if (!has_reloaded && now_ms() - began_ms > DAEMON_NOTICE_MS &&
+            status.state == NODE_NO_CLUSTER)
+            has_reloaded = reload(status.pid);
+        pause_for(DAEMON_POLL_MS);
+    }
+    return false;
+}
+
+int local_daemon_report_absence(const struct local_daemon *daemon, const char *what)
+{
+    struct statfs filesystem;
+
+    print_message("%s, but lockfsd does not serve %s; see its log", what, daemon->mount);
+    /* A daemon mounts no guard over a directory that has files in it. */
+    if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
+        access(daemon->mount, W_OK) == 0)
+        print_message("%s is a plain directory: locks in it do not exclude other machines",
+                      daemon->mount);
+    return EXIT_UNAVAILABLE;
 }

@@ -1,4 +1,5 @@
-/* The lockfsd of a mount point on this machine: its options, and how it is stopped and started. */
+/* The lockfsd of a mount point on this machine: its options, and how its data directory is changed.
+ */
 #ifndef LOCAL_DAEMON_H
 #define LOCAL_DAEMON_H
 
@@ -7,7 +8,16 @@
 /* As in fs/daemon/lockfsd.service. */
 #define SERVICE_CONFIG "/etc/lockfs/lockfsd.conf"
 
-enum { DAEMON_ARGUMENTS_MAX = 128 };
+enum {
+    DAEMON_ARGUMENTS_MAX = 128,
+    DAEMON_POLL_MS = 50,
+    /* How long the daemon may take to find a leader, once the data directory has a cluster. */
+    DAEMON_LEADER_MS = 30 * 1000,
+    /* How long a member may take to find a leader, to miss one, or to learn that it was removed. */
+    DAEMON_MEMBER_MS = 5000,
+    /* How long a waiting daemon may take to notice that the data directory has a cluster. */
+    DAEMON_NOTICE_MS = 2000,
+};
 
 enum daemon_state {
     DAEMON_ABSENT,
@@ -26,6 +36,8 @@ struct local_daemon {
     /* Its arguments without --foreground, or those of the service if it is absent. NULL ends them.
      */
     const char *arguments[DAEMON_ARGUMENTS_MAX];
+    const char
+        *step_options[5]; /* further options for each step, set by the caller; NULL ends them */
     char command_line[4 * PATH_MAX];
 };
 
@@ -51,9 +63,16 @@ bool local_daemon_has_data(const struct local_daemon *daemon);
 int local_daemon_prepare(const struct local_daemon *daemon, const char *step, const char *input,
                          int64_t timeout_ms);
 
-/* These return true on success. local_daemon_start() never begins a new cluster. */
-bool local_daemon_stop(const struct local_daemon *daemon);
+/* Starts a daemon that is absent, and returns true on success. It never begins a new cluster. */
 bool local_daemon_start(const struct local_daemon *daemon);
-bool local_daemon_reload(const struct local_daemon *daemon);
+
+/* Makes the daemon wait for a cluster, which frees its data directory and ends the locks of this
+ * node. The step "leave" or "mark" must have run. Returns false after printing a message. */
+bool local_daemon_make_wait(const struct local_daemon *daemon);
+
+bool local_daemon_reaches_leader(const struct local_daemon *daemon, int64_t timeout_ms);
+
+/* Prints that `what` is so, but the daemon does not serve its mount. Returns the exit code. */
+int local_daemon_report_absence(const struct local_daemon *daemon, const char *what);
 
 #endif

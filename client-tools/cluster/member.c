@@ -686,7 +686,8 @@ static int print_rekeyed(const struct options *options, const char *answer)
     if (*answer != '\0')
         printf("These nodes were down, and can no longer connect: %s\n"
                "A learner must join again with a new join token: lockfs member add --learner\n"
-               "For any other node, empty its data directory and run: lockfs member replace NAME\n"
+               "For any other node, run 'lockfs member replace NAME' here, and 'lockfs join "
+               "--force' there\n"
                "For those that are gone for good: lockfs member remove NAME...\n",
                answer);
     return finish_output();

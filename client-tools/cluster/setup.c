@@ -6,13 +6,10 @@
  * undone if this command is killed: the mount refuses until the data directory has a cluster.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
-#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -24,11 +21,14 @@
 #include "fs/base/no_cluster.h"
 #include "fs/os/compat.h"
 #include "local_daemon.h"
+#include "replace_data.h"
 
 struct options {
     const char *mount; /* NULL: that of the service */
     const char *file;
     int64_t timeout_ms;
+    bool forces;
+    bool is_confirmed;
 };
 
 static const struct option_row init_rows[] = {
@@ -48,6 +48,9 @@ const struct syntax init_syntax = {
 
 static const struct option_row join_rows[] = {
     {"file", 0, "FILE", "read the join token from FILE", SETS_STRING(struct options, file)},
+    {"force", 0, NULL, "give up this machine's present cluster or damaged data",
+     SETS_FLAG(struct options, forces)},
+    {YES_OPTION, SETS_FLAG(struct options, is_confirmed)},
     {"timeout", 'w', "TIME", "give up if not admitted in this time (default 60s)",
      SETS_DURATION(struct options, timeout_ms)},
     {"mount", 0, "DIR", "where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")",
@@ -66,19 +69,7 @@ const struct syntax join_syntax = {
     .notes = "Exit status: 0 a member, 64 wrong usage, 69 refused or failed, 77 not root.\n",
 };
 
-enum {
-    ADMISSION_MS_DEFAULT = 60 * 1000,
-    /* How long the daemon may take to find a leader, once the data directory has a cluster. */
-    LEADER_MS = 30 * 1000,
-    /* How long a member may take to find one, or to learn that it was removed. */
-    MEMBER_MS = 5000,
-    /* A daemon that still waits after this time has read other options, and is reloaded. */
-    NOTICE_MS = 2000,
-    /* How long another init or join is waited for. */
-    TURN_MS = 8000,
-};
-
-enum { POLL_MS = 50 };
+enum { ADMISSION_MS_DEFAULT = 60 * 1000 };
 
 /* Returns an exit code, or -1 if the command continues. */
 static int parse(int argc, char *argv[], bool joins, struct options *options)
@@ -95,44 +86,49 @@ static int parse(int argc, char *argv[], bool joins, struct options *options)
     return refuse_usage(argv[0], "unexpected argument '%s'", argv[optind]);
 }
 
-/* Two commands at once would both start the service's daemon, and one would report a failure. The
- * lock lasts until this process ends. Any user can hold it, so the wait is limited. */
-static void await_turn(void)
+static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
 {
     const int64_t began_ms = now_ms();
-    const int file = open(SERVICE_CONFIG, O_RDONLY | O_CLOEXEC);
 
-    while (file >= 0 && flock(file, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK &&
-           now_ms() - began_ms < TURN_MS)
-        pause_for(POLL_MS);
+    while (!local_daemon_has_data(daemon) && now_ms() - began_ms < timeout_ms)
+        pause_for(DAEMON_POLL_MS);
+    return local_daemon_has_data(daemon);
 }
 
-static bool reaches_leader(const struct local_daemon *daemon, int64_t timeout_ms)
+/* A daemon without a mount shows no status. The only sign of a waiting daemon is that it locks the
+ * data directory. So a new daemon is started only if none has done that in time. */
+static bool runs_without_mount(const struct local_daemon *daemon)
 {
-    const int64_t began_ms = now_ms();
-    bool has_reloaded = false;
-    struct node_status status;
-
-    while (now_ms() - began_ms < timeout_ms) {
-        node_status_read(daemon->mount, &status);
-        if (status.leader[0] != '\0')
-            return true;
-        if (!has_reloaded && now_ms() - began_ms > NOTICE_MS && status.state == NODE_NO_CLUSTER)
-            has_reloaded = local_daemon_reload(daemon);
-        pause_for(POLL_MS);
-    }
+    if (daemon->is_service || !takes_data(daemon, DAEMON_NOTICE_MS))
+        local_daemon_start(daemon);
+    if (takes_data(daemon, DAEMON_MEMBER_MS))
+        return true;
+    print_message("this machine has the data of a member, but lockfsd is not running; see its log");
     return false;
 }
 
-/* A daemon mounts no guard over a directory that has files in it. */
-static void warn_if_unguarded(const struct local_daemon *daemon)
+/* Starts the daemon of a member if necessary. Returns whether it runs, with or without a quorum. */
+static bool runs_as_member(const struct local_daemon *daemon)
 {
-    struct statfs filesystem;
+    struct node_status status;
 
-    if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
-        access(daemon->mount, W_OK) == 0)
-        print_message("%s is a plain directory: locks in it do not exclude other machines",
-                      daemon->mount);
+    if ((daemon->state != DAEMON_ABSENT || local_daemon_start(daemon)) &&
+        local_daemon_reaches_leader(daemon, DAEMON_MEMBER_MS))
+        return true;
+    if (node_status_read(daemon->mount, &status) != 0)
+        return false;
+    print_message("no leader can be reached at the moment; see 'lockfs member'");
+    return true;
+}
+
+static int return_to_cluster(const struct local_daemon *daemon)
+{
+    if (!daemon->mount[0] && !runs_without_mount(daemon))
+        return EXIT_UNAVAILABLE;
+    if (daemon->mount[0] && !runs_as_member(daemon))
+        return local_daemon_report_absence(daemon, "this machine has its previous data again");
+    printf("This machine has returned to its previous cluster.\n");
+    return finish_output();
 }
 
 int init_main(int argc, char *argv[])
@@ -144,8 +140,6 @@ int init_main(int argc, char *argv[])
     const int code = parse(argc, argv, false, &options);
     if (code >= 0)
         return code;
-    if (!options.mount)
-        await_turn();
     if (local_daemon_find(options.mount, &daemon, &failure) != 0)
         return failure_print(&failure);
     have_answers();
@@ -153,15 +147,14 @@ int init_main(int argc, char *argv[])
         print_message("this machine already belongs to a cluster; 'lockfs member' shows it");
         return EXIT_UNAVAILABLE;
     }
-    if (local_daemon_prepare(&daemon, "init", "", 0) != 0)
+    const int status = local_daemon_prepare(&daemon, "init", "", 0);
+    if (status != 0 && status != EXIT_CLUSTER_KEPT)
         return EXIT_UNAVAILABLE;
+    if (status == EXIT_CLUSTER_KEPT)
+        return return_to_cluster(&daemon);
     if ((daemon.state == DAEMON_ABSENT && !local_daemon_start(&daemon)) ||
-        !reaches_leader(&daemon, LEADER_MS)) {
-        print_message("this machine has a cluster, but lockfsd does not serve %s; see its log",
-                      daemon.mount);
-        warn_if_unguarded(&daemon);
-        return EXIT_UNAVAILABLE;
-    }
+        !local_daemon_reaches_leader(&daemon, DAEMON_LEADER_MS))
+        return local_daemon_report_absence(&daemon, "this machine has a cluster");
     printf("This machine is now a single-node cluster, and grants locks in %s.\n"
            "To add more nodes, run 'lockfs member add'.\n",
            daemon.mount);
@@ -175,8 +168,8 @@ static const char *why_cluster_stays(const struct local_daemon *daemon)
     struct node_status status;
 
     if (!daemon->mount[0])
-        return "lockfsd is running here, and the join token is for another cluster; stop lockfsd "
-               "first";
+        return "lockfsd is running here, and the join token is for another cluster. To switch, run "
+               "'lockfs join --force'";
     if (member_list_read(daemon->mount, &members) != 0)
         return "cannot read the list of members from lockfsd; run 'lockfs doctor'";
     const bool is_alone = members.count <= 1;
@@ -185,7 +178,7 @@ static const char *why_cluster_stays(const struct local_daemon *daemon)
     free(members.text);
     if (!is_alone)
         return "this machine is already a member of a cluster, and the join token is for another "
-               "one. To switch, first run 'lockfs member leave'";
+               "one. To switch, run 'lockfs join --force'";
     if (holds || node_status_read(daemon->mount, &status) != 0 || status.claims != 0)
         return "this machine is a single-node cluster, and locks are held; release them first "
                "('lockfs ls' lists them)";
@@ -256,27 +249,17 @@ static bool is_member(const struct local_daemon *daemon, const char *invitation)
 /* Returns an exit code, or -1 if the machine turns out to have been removed in its absence. */
 static int stay(struct local_daemon *daemon, const char *invitation)
 {
-    struct node_status status;
-
     have_answers();
-    const bool runs = daemon->state != DAEMON_ABSENT || local_daemon_start(daemon);
-    const bool has_leader = runs && reaches_leader(daemon, MEMBER_MS);
-    node_status_read(daemon->mount, &status);
-    if (status.state == NODE_UNREAD && !is_member(daemon, invitation)) {
-        daemon->state = DAEMON_ABSENT;
+    if (runs_as_member(daemon)) {
+        printf("This machine is already a member of that cluster.\n");
+        return finish_output();
+    }
+    daemon->state = DAEMON_ABSENT;
+    if (!is_member(daemon, invitation))
         return -1;
-    }
-    if (status.state == NODE_UNREAD) {
-        print_message(
-            "this machine has the data of a member, but lockfsd does not serve %s; see its log",
-            daemon->mount);
-        warn_if_unguarded(daemon);
-        return EXIT_UNAVAILABLE;
-    }
-    if (!has_leader)
-        print_message("no leader can be reached at the moment; see 'lockfs member'");
-    printf("This machine is already a member of that cluster.\n");
-    return finish_output();
+    local_daemon_report_absence(daemon, "this machine has the data of a member");
+    print_message("if those data are damaged or out of date, run 'lockfs join --force'");
+    return EXIT_UNAVAILABLE;
 }
 
 /* From now on the data directory belongs to no cluster. */
@@ -305,8 +288,8 @@ static bool is_admitted(const struct local_daemon *daemon, const char *invitatio
                       "start of the join token");
     if (status != 0)
         print_message(
-            "this machine has not joined. It grants no locks until 'lockfs join' or 'lockfs init' "
-            "succeeds");
+            "this machine has not joined, and grants no locks until 'lockfs join' succeeds. If it "
+            "had a working cluster before, 'lockfs init' returns to that");
     return status == 0;
 }
 
@@ -316,16 +299,10 @@ static int join(const struct local_daemon *daemon, const char *invitation, bool 
     have_answers();
     if (!leave_cluster(daemon, invitation, lacks_key))
         return EXIT_UNAVAILABLE;
-    if (daemon->state != DAEMON_WAITS &&
-        !(local_daemon_stop(daemon) && local_daemon_start(daemon))) {
-        print_message(
-            "this machine has not joined, because lockfsd could not be restarted; see its log");
-        warn_if_unguarded(daemon);
+    if ((daemon->state != DAEMON_WAITS && !local_daemon_make_wait(daemon)) ||
+        !is_admitted(daemon, invitation, timeout_ms))
         return EXIT_UNAVAILABLE;
-    }
-    if (!is_admitted(daemon, invitation, timeout_ms))
-        return EXIT_UNAVAILABLE;
-    if (!reaches_leader(daemon, LEADER_MS)) {
+    if (!local_daemon_reaches_leader(daemon, DAEMON_LEADER_MS)) {
         print_message("this machine was admitted, but has not heard from a leader yet. Check that "
                       "the other nodes can connect to it, and see the log of lockfsd");
         return EXIT_UNAVAILABLE;
@@ -335,17 +312,6 @@ static int join(const struct local_daemon *daemon, const char *invitation, bool 
     return finish_output();
 }
 
-static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
-{
-    const int64_t began_ms = now_ms();
-
-    while (!local_daemon_has_data(daemon) && now_ms() - began_ms < timeout_ms)
-        pause_for(POLL_MS);
-    return local_daemon_has_data(daemon);
-}
-
-/* A daemon without a mount shows no status. The only sign of a waiting daemon is that it locks the
- * data directory. So a new daemon is started only if none has done that in time. */
 static int join_without_mount(const struct local_daemon *daemon, const char *invitation,
                               int64_t timeout_ms)
 {
@@ -355,16 +321,35 @@ static int join_without_mount(const struct local_daemon *daemon, const char *inv
     if (!was_member &&
         !(leave_cluster(daemon, invitation, false) && is_admitted(daemon, invitation, timeout_ms)))
         return EXIT_UNAVAILABLE;
-    if (daemon->is_service || !takes_data(daemon, NOTICE_MS))
-        local_daemon_start(daemon);
-    if (!takes_data(daemon, MEMBER_MS)) {
-        print_message(
-            "this machine has the data of a member, but lockfsd is not running; see its log");
+    if (!runs_without_mount(daemon))
         return EXIT_UNAVAILABLE;
-    }
     printf("This machine %s, and mounts nothing.\n"
            "'lockfs member' on another node shows whether it votes.\n",
            was_member ? "is already a member of that cluster" : "has joined");
+    return finish_output();
+}
+
+static int join_by_force(struct local_daemon *daemon, const char *invitation,
+                         const struct options *options)
+{
+    have_answers();
+    /* A command that is repeated after its success must not give up the new membership. */
+    if (daemon->state != DAEMON_ABSENT && is_member(daemon, invitation) &&
+        (!daemon->mount[0] || local_daemon_reaches_leader(daemon, DAEMON_MEMBER_MS))) {
+        printf("This machine is already a member of that cluster, so nothing has changed.\n"
+               "To replace its data anyway, stop lockfsd first.\n");
+        return finish_output();
+    }
+    if (replace_data_ask(daemon, invitation, options->is_confirmed) != 0 ||
+        !replace_data_begin(daemon))
+        return EXIT_UNAVAILABLE;
+    const int code = daemon->mount[0] ? join(daemon, invitation, false, options->timeout_ms)
+                                      : join_without_mount(daemon, invitation, options->timeout_ms);
+    if (code != 0)
+        return code;
+    printf("If the previous cluster is gone, run 'lockfs join --force' on its other nodes too.\n"
+           "If it still runs and lists this machine as down, run 'lockfs member remove NAME' "
+           "there.\n");
     return finish_output();
 }
 
@@ -381,10 +366,10 @@ int join_main(int argc, char *argv[])
     code = take_invitation(argv[optind], options.file, invitation);
     if (code != 0)
         return code == EXIT_USAGE ? usage_error(argv[0]) : code;
-    if (!options.mount)
-        await_turn();
     if (local_daemon_find(options.mount, &daemon, &failure) != 0)
         return failure_print(&failure);
+    if (options.forces)
+        return join_by_force(&daemon, invitation, &options);
     if (!daemon.mount[0])
         return join_without_mount(&daemon, invitation, options.timeout_ms);
     const int standing = local_daemon_prepare(&daemon, "check", invitation, 0);

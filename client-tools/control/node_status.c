@@ -55,7 +55,8 @@ void node_status_parse(const char *text, struct node_status *ret_status)
         .state = choice_of(text, "state",
                            "serving stalled full disk_full voters_full quarantined draining "
                            "failed " NO_CLUSTER_STATE),
-        .join = choice_of(text, "join", JOIN_TRYING " " JOIN_REFUSED " " JOIN_UNFINISHED),
+        .join = choice_of(text, "join",
+                          JOIN_TRYING " " JOIN_REFUSED " " JOIN_UNFINISHED " " JOIN_REPLACING),
         .date = choice_of(text, "date", "unknown right wrong disputed"),
         .zone_loss = choice_of(text, "zone_loss", "survived fatal"),
         .leads = choice_of(text, "role", "leader") != 0,

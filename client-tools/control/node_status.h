@@ -24,7 +24,13 @@ enum node_state {
     NODE_OTHER, /* a state of a later version */
 };
 
-enum node_join { NODE_JOIN_NONE, NODE_JOIN_TRYING, NODE_JOIN_REFUSED, NODE_JOIN_UNFINISHED };
+enum node_join {
+    NODE_JOIN_NONE,
+    NODE_JOIN_TRYING,
+    NODE_JOIN_REFUSED,
+    NODE_JOIN_UNFINISHED,
+    NODE_JOIN_REPLACING
+};
 enum zone_loss { ZONE_LOSS_NO_ZONES, ZONE_LOSS_SURVIVED, ZONE_LOSS_FATAL };
 
 /* How this machine's date compares with the voters' (rule C29). */

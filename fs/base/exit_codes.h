@@ -8,6 +8,7 @@ enum exit_code {
     EXIT_NOT_HELD = 1,       /* `lockfs check`: the claim with that token is not held */
     EXIT_WARNINGS = 1,       /* `lockfs doctor` has found no fault, but warns */
     EXIT_UNWELL = 1,         /* `lockfs jobs NAME`: the job is overdue, or has failed */
+    EXIT_CLUSTER_KEPT = 2,   /* `lockfsd --prepare`: the node continues with its present data */
     EXIT_USAGE = 64,         /* wrong command line */
     EXIT_DAMAGED = 65,       /* a record cannot be read */
     EXIT_NO_LOCK = 66,       /* there is no such lock, or it cannot be named so */

@@ -109,7 +109,7 @@ static const struct option_row rows[] = {
      .help = "do not start a cluster; refuse every lock until\n"
              "'lockfs init' or 'lockfs join' has succeeded"},
     {"prepare", "STEP", .kind = KIND_STEP, .is_command_line_only = true,
-     .help = "used internally by those two commands"},
+     .help = "used internally by the lockfs command"},
     {"listen", "ADDR:PORT", TEXT(KIND_NODE_ADDRESS, cluster.listen),
      .help = "where other nodes connect (default: nowhere for\n"
              "a single node, otherwise 0.0.0.0:7101)"},
@@ -388,20 +388,23 @@ static bool set_mount_point(const char *path, struct config *config, const struc
     return !error || complain(problem, "MOUNT: %s: %s", strerror(-error), path);
 }
 
-static bool set_step(const char *text, enum config_step *ret_step, const struct problem *problem)
+static bool set_step(const char *text, struct config *config, const struct problem *problem)
 {
-    static const char *const names[] = {[CONFIG_STEP_INIT] = "init",
-                                        [CONFIG_STEP_LEAVE] = "leave",
-                                        [CONFIG_STEP_JOIN] = "join",
-                                        [CONFIG_STEP_SHOW] = "show",
-                                        [CONFIG_STEP_CHECK] = "check"};
+    static const char *const names[] = {
+        [CONFIG_STEP_INIT] = "init", [CONFIG_STEP_LEAVE] = "leave",    [CONFIG_STEP_JOIN] = "join",
+        [CONFIG_STEP_SHOW] = "show", [CONFIG_STEP_CHECK] = "check",    [CONFIG_STEP_PLAN] = "plan",
+        [CONFIG_STEP_MARK] = "mark", [CONFIG_STEP_REPLACE] = "replace"};
 
+    /* The tool puts the arguments of the running daemon before --prepare. If those ask for a
+     * restore or a recovery, they were meant for the start of that daemon. */
+    config->restore[0] = '\0';
+    config->recover = config->others_stopped = config->ignores_clock = false;
     for (size_t step = CONFIG_STEP_INIT; step < sizeof names / sizeof *names; step++)
         if (strcmp(text, names[step]) == 0) {
-            *ret_step = (enum config_step)step;
+            config->prepare = (enum config_step)step;
             return true;
         }
-    return complain(problem, "--prepare: '%s' is not init, show, check, leave or join", text);
+    return complain(problem, "--prepare: '%s' is not a known step", text);
 }
 
 /* ps(1) shows the command line and the environment, so the secret is wiped from `text`. */
@@ -491,7 +494,7 @@ static bool set_option(struct option_parser *parser, const struct option_row *ro
         reset_join(parser, false);
         return set_file(row, text, member, problem);
     case KIND_STEP:
-        return set_step(text, &config->prepare, problem);
+        return set_step(text, config, problem);
     case KIND_FENCE:
         config->names_fence = true;
         return fence_mode_parse((struct span){text, strlen(text)}, &config->fence) ||
@@ -715,26 +718,7 @@ char *config_handover(const struct config *config)
 
 /* Checks of the options as a whole */
 
-/* The steps of a join get their invitation from standard input, and ignore one in the daemon's
- * options. */
-static bool check_step(struct config *config, const struct problem *problem)
-{
-    if (config->restore[0] || config->recover)
-        return complain(problem, "'lockfs init' and 'lockfs join' cannot be used while lockfsd has "
-                                 "the option --restore or --recover");
-    if (config->prepare == CONFIG_STEP_INIT && config->invitation.number)
-        return complain(problem, "this machine is configured to join a cluster; to start one "
-                                 "instead, remove the join token from the options of lockfsd");
-    if (config->prepare == CONFIG_STEP_INIT && config->no_mount)
-        return complain(
-            problem, "a node with the option no-mount cannot start a cluster; use 'lockfs join'");
-    config->joins = config->prepare != CONFIG_STEP_INIT;
-    config->invitation.number = 0;
-    config->join_file[0] = '\0';
-    return true;
-}
-
-static bool check_combination(struct config *config, const struct problem *problem)
+static bool check_combination(const struct config *config, const struct problem *problem)
 {
     const bool restores = config->restore[0] || config->recover;
 
@@ -743,12 +727,10 @@ static bool check_combination(struct config *config, const struct problem *probl
                         config->no_mount ? "no-mount" : "unguarded");
     if (config->restore[0] && config->recover)
         return complain(problem, "--restore and --recover cannot be combined");
-    if (config->joins && restores)
+    if (config->joins && restores && !config->prepare)
         return complain(
             problem,
             "--restore and --recover start a new cluster, so they cannot be combined with --join");
-    if (config->prepare && config->prepare != CONFIG_STEP_SHOW && !check_step(config, problem))
-        return false;
     if ((config->others_stopped || config->ignores_clock) && !restores)
         return complain(problem, "--others-stopped and --ignore-clock need --restore or --recover");
     return true;
@@ -962,7 +944,8 @@ bool config_merge(const struct config *config, struct cluster *known, char *mess
                                                     : known->members_count == 1))
         return complain(&problem,
                         "--join: this data directory belongs to another cluster, and is left as it "
-                        "is. If its locks are no longer needed, move it away and try again");
+                        "is. To switch to the cluster of the join token, run 'lockfs join "
+                        "--force', or move the directory away");
     if (!check_unchanged(config, known, &problem))
         return false;
     if (given->address[0] || (given->listen[0] && strcmp(given->listen, known->listen) != 0))

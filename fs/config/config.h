@@ -28,15 +28,20 @@ enum config_named {
     CONFIG_NAMED_MAX_DRIFT = 8,
 };
 
-/* The steps of `lockfs init` and `lockfs join`. */
+/* The steps of `lockfs init`, `join`, `restore` and `recover`. */
 enum config_step {
     CONFIG_STEP_NONE,
-    CONFIG_STEP_INIT,  /* begin a cluster, or cancel an earlier LEAVE */
+    CONFIG_STEP_INIT,  /* begin a cluster, or cancel an earlier LEAVE or MARK */
     CONFIG_STEP_LEAVE, /* grant nothing from the next start on, until INIT or JOIN has succeeded */
     CONFIG_STEP_JOIN,
     CONFIG_STEP_SHOW,  /* print the mount point, and the invitation if there is one */
     CONFIG_STEP_CHECK, /* has JOIN succeeded? EXIT_REMOVED: yes, but the key is void */
-    CONFIG_STEP_TRY,   /* JOIN for a daemon that waits: it gives up if no member answers */
+    /* Check that the data can be replaced, print what would be lost, and change nothing. With
+     * neither --restore nor --recover, they would be replaced by a JOIN. */
+    CONFIG_STEP_PLAN,
+    CONFIG_STEP_MARK,    /* from the next start on, wait until the data have been replaced */
+    CONFIG_STEP_REPLACE, /* carry out --restore or --recover */
+    CONFIG_STEP_TRY,     /* JOIN for a daemon that waits: it gives up if no member answers */
 };
 
 /* The options that correspond to the fields of struct cluster with the same names. */

@@ -1,6 +1,7 @@
 /* Opens and locks the data directory at a start. */
 #include <errno.h>
 
+#include "fs/base/no_cluster.h"
 #include "fs/os/report.h"
 #include "loop_internal.h"
 
@@ -26,7 +27,7 @@ int loop__try_data(struct daemon *daemon)
 int loop__note_data(struct daemon *daemon, int error)
 {
     if (error)
-        report_answer("%s", daemon->message);
+        report_answer("%s%s", daemon->message, error == -EBADMSG ? ". " DAMAGE_ADVICE : "");
     else if (daemon->config->prepare)
         data_dir_erase_pid(&daemon->data_dir);
     daemon->data_dir_is_open = !error;

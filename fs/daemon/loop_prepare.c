@@ -6,14 +6,9 @@
 #include <unistd.h>
 
 #include "fs/os/report.h"
+#include "fs/store/cluster_file.h"
 #include "loop.h"
 #include "loop_internal.h"
-
-static int prepare_init(struct daemon *daemon)
-{
-    const int error = loop__lock_data(daemon);
-    return error ? error : loop__start_membership(daemon, MEMBERSHIP_BEGIN);
-}
 
 /* Opens the data directory without its lock, which a running daemon may have. Returns 0 or a
  * negative errno. */
@@ -22,9 +17,54 @@ static int peek_at_data(struct daemon *daemon)
     const int directory = open(daemon->config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0)
         return -errno;
-    daemon->data_dir = (struct data_dir){
-        .directory = directory, .lock_file = -1, .is_invited = data_dir_is_invited(directory)};
+    daemon->data_dir = (struct data_dir){.directory = directory,
+                                         .lock_file = -1,
+                                         .is_invited = data_dir_is_invited(directory),
+                                         .is_replacing = data_dir_is_replacing(directory)};
     return 0;
+}
+
+/* Whether a replacement of the data has begun, and the previous cluster is still intact. */
+static bool can_return(const struct data_dir *data_dir)
+{
+    static struct cluster previous;
+
+    return data_dir->is_replacing && cluster_load(data_dir->directory, &previous) == 0 &&
+           !previous.removed;
+}
+
+static const char *why_no_init(const struct config *config)
+{
+    if (config->invitation.number)
+        return "this machine is configured to join a cluster; to start one instead, remove the "
+               "join token from the options of lockfsd";
+    return config->no_mount
+               ? "a node with the option no-mount cannot start a cluster; use 'lockfs join'"
+               : NULL;
+}
+
+static enum exit_code prepare_init(struct daemon *daemon)
+{
+    struct data_dir *data_dir = &daemon->data_dir;
+    bool returns = false;
+
+    if (peek_at_data(daemon) == 0) {
+        returns = can_return(data_dir);
+        data_dir_close(data_dir);
+    }
+    if (!returns && why_no_init(daemon->config)) {
+        report_answer("%s", why_no_init(daemon->config));
+        return EXIT_UNAVAILABLE;
+    }
+    if (loop__lock_data(daemon) != 0 ||
+        (!returns && loop__start_membership(daemon, MEMBERSHIP_BEGIN) != 0))
+        return EXIT_UNAVAILABLE;
+    int error = data_dir_set_invited(data_dir->directory, false);
+    if (!error)
+        error = data_dir_end_replacing(data_dir);
+    if (error)
+        report_answer("%s: %s", daemon->config->data, strerror(-error));
+    return error ? EXIT_UNAVAILABLE : returns ? EXIT_CLUSTER_KEPT : EXIT_DONE;
 }
 
 static int prepare_leave(struct daemon *daemon)
@@ -46,7 +86,8 @@ static int prepare_leave(struct daemon *daemon)
         return error;
     error = data_dir_begin_join(&daemon->data_dir, data, daemon->message, sizeof daemon->message);
     if (error)
-        report_answer("%s", daemon->message);
+        report_answer("%s%s", daemon->message,
+                      error == -EBADMSG ? "; run 'lockfs join --force'" : "");
     return error;
 }
 
@@ -83,6 +124,10 @@ static int prepare_join(struct daemon *daemon)
     }
     if (loop__note_data(daemon, error) != 0)
         return error;
+    if (daemon->data_dir.is_replacing && only_tries)
+        return -EHOSTUNREACH;
+    if (daemon->data_dir.is_replacing)
+        fencing_end_old_cluster(daemon->config, daemon->data_dir.directory);
     return loop__start_membership(daemon, only_tries ? MEMBERSHIP_TRY_JOIN : MEMBERSHIP_JOIN);
 }
 
@@ -96,8 +141,8 @@ enum exit_code loop_prepare(const struct config *config)
     if (config->prepare == CONFIG_STEP_CHECK)
         return prepare_check(daemon);
     if (config->prepare == CONFIG_STEP_INIT)
-        error = prepare_init(daemon);
-    else if (config->prepare == CONFIG_STEP_LEAVE)
+        return prepare_init(daemon);
+    if (config->prepare == CONFIG_STEP_LEAVE)
         error = prepare_leave(daemon);
     else
         error = prepare_join(daemon);

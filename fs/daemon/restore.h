@@ -9,4 +9,9 @@
  * stderr, and --recover reads its confirmation from stdin. False if the daemon must not start. */
 bool restore_prepare(const struct config *config);
 
+/* Runs CONFIG_STEP_PLAN, CONFIG_STEP_MARK or CONFIG_STEP_REPLACE for `lockfs restore`, `recover` or
+ * `join --force`. Each of them can be killed at any point and repeated. A plan goes to stdout, and
+ * ends with EXIT_CLUSTER_KEPT if this node has just been recovered. */
+enum exit_code restore_run_step(const struct config *config);
+
 #endif

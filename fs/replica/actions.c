@@ -3,6 +3,7 @@
  */
 #include <assert.h>
 
+#include "fs/base/no_cluster.h"
 #include "replica_internal.h"
 
 static void send_message(struct replica *replica, const struct raft_action *action)
@@ -110,8 +111,7 @@ static void on_role(struct replica *replica, enum raft_role role)
         step_fail(replica->step,
                   "the voters have lost entries that this node has applied: a disk was rolled "
                   "back, or is faulty. If "
-                  "this node fails like this at its next start, empty its data directory and use "
-                  "'lockfs member replace'");
+                  "this node fails like this at its next start, stop it, " REJOIN_ADVICE);
     if (role == RAFT_FAILED)
         step_fail(replica->step, "a write to the log failed");
 }

@@ -33,6 +33,9 @@ enum {
     FIRST_CLUSTER_BYTES = 16384, /* more than all the files of a join need */
 };
 
+#define ABANDONED "abandoned-"
+#define LEFT      "left-"
+
 /* The directory that is being opened, and the buffer for an error message. */
 struct opening {
     const char *path;
@@ -75,6 +78,28 @@ static int check_format(const struct opening *opening)
     return refuse(opening, -EPROTO, "cannot be used: " FORMAT_TOO_OLD);
 }
 
+/* Refuses a directory that this daemon must not write to. With `is_replaced`, it accepts the data
+ * of a node whose identity is missing. */
+static int check_usable(struct opening *opening, bool is_replaced)
+{
+    int error = check_directory(opening);
+    if (!error)
+        error = check_format(opening);
+    if (error || has_file(opening->directory, "identity") ||
+        data_dir_is_replacing(opening->directory))
+        return error;
+    error = check_is_new(opening, "identity");
+    return error == -EBADMSG && is_replaced ? 0 : error;
+}
+
+static void read_facts(const char *path, struct data_dir *data_dir)
+{
+    data_dir->has_log = has_log(path);
+    data_dir->is_invited = data_dir_is_invited(data_dir->directory);
+    data_dir->is_replacing = data_dir_is_replacing(data_dir->directory);
+    check_is_original(data_dir);
+}
+
 static int open_with(const char *path, int inherited, const char *why_not_new, char *message,
                      size_t size, struct data_dir *ret_data_dir)
 {
@@ -86,17 +111,16 @@ static int open_with(const char *path, int inherited, const char *why_not_new, c
     if (!error)
         error = make_directory(&opening);
     if (!error)
-        error = check_directory(&opening);
-    if (!error)
-        error = check_format(&opening);
-    if (!error && !has_file(opening.directory, "identity"))
-        error = check_is_new(&opening, "identity"); /* before anything is written */
+        error = check_usable(&opening, false);
     if (!error)
         error = lock_directory(&opening, &data_dir.lock_file);
     if (!error && inherited < 0)
         error = discard_unserved(&opening);
     if (!error)
         error = read_identity(&opening, &data_dir.identity);
+    if ((error == -ENOENT || error == -EBADMSG) && data_dir.lock_file >= 0 && !why_not_new &&
+        data_dir_is_replacing(opening.directory))
+        error = make_identity(&opening, &data_dir.identity);
     data_dir.made = error == -ENOENT && data_dir.lock_file >= 0;
     if (data_dir.made && why_not_new) {
         refuse(&opening, error, "is new: %s", why_not_new);
@@ -111,10 +135,8 @@ static int open_with(const char *path, int inherited, const char *why_not_new, c
         data_dir_close(&data_dir);
         return error;
     }
-    data_dir.has_log = has_log(opening.path);
-    data_dir.is_invited = data_dir_is_invited(data_dir.directory);
     identify_lock(&data_dir);
-    check_is_original(&data_dir);
+    read_facts(path, &data_dir);
     *ret_data_dir = data_dir;
     return 0;
 }
@@ -130,6 +152,23 @@ int data_dir_inherit(const char *path, int lock_file, char *message, size_t size
 {
     return open_with(path, lock_file, "the data of the previous worker is gone", message, size,
                      ret_data_dir);
+}
+
+int data_dir_peek(const char *path, char *message, size_t size, struct data_dir *ret_data_dir)
+{
+    struct opening opening = {.path = path, .inherited = -1, .message = message, .size = size};
+    const int error = check_usable(&opening, true);
+
+    *ret_data_dir = (struct data_dir){.directory = opening.directory, .lock_file = -1};
+    if (error) {
+        data_dir_close(ret_data_dir);
+        return error == -ENOENT ? 0 : error;
+    }
+    read_identity(&opening, &ret_data_dir->identity);
+    read_facts(path, ret_data_dir);
+    ret_data_dir->is_in_use = flock(opening.directory, LOCK_SH | LOCK_NB) < 0;
+    flock(opening.directory, LOCK_UN);
+    return 0;
 }
 
 void data_dir_erase_pid(const struct data_dir *data_dir)
@@ -389,6 +428,13 @@ static bool is_of_member(const char *name)
     return is_of_log(name) || is_one_of(name, names);
 }
 
+/* Whether a name belongs to the replacement of a cluster, and not to the cluster itself. */
+static bool outlasts_cluster(const char *name)
+{
+    return strcmp(name, "replacing") == 0 || strncmp(name, LEFT, strlen(LEFT)) == 0 ||
+           strncmp(name, ABANDONED, strlen(ABANDONED)) == 0;
+}
+
 /* A log without an identity is not a new node: something was deleted. And a directory with other
  * files in it is somebody else's: a mistake on the command line. */
 static int check_is_new(const struct opening *opening, const char *missing)
@@ -406,7 +452,7 @@ static int check_is_new(const struct opening *opening, const char *missing)
     while ((entry = readdir(directory)) != NULL) {
         if (is_of_member(entry->d_name))
             rest = true;
-        else if (!is_one_of(entry->d_name, expected))
+        else if (!is_one_of(entry->d_name, expected) && !outlasts_cluster(entry->d_name))
             snprintf(foreign, sizeof foreign, "%s", entry->d_name);
     }
     closedir(directory);
@@ -459,30 +505,47 @@ static int delete_files(int directory, const char *path, bool (*is_chosen)(const
     return error || fsync(directory) == 0 ? error : -errno;
 }
 
-/* Moves the files into a folder that is named after `identity`. */
+/* Moves a file into the folder of `identity`. `folder` is that folder, or -1 if it is not open yet.
+ * It gets a copy of the identity, which makes it a complete data directory. */
+static int move_aside(int directory, uint64_t identity, const char *name, int *folder)
+{
+    if (*folder < 0) {
+        char path[32];
+        snprintf(path, sizeof path, ABANDONED "%016" PRIx64, identity);
+        if ((mkdirat(directory, path, 0700) < 0 && errno != EEXIST) ||
+            (*folder = openat(directory, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)) < 0)
+            return -errno;
+        const int error = store_identity(*folder, identity);
+        if (error)
+            return error;
+    }
+    return renameat(directory, name, *folder, name) == 0 ? 0 : -errno;
+}
+
+/* Moves the files of the node that had `identity` into a folder. The file `cluster` goes first, so
+ * that no daemon can serve from the part that an interruption leaves behind. */
 static int set_aside(const struct opening *opening, uint64_t identity, const char *keep)
 {
-    static const char prefix[] = "abandoned-";
     const char *const stay[] = {".",          "..",   "lock", "identity", "original",
                                 "lost+found", "tags", keep,   NULL};
-    char folder[32];
-    char moved[sizeof folder + NAME_MAX + 1];
     const struct dirent *entry;
-    int error = 0;
+    int folder = -1;
 
-    DIR *directory = opendir(opening->path);
-    if (!directory)
+    DIR *listing = opendir(opening->path);
+    if (!listing)
         return -errno;
-    snprintf(folder, sizeof folder, "%s%016" PRIx64, prefix, identity);
-    while (!error && (entry = readdir(directory)) != NULL) {
-        if (is_one_of(entry->d_name, stay) || strncmp(entry->d_name, prefix, strlen(prefix)) == 0)
-            continue;
-        snprintf(moved, sizeof moved, "%s/%s", folder, entry->d_name);
-        if ((mkdirat(opening->directory, folder, 0700) < 0 && errno != EEXIST) ||
-            renameat(opening->directory, entry->d_name, opening->directory, moved) < 0)
-            error = -errno;
-    }
-    closedir(directory);
+    int error = has_file(opening->directory, "cluster")
+                    ? move_aside(opening->directory, identity, "cluster", &folder)
+                    : 0;
+    rewinddir(listing);
+    while (!error && (entry = readdir(listing)) != NULL)
+        if (!is_one_of(entry->d_name, stay) && !outlasts_cluster(entry->d_name))
+            error = move_aside(opening->directory, identity, entry->d_name, &folder);
+    closedir(listing);
+    if (folder >= 0 && !error && fsync(folder) < 0)
+        error = -errno;
+    if (folder >= 0)
+        close(folder);
     return error;
 }
 
@@ -565,7 +628,7 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
     /* An earlier attempt may have done this. */
     unlinkat(data_dir->directory, "cluster.new", 0);
     int error = check_is_new(&opening, "cluster");
-    if (error && !data_dir->is_invited)
+    if (error && !data_dir->is_invited && !data_dir->is_replacing)
         return error;
     data_dir->has_old_data = error != 0;
     error = data_dir_set_invited(data_dir->directory, true);
@@ -590,7 +653,7 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
         return error;
     if (data_dir->has_old_data) {
         error = data_dir->discards_old_data ? delete_files(data_dir->directory, path, is_of_member)
-                                            : set_aside(&opening, data_dir->identity, "invited");
+                                            : set_aside(&opening, former, "invited");
         if (error)
             return error;
         data_dir->has_old_data = data_dir->has_log = false;
@@ -600,7 +663,7 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
         return error;
     data_dir->is_copy = data_dir->is_of_other_machine = data_dir->is_rolled_back = false;
     data_dir_store_original(data_dir);
-    return 0;
+    return data_dir->is_replacing ? data_dir_end_replacing(data_dir) : 0;
 }
 
 static int set_mark(int directory, const char *name, bool is_set)
@@ -656,6 +719,49 @@ bool data_dir_is_invited(int directory)
 int data_dir_set_invited(int directory, bool is_invited)
 {
     return set_mark(directory, "invited", is_invited);
+}
+
+int data_dir_begin_replacing(const char *path, char *message, size_t size)
+{
+    struct opening opening = {.path = path, .directory = -1, .message = message, .size = size};
+
+    int error = check_place(&opening);
+    if (!error)
+        error = make_directory(&opening);
+    if (!error)
+        error = check_usable(&opening, true);
+    if (!error)
+        error = cannot_be(&opening, "written", set_mark(opening.directory, "replacing", true));
+    if (opening.directory >= 0)
+        close(opening.directory);
+    return error;
+}
+
+bool data_dir_is_replacing(int directory)
+{
+    return has_file(directory, "replacing");
+}
+
+int data_dir_end_replacing(struct data_dir *data_dir)
+{
+    data_dir->is_replacing = false;
+    return set_mark(data_dir->directory, "replacing", false);
+}
+
+int data_dir_note_left(int directory, uint64_t cluster)
+{
+    char name[32];
+
+    snprintf(name, sizeof name, LEFT "%016" PRIx64, cluster);
+    return has_file(directory, name) ? 0 : set_mark(directory, name, true);
+}
+
+bool data_dir_has_left(int directory, uint64_t cluster)
+{
+    char name[32];
+
+    snprintf(name, sizeof name, LEFT "%016" PRIx64, cluster);
+    return has_file(directory, name);
 }
 
 static bool has_log(const char *path)
@@ -758,11 +864,13 @@ static void check_is_original(struct data_dir *data_dir)
 {
     char expected[BIRTH_BYTES];
     char found[BIRTH_BYTES] = "";
+    const bool may_write = data_dir->lock_file >= 0;
     const int file =
         data_dir->made ? -1
                        : openat(data_dir->directory, "original", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (file < 0) {
-        data_dir_store_original(data_dir);
+        if (may_write)
+            data_dir_store_original(data_dir);
         return;
     }
     const size_t len = describe_birth(data_dir, expected, sizeof expected);
@@ -774,7 +882,7 @@ static void check_is_original(struct data_dir *data_dir)
     data_dir->is_copy =
         !was_read || strncmp(found, expected, len) != 0 || data_dir->is_of_other_machine;
     data_dir->is_rolled_back = strcmp(found, rolled_back) == 0;
-    if (!data_dir->is_copy && !machine && id_lasts)
+    if (may_write && !data_dir->is_copy && !machine && id_lasts)
         data_dir_store_original(data_dir);
     close(file);
 }

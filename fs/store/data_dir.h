@@ -10,6 +10,11 @@
  *     tags      see base/machine_tags.h
  *     invited   a join has begun and not succeeded, so it begins no cluster, and does not go on
  *               with one of this node alone
+ *     replacing `lockfs restore`, `recover` or `join --force` was confirmed and has not finished.
+ *               A daemon that starts does not use the data, and waits for that command
+ *     left-...  the cluster with this number was left by such a command, so a join token for it in
+ *               the options is ignored
+ *     abandoned-...   a folder with the data of an earlier cluster; nothing reads it
  *     unserved  a cluster has begun here and has not served yet, so its data may be deleted
  *     cluster   see membership/cluster.h
  *     holders   see fencer/fence_file.h
@@ -33,6 +38,8 @@ struct data_dir {
     bool made;         /* created by this start, so tokens begin at 1 */
     bool has_log;
     bool is_invited;          /* the file `invited` is there */
+    bool is_replacing;        /* the file `replacing` is there */
+    bool is_in_use;           /* only after data_dir_peek(): another process has locked it */
     bool has_old_data;        /* a join that succeeds must move them away */
     bool discards_old_data;   /* set by the caller: delete lockfs's old files instead */
     bool is_of_other_machine; /* then it also counts as a copy */
@@ -50,6 +57,21 @@ struct data_dir {
  * `why_not_new` is NULL, a new directory is refused with -ENOENT and that reason. */
 int data_dir_open(const char *path, const char *why_not_new, char *message, size_t size,
                   struct data_dir *ret_data_dir);
+
+/* Like data_dir_open(), but locks and changes nothing. A directory that is missing, or whose
+ * identity is damaged, is no error: `identity` is then 0, and `directory` may be -1. */
+int data_dir_peek(const char *path, char *message, size_t size, struct data_dir *ret_data_dir);
+
+/* Makes the file `replacing`, and the directory if it is missing. It needs no lock. Returns 0, or a
+ * negative errno with a sentence in `message`. */
+int data_dir_begin_replacing(const char *path, char *message, size_t size);
+bool data_dir_is_replacing(int directory);
+/* Returns 0 or a negative errno. */
+int data_dir_end_replacing(struct data_dir *data_dir);
+
+/* The files `left-...`. These two need no lock. The first returns 0 or a negative errno. */
+int data_dir_note_left(int directory, uint64_t cluster);
+bool data_dir_has_left(int directory, uint64_t cluster);
 
 /* Moves all files but the one named `keep` into a new folder "abandoned-...", and draws a new
  * identity. Returns 0, or a negative errno with a sentence in `message`. */

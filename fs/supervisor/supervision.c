@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -139,6 +140,20 @@ void supervision_keep(struct supervision *supervision, enum kept_file which, int
     supervision->files[which] = file;
     if (file >= 0)
         service_store(store_names[which], file);
+}
+
+void supervision_end(struct supervision *supervision)
+{
+    sigset_t none;
+
+    if (supervision->fencer.table)
+        supervision->fencer.table->supervisor = (struct process_id){0};
+    for (int i = 0; i < KEPT_COUNT; i++)
+        supervision_keep(supervision, (enum kept_file)i, -1);
+    unsetenv("LISTEN_PID"); /* the descriptors that systemd has passed are closed now */
+    signal(SIGUSR2, SIG_IGN);
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
 /* A server has threads, so its child makes system calls only. Returns a negative errno. */

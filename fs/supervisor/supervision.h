@@ -111,10 +111,16 @@ struct supervision {
     struct fencer_watch fencer;
     char **argv;
     char *invitation; /* for the environment of the next supervisor: see config_handover() */
+    bool
+        worker_has_quit; /* the last worker has stopped although the supervisor did not ask it to */
 };
 
 /* Takes what was handed to this process, if anything. Returns 0 or a negative errno. */
 int supervision_inherit(char **argv, struct supervision *ret_supervision);
+
+/* After supervisor_run(): drops all that is kept, so that this process can execute a daemon that
+ * starts from the beginning. */
+void supervision_end(struct supervision *supervision);
 
 /* Makes the record if none was inherited, and notes this start in it. 0 or a negative errno. */
 int supervision_begin(struct supervision *supervision, const struct config *config);

@@ -258,6 +258,9 @@ static void on_server_ended(struct supervisor *self)
     else if (!self->config->no_mount || end == END_STARTS_OVER)
         let_go(self);
 
+    /* The exit status is unknown, and reads as 0, if the worker was not a child of this process. */
+    self->supervision->worker_has_quit =
+        end == END_FINAL && self->ready_ms && !self->stops && status.si_status == EXIT_DONE;
     if (end == END_FINAL && has_exited)
         finish(self, (enum exit_code)status.si_status);
     else if (end == END_FINAL || (self->stops && !keeps_mount(self)))

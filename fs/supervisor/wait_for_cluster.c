@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
@@ -55,14 +56,67 @@ enum waiting_outcome { WAITS, STARTS_ANEW, STOPPED, UNMOUNTED };
 
 static char message[PATH_MAX + 512];
 
-static bool has_begun_join(const struct config *config)
+/* This is in the environment of a daemon that a command has made wait, so that it lasts when the
+ * daemon executes itself. */
+#define REQUESTED_VARIABLE "LOCKFSD_WAIT_REQUESTED"
+
+static bool has_mark(const struct config *config, bool (*is_marked)(int directory))
 {
     const int directory = open(config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0)
         return false;
-    const bool is_invited = data_dir_is_invited(directory);
+    const bool has_it = is_marked(directory);
     close(directory);
-    return is_invited;
+    return has_it;
+}
+
+static bool has_begun_join(const struct config *config)
+{
+    return has_mark(config, data_dir_is_invited);
+}
+
+static bool is_replacing(const struct config *config)
+{
+    return has_mark(config, data_dir_is_replacing);
+}
+
+/* A join token from standard input or from a file may be gone at a later start. The options then
+ * name the cluster 0. */
+static void drop_old_invitation(struct config *config)
+{
+    static struct cluster present;
+    const uint64_t named = config->invitation.cluster;
+    const int directory = open(config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    if (directory < 0)
+        return;
+    if (data_dir_is_replacing(directory)) {
+        data_dir_note_left(directory, named);
+        data_dir_note_left(directory, 0);
+    } else if (data_dir_has_left(directory, named) && cluster_load(directory, &present) == 0 &&
+               present.number != named) {
+        config->joins = false;
+        config->invitation.number = 0;
+    }
+    close(directory);
+}
+
+void waiting_adapt_options(struct config *config)
+{
+    if (config->joins)
+        drop_old_invitation(config);
+    if (config->prepare || !(getenv(REQUESTED_VARIABLE) || is_replacing(config)))
+        return;
+    setenv(REQUESTED_VARIABLE, "1", 0);
+    config->waits_for_cluster = true;
+    config->restore[0] = '\0';
+    config->recover = config->others_stopped = config->ignores_clock = false;
+}
+
+bool waiting_take_request(const struct config *config)
+{
+    return (is_replacing(config) || has_begun_join(config)) &&
+           setenv(REQUESTED_VARIABLE, "1", 0) == 0;
 }
 
 bool waiting_is_needed(const struct config *config)
@@ -72,6 +126,8 @@ bool waiting_is_needed(const struct config *config)
     const bool has_invitation = config->invitation.number != 0;
     if (!config->waits_for_cluster)
         return false;
+    if (is_replacing(config))
+        return true;
     const int directory = open(config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const int error = directory < 0 ? -errno : cluster_load(directory, &cluster);
     const bool is_invited = directory >= 0 && data_dir_is_invited(directory);
@@ -93,8 +149,11 @@ static const struct config *read_options(char *argv[])
 
     while (argv[argc])
         argc++;
-    return config_parse(argc, argv, &config, message, sizeof message) == CONFIG_RUN ? &config
-                                                                                    : NULL;
+    if (config_parse(argc, argv, &config, message, sizeof message) != CONFIG_RUN)
+        return NULL;
+    if (config.joins)
+        drop_old_invitation(&config);
+    return &config;
 }
 
 /* Whether the options have another invitation now, or `no-mount` has come or gone. */
@@ -137,7 +196,7 @@ static enum waiting_outcome look_for_cluster(const struct config *config, char *
         if (has_new_options(config, argv))
             return STARTS_ANEW;
     }
-    if (config->invitation.number && clock_ms() >= attempt.due_ms) {
+    if (config->invitation.number && clock_ms() >= attempt.due_ms && !is_replacing(config)) {
         attempt.config = *config;
         attempt.config.prepare = CONFIG_STEP_TRY;
         attempt.state = ATTEMPT_RUNS;
@@ -168,6 +227,8 @@ static enum waiting_outcome on_signal(int signals, const struct config *config, 
 
 static const char *join_status(const struct config *config)
 {
+    if (is_replacing(config))
+        return JOIN_REPLACING;
     if (config->invitation.number)
         return attempt.was_refused ? JOIN_REFUSED : JOIN_TRYING;
     return has_begun_join(config) ? JOIN_UNFINISHED : NULL;
@@ -231,13 +292,15 @@ static enum waiting_outcome refuse_locks(struct fuse_session *mount, int signals
                                          const struct config *config, char *argv[],
                                          void (*ready)(void *context))
 {
-    const bool joins = config->invitation.number != 0;
+    const bool replaces = is_replacing(config);
+    const bool joins = config->invitation.number && !replaces;
     const uint64_t ready_ms = clock_ms() + (joins && config->foreground ? READY_MS : 0);
     enum waiting_outcome outcome = WAITS;
 
     /* `lockfs join` shows this line, and its user must not be advised to begin a cluster. */
     report_warning("%s: %s", mount ? config->mount_point : config->data,
-                   joins ? "no locks are granted until the cluster has admitted this machine"
+                   joins      ? "no locks are granted until the cluster has admitted this machine"
+                   : replaces ? "no locks are granted while " REPLACING_REASON
                    : has_begun_join(config)
                        ? "no locks are granted until 'lockfs join' has succeeded"
                        : NO_CLUSTER_REASON);
@@ -246,8 +309,9 @@ static enum waiting_outcome refuse_locks(struct fuse_session *mount, int signals
     if (outcome != WAITS)
         return outcome;
     service_notify(
-        joins ? "READY=1\nSTATUS=Not admitted to the cluster yet, so no locks"
-              : "READY=1\nSTATUS=No cluster, so no locks: run 'lockfs init' or 'lockfs join'");
+        joins      ? "READY=1\nSTATUS=Not admitted to the cluster yet, so no locks"
+        : replaces ? "READY=1\nSTATUS=No locks: " REPLACING_REASON
+                   : "READY=1\nSTATUS=No cluster, so no locks: run 'lockfs init' or 'lockfs join'");
     ready(NULL);
     while (outcome == WAITS)
         outcome = turn(mount, signals, config, argv);

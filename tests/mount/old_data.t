@@ -43,7 +43,7 @@ def preinst(data, formats, files, action="upgrade"):
 def installers(data):
     for number in (13, 14):
         result = preinst(data, {DEFAULT: number}, {})
-        t.ok(result.returncode == 1 and "lockfs backup" in result.stderr and "--restore" in result.stderr,
+        t.ok(result.returncode == 1 and "lockfs backup" in result.stderr and "lockfs restore" in result.stderr,
              "data of format %d stop an installation, which prints the steps" % number)
     for what, formats, files in (
             ("without data", {}, {}),

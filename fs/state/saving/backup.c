@@ -833,6 +833,12 @@ void backup_begin_cluster(struct lock_table *table, const struct backup_restorin
     history__record_restore(table, restoring->time_ms, wall_ms);
 }
 
+void backup_note_token(struct lock_table *table, uint64_t token)
+{
+    if (token > table->token)
+        table->token = token;
+}
+
 void backup_set_fence(struct lock_table *table, enum fence_mode fence)
 {
     table->settings.fence = fence;

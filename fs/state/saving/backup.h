@@ -93,6 +93,8 @@ int64_t backup_earliest_ms(const struct lock_table *table);
  * leader logs its own settings, as in any new cluster. */
 void backup_begin_cluster(struct lock_table *table, const struct backup_restoring *restoring,
                           int64_t wall_ms, bool ignores_clock, uint32_t ttl_max_ms);
+/* Records that `token` was granted after the backup was made. */
+void backup_note_token(struct lock_table *table, uint64_t token);
 /* Overrides the setting `fence`, which the new cluster otherwise keeps. */
 void backup_set_fence(struct lock_table *table, enum fence_mode fence);
 

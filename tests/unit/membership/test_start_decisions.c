@@ -283,7 +283,7 @@ static void test_formats(void)
            "data of a later format ask for a newer version");
     machine->file.format = format_oldest - 1;
     tap_ok(machine_start(machine) == -EPROTO && machine_said(machine, "lockfs backup FILE") &&
-               machine_said(machine, "--restore FILE"),
+               machine_said(machine, "lockfs restore FILE"),
            "data of an earlier format are refused, with the way through a backup");
     site_close(machine->site);
 }

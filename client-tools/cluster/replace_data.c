@@ -1,0 +1,44 @@
+/* See replace_data.h. */
+#include "replace_data.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+#include <unistd.h>
+
+static bool user_agrees(void)
+{
+    char answer[16];
+
+    fputs("Continue? [y/N] ", stderr);
+    if (!fgets(answer, sizeof answer, stdin))
+        answer[0] = '\0';
+    if (!answer[0] || !isatty(STDIN_FILENO))
+        fputc('\n', stderr);
+    answer[strcspn(answer, "\r\n")] = '\0';
+    return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
+}
+
+int replace_data_ask(const struct local_daemon *daemon, const char *invitation, bool is_confirmed)
+{
+    /* A serving daemon has left its working directory, so its data could not be found. */
+    if (daemon->has_relative_paths && daemon->state == DAEMON_SERVES) {
+        print_message("lockfsd was started with a relative path; start it again with absolute "
+                      "paths, and repeat this command");
+        return EXIT_UNAVAILABLE;
+    }
+    const int status = local_daemon_prepare(daemon, "plan", invitation, 0);
+    if (status == EXIT_CLUSTER_KEPT || (status == 0 && (is_confirmed || user_agrees())))
+        return status;
+    print_message("nothing has changed%s",
+                  status == 0 ? "; to go ahead, answer 'y' or pass --yes" : "");
+    return EXIT_UNAVAILABLE;
+}
+
+bool replace_data_begin(struct local_daemon *daemon)
+{
+    if (local_daemon_prepare(daemon, "mark", "", 0) != 0 || !local_daemon_make_wait(daemon))
+        return false;
+    daemon->state = DAEMON_WAITS;
+    return true;
+}

@@ -1,0 +1,159 @@
+#!/usr/bin/python3 -B
+"""`lockfs restore`, `lockfs recover` and `lockfs join --force` replace the data of a running daemon.
+tests/system/operations.t uses them under systemd."""
+
+import glob
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+
+from cluster_test import QUICK, t
+
+LOCKFS = t.BUILD + "/lockfs"
+ports = iter(range(7110, 7200))
+
+
+def new_node(*options):
+    return t.Node(*QUICK, "--op-timeout", "2s", "--listen", "%s:%d" % (t.own_address(), next(ports)), *options)
+
+
+def lockfs(node, *words, answer=""):
+    result = subprocess.run([LOCKFS, *words, "--mount", node.mount], input=answer, text=True, check=False,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=120 * t.SLOW)
+    t.note(result.stdout)
+    return result.returncode, result.stdout
+
+
+def is_refused(node, why, what, *words, answer=""):
+    """The command fails, and leaves the worker and the data directory alone."""
+    before = t.status(node)["pid"]
+    code, said = lockfs(node, *words, answer=answer)
+    t.same((code, why in said, t.status(node)["pid"], os.path.exists(node.data + "/replacing")),
+           (t.EXIT_REFUSED, True, before, False), what)
+    return said
+
+
+def token(node):
+    return int(t.run([LOCKFS, "run", node.path("token.lock"), "printenv", "LOCKFS_TOKEN"]).stdout)
+
+
+def holder(node):
+    """Starts a program that holds a lock until it is killed."""
+    process = subprocess.Popen(["flock", "--no-fork", node.path("held"), "sh", "-c", "echo; exec sleep 600"],
+                               stdout=subprocess.PIPE, start_new_session=True)
+    t.at_end(process.kill)
+    process.stdout.readline()
+    return process
+
+
+def lost_quorum():
+    """Two of three voters die. The voters keep the old cluster's join token in their options."""
+    first = new_node("--fence", "on").start()
+    lost = new_node("--join", first.invite()).start()
+    voter = new_node("--fence", "on", "--join", first.invite()).start()
+    learner = new_node("--name", "learner").start("--join", first.invite("add", "--learner")).restart()
+    t.wait_until(lambda: voter.cat(".lockfs", "members").count(" voter ") == 3)
+    os.mkdir(voter.path("db"))
+    before = token(learner)
+    is_refused(learner, "has a quorum", "a cluster that works is not recovered", "recover", "--yes")
+    held = holder(voter)
+    first.kill()
+    lost.kill()
+    t.wait_until(lambda: t.status(voter).get("leader", "-") == "-")
+
+    for answer in ("", "no\n"):
+        said = is_refused(voter, "--yes", "the answer %r changes nothing" % answer, "recover", answer=answer)
+    t.ok(re.search(r"term \d+ with entry \d+", said) and "Lost: the member learner" in said,
+         "lockfs recover says where the log ends, and what will be lost")
+    is_refused(voter, "running on learner", "--others-stopped is refused while another node is connected",
+               "recover", "--yes", "--others-stopped")
+    t.same(held.poll(), None, "a refused recovery kills no holder")
+    code, said = lockfs(voter, "recover", answer="y\n")
+    t.same((code, "join --force" in said, voter.process.poll()), (0, True, None),
+           "lockfs recover keeps the daemon, and says what to do on the other nodes")
+    t.same((held.wait(30), t.status(voter)["state"]), (-signal.SIGKILL, "quarantined"),
+           "the old holder is killed, and the new cluster is in quarantine")
+    t.run(["sh", "-c", re.search(r"echo .*", said)[0]])
+    t.ok(token(voter) > before and os.path.isdir(voter.path("db")), "the recovered node has its locks, and larger tokens")
+    worker = t.status(voter)["pid"]
+    t.same((lockfs(voter, "recover", "--yes")[0], t.status(voter)["pid"]), (0, worker), "a repeated recovery changes nothing")
+    t.same(t.run([t.LOCKFSD, "--reload", worker]).returncode, 0, "the old join token does not prevent a reload")
+    t.ok(token(voter.restart()) > before, "the old join token does not prevent a start")
+    forced_joins(voter, learner, lost)
+    t.run(["umount", first.mount])
+
+
+def forced_joins(recovered, learner, returned):
+    invitation = recovered.invite("add", "--learner")
+    is_refused(learner, "lockfs join --force", "a plain join recommends --force", "join", invitation)
+    is_refused(learner, "Lost:", "a forced join asks first", "join", "--force", invitation)
+    is_refused(learner, "not a complete", "a malformed join token changes nothing", "join", "--force", "--yes", "nonsense")
+    for which in ("a forced join", "a repeated forced join"):
+        t.same((lockfs(learner, "join", "--force", "--yes", invitation)[0], len(glob.glob(learner.data + "/abandoned-*/cluster"))),
+               (0, 1), which + " succeeds, and leaves one copy of the old data")
+    t.ok(token(recovered) < token(learner.restart()) < token(recovered), "the learner is in the new cluster after a restart")
+
+    expired = recovered.invite("add", "--valid", "1ms")
+    t.same(lockfs(returned.start(), "join", "--force", "--yes", expired)[0], t.EXIT_REFUSED, "an expired join token is refused")
+    t.same(t.status(returned.restart())["join"], "replacing", "the node waits after a failed forced join and a restart")
+    t.same((lockfs(returned, "init")[0], len(returned.cat(".lockfs", "members").splitlines())), (0, 4),
+           "lockfs init returns the node to its old cluster")
+    for name in ("cluster", "identity"):
+        returned.stop()
+        t.put(returned.data + "/" + name, "damaged")
+        t.ok("lockfs join --force" in t.attempt(returned).stderr, "a damaged file '%s' is reported with a way out" % name)
+        t.attempt(returned, "--prepare", "mark")  # as the command does before it starts the service
+        t.same(lockfs(returned.start(), "join", "--force", "--yes", recovered.invite("add", "--learner"))[0], 0,
+               "a forced join replaces a damaged file '%s'" % name)
+        t.ok(token(recovered) < token(returned), "the node grants locks after '%s' was damaged" % name)
+
+
+def restore():
+    old = new_node().start()
+    os.mkdir(old.path("db"))
+    backup = t.base() + "/backup"
+    lockfs(old, "backup", backup)
+    text = t.cat(backup)
+    for wrong, why in ((text[:-22], "truncated"), (text.replace("/db", "/dc"), "damaged"), ("", "truncated")):
+        t.put(backup + ".wrong", wrong, t.PLAIN | os.O_TRUNC)
+        is_refused(old, why, "a %s backup of %d bytes changes nothing" % (why, len(wrong)), "restore", "--yes", backup + ".wrong")
+    before = token(old)
+    is_refused(old, "newer data", "lockfs restore asks first, and mentions newer data", "restore", backup)
+    old.stop()
+
+    node = new_node("--wait-for-cluster")
+    node.is_new = False
+    words = ("restore", "--yes", "--others-stopped", os.path.relpath(backup))
+    t.same(lockfs(node.start(), *words)[0], 0, "a new machine is restored")
+    t.ok(token(node) > before and os.path.isdir(node.path("db")), "the restored node has the locks, and larger tokens")
+    lockfs(node, "recover", "--yes", "--others-stopped", "--ignore-clock")
+    ahead = token(node)
+    is_refused(node, "--ignore-clock", "a restore is refused while the node's own tokens are ahead of the clock", *words)
+    lockfs(node, *words, "--ignore-clock")
+    t.ok(token(node) > ahead, "with --ignore-clock, tokens stay above those of the replaced data")
+
+    node = new_node("--alone", "--restore", backup, "--others-stopped")
+    node.is_new = False
+    t.same((lockfs(node.start(), "recover", "--yes", "--ignore-clock")[0], t.status(node)["state"]), (0, "quarantined"),
+           "--restore and --others-stopped in the daemon's own options do not count for a later recovery")
+
+
+def crashed_daemon():
+    """The daemon is killed with a holder, and the next one never sees the old data."""
+    node = new_node("--fence", "on").start()
+    held = holder(node)
+    t.wait_until(lambda: os.path.exists(node.data + "/holders") and
+                 held.pid.to_bytes(4, sys.byteorder) in pathlib.Path(node.data, "holders").read_bytes())
+    node.kill()
+    t.attempt(node, "--prepare", "mark")
+    t.same(lockfs(node.start(), "recover", "--yes", "--others-stopped")[0], 0, "a node is recovered after a crash")
+    t.same(held.poll(), -signal.SIGKILL, "the holder of the crashed daemon is dead before the new cluster grants its lock")
+
+
+# Numbers near 2^62 are ahead of any clock.
+if os.environ.get("OLD") == "62":
+    os.environ["OLD"] = "33"
+t.main(lambda: t.separately(lost_quorum, restore, crashed_daemon))

@@ -1,0 +1,89 @@
+#!/usr/bin/python3 -B
+"""
+`lockfs restore` and `lockfs recover` are killed before each of their steps in turn, and running them again
+finishes the work. After every second step the daemon is killed too, and with FULL=1 each step is tried both ways.
+"""
+
+import glob
+import itertools
+import os
+import shutil
+import signal
+
+from cluster_test import QUICK, t
+
+LOCKFS = t.BUILD + "/lockfs"
+
+
+def take_token(node):
+    fd = t.flock_file(node.path("job"), t.EXCLUSIVE | t.NONBLOCK)
+    try:
+        return t.token_of(fd)
+    finally:
+        os.close(fd)
+
+
+def prepare():
+    """Returns a stopped node, whose data are saved beside its directory, and a backup."""
+    node = t.Node(*QUICK).start()
+    os.mkdir(node.path("in-backup"))
+    backup = node.data + ".backup"
+    t.run([LOCKFS, "backup", "--mount", node.mount, backup])
+    os.mkdir(node.path("in-log"))
+    node.stop()
+    os.unlink(node.data + "/original")
+    os.rename(node.data, node.data + ".saved")
+    return node, backup
+
+
+def is_killed(argv, step):
+    points = t.base() + "/points"
+    t.put(points, "x" * step, t.PLAIN)
+    environment = dict(os.environ, **t.preload("die_at_step"), LOCKFS_TEST_POINTS=points)
+    return t.run(argv, env=environment, start_new_session=True).returncode == -signal.SIGKILL
+
+
+def each_step(node, words, wanted):
+    argv = [LOCKFS, *words, "--yes", "--others-stopped", "--mount", node.mount]
+    newest = 0
+    for step in itertools.count(1):
+        for kills_daemon in (False, True) if os.environ.get("FULL") else (step % 2,):
+            shutil.rmtree(node.data, ignore_errors=True)
+            shutil.copytree(node.data + ".saved", node.data)
+            tokens = [take_token(node.start())]
+            if not is_killed(argv, step):
+                t.ok(step > 30, "lockfs %s has more than 30 steps: %d" % (words[0], step - 1))
+                return
+            if kills_daemon:
+                node.kill()
+                node.start()
+            t.wait_until(node.is_up)
+            meanwhile = t.outcome(take_token, node)
+            tokens += [meanwhile] if isinstance(meanwhile, int) else []
+            code, said = t.code_and_output(argv)
+            if code != 0:
+                t.note(said)
+            tokens.append(take_token(node))
+            locks = sorted(name for name in os.listdir(node.mount) if name.startswith("in-"))
+            old_files = set(os.listdir(node.data + ".saved")) - {"lock", "tags"}
+            is_kept = any(old_files <= set(os.listdir(path)) for path in glob.glob(node.data + "/abandoned-*"))
+            t.same((code, locks, tokens, tokens[-1] > newest, is_kept), (0, wanted, sorted(set(tokens)), True, True),
+                   "lockfs %s, killed at step %d%s: a second run finishes it, tokens grow, and the old data are kept"
+                   % (words[0], step, " with the daemon" if kills_daemon else ""))
+            newest = tokens[-1]
+            node.stop()
+
+
+def restore():
+    node, backup = prepare()
+    each_step(node, ["restore", backup], ["in-backup"])
+
+
+def recover():
+    each_step(prepare()[0], ["recover"], ["in-backup", "in-log"])
+
+
+# Numbers near 2^62 are ahead of any clock.
+if os.environ.get("OLD") == "62":
+    os.environ["OLD"] = "33"
+t.main(lambda: t.separately(restore, recover))
