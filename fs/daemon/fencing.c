@@ -455,6 +455,19 @@ void fencing_end_mount(struct fencing *self, enum fence_cause cause)
         end_mount(&self->watch, cause);
 }
 
+/* `lockfs run` needs a moment to end a command that is not fenced. Other programs that were
+ * promised a lease may never exit, so the wait is limited. */
+static void await_promised_holders(const struct fence_table *table)
+{
+    const uint64_t end_ms = clock_ms() + DEFAULT_TTL_MS;
+    struct lease_promise promise;
+
+    for (uint32_t row = 1; row < table->promises_end; row++)
+        while (fence_table_get_promise(table, row, &promise) && may_be_counted_on(&promise) &&
+               clock_ms() < end_ms)
+            uv_sleep(LIMIT_FENCER_TICK_MS);
+}
+
 void fencing_end_old_cluster(const struct config *config, int directory)
 {
     struct fencing self = {.directory = directory};
@@ -468,6 +481,7 @@ void fencing_end_old_cluster(const struct config *config, int directory)
     fence_file_load(directory, self.watch.table);
     name_table(self.watch.table);
     end_mount(&self.watch, FENCE_LOCK_LOST);
+    await_promised_holders(self.watch.table);
     close(self.watch.file);
 }
 

@@ -153,7 +153,20 @@ def crashed_daemon():
     t.same(held.poll(), -signal.SIGKILL, "the holder of the crashed daemon is dead before the new cluster grants its lock")
 
 
+def unfenced_run():
+    node = new_node().start()
+    run = subprocess.Popen([LOCKFS, "run", node.path("job"), "sh", "-c", "trap '' TERM; echo $$; exec sleep 600"],
+                           stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    command = int(run.stdout.readline())
+    t.attempt(node, "--prepare", "mark")
+    node.kill()
+    t.attempt(node, "--prepare", "replace", "--recover", "--others-stopped")
+    t.ok(not os.path.exists("/proc/%d" % command), "a recovery waits until lockfs run has ended a command that is not fenced")
+    run.wait()
+    node.start()
+
+
 # Numbers near 2^62 are ahead of any clock.
 if os.environ.get("OLD") == "62":
     os.environ["OLD"] = "33"
-t.main(lambda: t.separately(lost_quorum, restore, crashed_daemon))
+t.main(lambda: t.separately(lost_quorum, restore, crashed_daemon, unfenced_run))
