@@ -35,8 +35,13 @@ static pid_t find_worker(const struct local_daemon *daemon)
     char path[PATH_MAX + 32];
     char text[64];
 
+    /* The PID in a file that is not locked may belong to any process by now. */
     snprintf(path, sizeof path, "%s/lock", daemon->data);
-    if (read_file(path, text, sizeof text) <= 0)
+    const int file = open(path, O_RDONLY | O_CLOEXEC);
+    const bool is_locked = file >= 0 && flock(file, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+    if (file >= 0)
+        close(file);
+    if (!is_locked || read_file(path, text, sizeof text) <= 0)
         return 0;
     const long pid = strtol(text, NULL, 10);
     snprintf(path, sizeof path, "/proc/%ld/comm", pid);
@@ -57,14 +62,17 @@ static void read_line(FILE *lines, char ret_line[PATH_MAX])
         ret_line[strcspn(ret_line, "\n")] = '\0';
 }
 
-void local_daemon_configured(const char *config, struct configured *ret_configured)
+/* Lets lockfsd say what these options mean. NULL ends them. */
+static void read_options(const char *const *options, struct configured *ret_configured)
 {
-    const char *const argv[] = {daemon_program(), "--prepare=show", "--config", config, NULL};
+    const char *argv[2 + DAEMON_ARGUMENTS_MAX] = {daemon_program(), "--prepare=show"};
     char *const *arguments;
     posix_spawn_file_actions_t actions;
     int ends[2];
     pid_t child = 0;
 
+    for (size_t i = 0; options[i]; i++)
+        argv[2 + i] = options[i];
     *ret_configured = (struct configured){.mount = DEFAULT_MOUNT};
     if (pipe2(ends, O_CLOEXEC) < 0)
         return;
@@ -84,6 +92,29 @@ void local_daemon_configured(const char *config, struct configured *ret_configur
     }
     if (runs)
         waitpid(child, NULL, 0);
+}
+
+void local_daemon_configured(const char *config, struct configured *ret_configured)
+{
+    read_options((const char *[]){"--config", config, NULL}, ret_configured);
+}
+
+bool local_daemon_check_data(struct local_daemon *daemon)
+{
+    static struct configured configured;
+    struct node_status status;
+
+    if (daemon->state != DAEMON_SERVES || !daemon->mount[0])
+        return true;
+    read_options(daemon->arguments, &configured);
+    strcpy(daemon->data, configured.data);
+    if (node_status_read(daemon->mount, &status) == 0 && find_worker(daemon) == status.pid)
+        return true;
+    print_message(
+        "cannot find the data of the running lockfsd. It was started with a relative path "
+        "or another environment, or its options have changed. Start it again with "
+        "absolute paths and --data, and repeat this command");
+    return false;
 }
 
 /* A mount point that does not exist yet keeps its name. */
@@ -109,34 +140,10 @@ static const char *proc_path(const struct local_daemon *daemon, const char *name
     return path;
 }
 
-/* The value that this argument, which follows `previous`, gives to `option`; or NULL. */
-static const char *value_of(const char *option, const char *previous, const char *argument)
-{
-    const size_t len = strlen(option);
-
-    if (strcmp(previous, option) == 0)
-        return argument;
-    return strncmp(argument, option, len) == 0 && argument[len] == '=' ? argument + len + 1 : NULL;
-}
-
-static bool is_relative(const char *path)
-{
-    return path && path[0] != '/';
-}
-
-static bool is_mount(const struct local_daemon *daemon, const char *path)
-{
-    char real[PATH_MAX];
-
-    return path && path[0] == '/' && realpath(path, real) && strcmp(real, daemon->mount) == 0;
-}
-
 static bool read_arguments(struct local_daemon *daemon)
 {
     char *const line = daemon->command_line;
     const ssize_t len = read_file(proc_path(daemon, "cmdline"), line, sizeof daemon->command_line);
-    const char *previous = "";
-    bool names_mount = false;
     size_t count = 0;
 
     if (len <= 0 || !strstr(base_name(line), "lockfsd"))
@@ -146,14 +153,7 @@ static bool read_arguments(struct local_daemon *daemon)
             return false;
         if (strcmp(word, "-f") != 0 && strcmp(word, "--foreground") != 0 && strcmp(word, "--") != 0)
             daemon->arguments[count++] = word;
-        const char *config = value_of("--config", previous, word);
-        daemon->has_relative_paths |=
-            is_relative(config) || is_relative(value_of("--data", previous, word));
-        names_mount |= is_mount(daemon, word) || is_mount(daemon, value_of("--mount", "", word)) ||
-                       (config && is_mount(daemon, configured_mount(config)));
-        previous = word;
     }
-    daemon->has_relative_paths |= !names_mount;
     return true;
 }
 

@@ -27,12 +27,11 @@ enum daemon_state {
 
 struct local_daemon {
     char mount[PATH_MAX]; /* empty with the option no-mount */
-    char data[PATH_MAX];  /* known only with that option */
+    char data[PATH_MAX];  /* known with that option, and after local_daemon_check_data() */
     enum daemon_state
         state; /* when it was found; with no-mount, a waiting daemon counts as absent */
     pid_t pid;
     bool is_service; /* systemd starts it */
-    bool has_relative_paths;
     /* Its arguments without --foreground, or those of the service if it is absent. NULL ends them.
      */
     const char *arguments[DAEMON_ARGUMENTS_MAX];
@@ -54,6 +53,10 @@ void local_daemon_configured(const char *config, struct configured *ret_configur
 /* Finds the daemon of `mount`, or that of the service if `mount` is NULL. Also changes to the
  * working directory of the daemon. Returns 0 or an exit code. */
 int local_daemon_find(const char *mount, struct local_daemon *daemon, struct failure *ret_failure);
+
+/* Checks that the steps would change the data directory that a serving daemon really uses. Returns
+ * false after printing a message. */
+bool local_daemon_check_data(struct local_daemon *daemon);
 
 /* For a daemon without a mount: whether a server is using its data directory now. */
 bool local_daemon_has_data(const struct local_daemon *daemon);

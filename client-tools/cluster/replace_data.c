@@ -19,14 +19,10 @@ static bool user_agrees(void)
     return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
 }
 
-int replace_data_ask(const struct local_daemon *daemon, const char *invitation, bool is_confirmed)
+int replace_data_ask(struct local_daemon *daemon, const char *invitation, bool is_confirmed)
 {
-    /* A serving daemon has left its working directory, so its data could not be found. */
-    if (daemon->has_relative_paths && daemon->state == DAEMON_SERVES) {
-        print_message("lockfsd was started with a relative path; start it again with absolute "
-                      "paths, and repeat this command");
+    if (!local_daemon_check_data(daemon))
         return EXIT_UNAVAILABLE;
-    }
     const int status = local_daemon_prepare(daemon, "plan", invitation, 0);
     if (status == EXIT_CLUSTER_KEPT || (status == 0 && (is_confirmed || user_agrees())))
         return status;

@@ -11,7 +11,7 @@
 /* Lets lockfsd check the replacement and print what would be lost. Then asks the user, unless
  * `is_confirmed`. `invitation` is empty except for a join. This changes nothing. Returns 0 to go
  * ahead, EXIT_CLUSTER_KEPT if there is nothing to do, or EXIT_UNAVAILABLE after a message. */
-int replace_data_ask(const struct local_daemon *daemon, const char *invitation, bool is_confirmed);
+int replace_data_ask(struct local_daemon *daemon, const char *invitation, bool is_confirmed);
 
 /* Marks the data directory and makes the daemon wait. The node then grants no locks, even after a
  * reboot, until its data are replaced or `lockfs init` cancels that. Returns false after a message.

@@ -97,14 +97,19 @@ static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
 
 /* A daemon without a mount shows no status. The only sign of a waiting daemon is that it locks the
  * data directory. So a new daemon is started only if none has done that in time. */
-static bool runs_without_mount(const struct local_daemon *daemon)
+static int finish_without_mount(const struct local_daemon *daemon, const char *outcome)
 {
     if (daemon->is_service || !takes_data(daemon, DAEMON_NOTICE_MS))
         local_daemon_start(daemon);
-    if (takes_data(daemon, DAEMON_MEMBER_MS))
-        return true;
-    print_message("this machine has the data of a member, but lockfsd is not running; see its log");
-    return false;
+    if (!takes_data(daemon, DAEMON_MEMBER_MS)) {
+        print_message(
+            "this machine has the data of a member, but lockfsd is not running; see its log");
+        return EXIT_UNAVAILABLE;
+    }
+    printf("This machine %s, and mounts nothing.\n"
+           "'lockfs member' on another node shows whether it votes.\n",
+           outcome);
+    return finish_output();
 }
 
 /* Starts the daemon of a member if necessary. Returns whether it runs, with or without a quorum. */
@@ -123,9 +128,9 @@ static bool runs_as_member(const struct local_daemon *daemon)
 
 static int return_to_cluster(const struct local_daemon *daemon)
 {
-    if (!daemon->mount[0] && !runs_without_mount(daemon))
-        return EXIT_UNAVAILABLE;
-    if (daemon->mount[0] && !runs_as_member(daemon))
+    if (!daemon->mount[0])
+        return finish_without_mount(daemon, "has returned to its previous cluster");
+    if (!runs_as_member(daemon))
         return local_daemon_report_absence(daemon, "this machine has its previous data again");
     printf("This machine has returned to its previous cluster.\n");
     return finish_output();
@@ -185,16 +190,6 @@ static const char *why_cluster_stays(const struct local_daemon *daemon)
     return NULL;
 }
 
-/* Returns why a serving daemon must not be stopped for a join, or NULL if it may be. */
-static const char *why_it_stays(const struct local_daemon *daemon, bool lacks_key)
-{
-    const char *why = lacks_key ? NULL : why_cluster_stays(daemon);
-
-    if (!why && daemon->has_relative_paths)
-        return "lockfsd was started with a relative path: stop it, and use 'lockfsd --join'";
-    return why;
-}
-
 static int read_invitation(const char *path, char ret_text[PATH_MAX])
 {
     FILE *file = fopen(path, "re");
@@ -249,7 +244,8 @@ static bool is_member(const struct local_daemon *daemon, const char *invitation)
 /* Returns an exit code, or -1 if the machine turns out to have been removed in its absence. */
 static int stay(struct local_daemon *daemon, const char *invitation)
 {
-    have_answers();
+    if (!daemon->mount[0])
+        return finish_without_mount(daemon, "is already a member of that cluster");
     if (runs_as_member(daemon)) {
         printf("This machine is already a member of that cluster.\n");
         return finish_output();
@@ -263,13 +259,15 @@ static int stay(struct local_daemon *daemon, const char *invitation)
 }
 
 /* From now on the data directory belongs to no cluster. */
-static bool leave_cluster(const struct local_daemon *daemon, const char *invitation, bool lacks_key)
+static bool leave_cluster(struct local_daemon *daemon, const char *invitation, bool lacks_key)
 {
-    const char *why = daemon->state == DAEMON_SERVES ? why_it_stays(daemon, lacks_key) : NULL;
+    const char *why =
+        daemon->state == DAEMON_SERVES && !lacks_key ? why_cluster_stays(daemon) : NULL;
 
     if (why)
         print_message("%s", why);
-    if (!why && local_daemon_prepare(daemon, "leave", invitation, 0) == 0)
+    if (!why && local_daemon_check_data(daemon) &&
+        local_daemon_prepare(daemon, "leave", invitation, 0) == 0)
         return true;
     print_message("the join token was not used, and nothing has changed on this machine");
     return false;
@@ -293,16 +291,18 @@ static bool is_admitted(const struct local_daemon *daemon, const char *invitatio
     return status == 0;
 }
 
-static int join(const struct local_daemon *daemon, const char *invitation, bool lacks_key,
-                int64_t timeout_ms)
+/* The daemon must be waiting for a cluster, unless it has no mount. */
+static int join(const struct local_daemon *daemon, const char *invitation, int64_t timeout_ms)
 {
-    have_answers();
-    if (!leave_cluster(daemon, invitation, lacks_key))
+    struct node_status status;
+
+    if (!is_admitted(daemon, invitation, timeout_ms))
         return EXIT_UNAVAILABLE;
-    if ((daemon->state != DAEMON_WAITS && !local_daemon_make_wait(daemon)) ||
-        !is_admitted(daemon, invitation, timeout_ms))
-        return EXIT_UNAVAILABLE;
+    if (!daemon->mount[0])
+        return finish_without_mount(daemon, "has joined");
     if (!local_daemon_reaches_leader(daemon, DAEMON_LEADER_MS)) {
+        if (node_status_read(daemon->mount, &status) != 0)
+            return local_daemon_report_absence(daemon, "this machine was admitted");
         print_message("this machine was admitted, but has not heard from a leader yet. Check that "
                       "the other nodes can connect to it, and see the log of lockfsd");
         return EXIT_UNAVAILABLE;
@@ -312,44 +312,32 @@ static int join(const struct local_daemon *daemon, const char *invitation, bool 
     return finish_output();
 }
 
-static int join_without_mount(const struct local_daemon *daemon, const char *invitation,
-                              int64_t timeout_ms)
+/* A forced join that is repeated after its success must not give up the new membership. */
+static bool keeps_membership(const struct local_daemon *daemon, const char *invitation)
 {
-    const bool was_member = is_member(daemon, invitation);
-
-    have_answers();
-    if (!was_member &&
-        !(leave_cluster(daemon, invitation, false) && is_admitted(daemon, invitation, timeout_ms)))
-        return EXIT_UNAVAILABLE;
-    if (!runs_without_mount(daemon))
-        return EXIT_UNAVAILABLE;
-    printf("This machine %s, and mounts nothing.\n"
-           "'lockfs member' on another node shows whether it votes.\n",
-           was_member ? "is already a member of that cluster" : "has joined");
-    return finish_output();
+    if (daemon->state == DAEMON_ABSENT || !is_member(daemon, invitation) ||
+        (daemon->mount[0] && !local_daemon_reaches_leader(daemon, DAEMON_MEMBER_MS)))
+        return false;
+    printf("This machine is already a member of that cluster, so nothing has changed.\n"
+           "To replace its data anyway, stop lockfsd first.\n");
+    return true;
 }
 
 static int join_by_force(struct local_daemon *daemon, const char *invitation,
                          const struct options *options)
 {
     have_answers();
-    /* A command that is repeated after its success must not give up the new membership. */
-    if (daemon->state != DAEMON_ABSENT && is_member(daemon, invitation) &&
-        (!daemon->mount[0] || local_daemon_reaches_leader(daemon, DAEMON_MEMBER_MS))) {
-        printf("This machine is already a member of that cluster, so nothing has changed.\n"
-               "To replace its data anyway, stop lockfsd first.\n");
+    if (keeps_membership(daemon, invitation))
         return finish_output();
-    }
-    if (replace_data_ask(daemon, invitation, options->is_confirmed) != 0 ||
-        !replace_data_begin(daemon))
+    if (replace_data_ask(daemon, invitation, options->is_confirmed) != 0)
         return EXIT_UNAVAILABLE;
-    const int code = daemon->mount[0] ? join(daemon, invitation, false, options->timeout_ms)
-                                      : join_without_mount(daemon, invitation, options->timeout_ms);
-    if (code != 0)
-        return code;
-    printf("If the previous cluster is gone, run 'lockfs join --force' on its other nodes too.\n"
-           "If it still runs and lists this machine as down, run 'lockfs member remove NAME' "
-           "there.\n");
+    /* Another command may have joined while the user was thinking. */
+    if (!options->is_confirmed && keeps_membership(daemon, invitation))
+        return finish_output();
+    if (!replace_data_begin(daemon) || join(daemon, invitation, options->timeout_ms) != 0)
+        return EXIT_UNAVAILABLE;
+    puts("If the previous cluster is gone, run 'lockfs join --force' on its other nodes too.\n"
+         "If it still runs and lists this machine as down, run 'lockfs member remove NAME' there.");
     return finish_output();
 }
 
@@ -370,10 +358,13 @@ int join_main(int argc, char *argv[])
         return failure_print(&failure);
     if (options.forces)
         return join_by_force(&daemon, invitation, &options);
-    if (!daemon.mount[0])
-        return join_without_mount(&daemon, invitation, options.timeout_ms);
     const int standing = local_daemon_prepare(&daemon, "check", invitation, 0);
-    code = standing == 0 ? stay(&daemon, invitation) : -1;
-    return code >= 0 ? code
-                     : join(&daemon, invitation, standing == EXIT_REMOVED, options.timeout_ms);
+    have_answers();
+    if (standing == 0 && (code = stay(&daemon, invitation)) >= 0)
+        return code;
+    const bool has_mount = daemon.mount[0];
+    if (!leave_cluster(&daemon, invitation, has_mount && standing == EXIT_REMOVED) ||
+        (has_mount && daemon.state != DAEMON_WAITS && !local_daemon_make_wait(&daemon)))
+        return EXIT_UNAVAILABLE;
+    return join(&daemon, invitation, options.timeout_ms);
 }

@@ -122,6 +122,11 @@ def restore():
         is_refused(old, why, "a %s backup of %d bytes changes nothing" % (why, len(wrong)), "restore", "--yes", backup + ".wrong")
     before = token(old)
     is_refused(old, "newer data", "lockfs restore asks first, and mentions newer data", "restore", backup)
+    lockfs(old, "backup", old.data + "/backup")
+    is_refused(old, "move it out", "a backup in the data directory is refused", "restore", "--yes", old.data + "/backup")
+    os.rename(old.data, old.data + ".moved")
+    is_refused(old, "cannot find the data", "data that are not where the options say are not replaced", "restore", "--yes", backup)
+    os.rename(old.data + ".moved", old.data)
     old.stop()
 
     node = new_node("--wait-for-cluster")
