@@ -640,6 +640,21 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
     return 0;
 }
 
+int data_dir_resume_join(const struct data_dir *data_dir, struct join_attempt *attempt)
+{
+    char stored[sizeof *attempt + 1];
+
+    if (!data_dir->is_replacing)
+        return 0;
+    if (disk_read_file(data_dir->directory, "invited", stored, sizeof stored) != sizeof *attempt ||
+        memcmp(stored, attempt, offsetof(struct join_attempt, secret)) != 0 ||
+        data_dir->is_of_other_machine)
+        return disk_replace_file(data_dir->directory, "invited", "identity.new", attempt,
+                                 sizeof *attempt);
+    memcpy(attempt, stored, sizeof *attempt);
+    return 0;
+}
+
 int data_dir_finish_join(struct data_dir *data_dir, const char *path)
 {
     char unused[1];
@@ -663,7 +678,7 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
         return error;
     data_dir->is_copy = data_dir->is_of_other_machine = data_dir->is_rolled_back = false;
     data_dir_store_original(data_dir);
-    return data_dir->is_replacing ? data_dir_end_replacing(data_dir) : 0;
+    return 0;
 }
 
 static int set_mark(int directory, const char *name, bool is_set)

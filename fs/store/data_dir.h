@@ -90,6 +90,17 @@ int data_dir_inherit(const char *path, int lock_file, char *message, size_t size
  * a join that fails loses nothing. Returns 0, or a negative errno with a sentence in `message`. */
 int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *message, size_t size);
 
+/* Lets a forced join that was interrupted ask again as the same node, because the cluster may have
+ * admitted that node and used the join token up. Replaces `attempt` by the one that the file
+ * `invited` has for the same join token, or else stores it there. Other joins keep theirs. Returns
+ * 0 or a negative errno. */
+struct join_attempt {
+    uint64_t cluster;
+    uint64_t invitation;
+    unsigned char secret[32]; /* the identity is its hash */
+};
+int data_dir_resume_join(const struct data_dir *data_dir, struct join_attempt *attempt);
+
 /* When the node is admitted: moves old data into a new folder "abandoned-...", and stores the new
  * identity. Returns 0 or a negative errno. */
 int data_dir_finish_join(struct data_dir *data_dir, const char *path);

@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
 """
-`lockfs restore` and `lockfs recover` are killed before each of their steps in turn, and running them again
+`lockfs restore`, `recover` and `join --force` are killed before each of their steps in turn, and running them again
 finishes the work. After every second step the daemon is killed too, and with FULL=1 each step is tried both ways.
 """
 
+import fcntl
 import glob
 import itertools
 import os
@@ -20,6 +21,7 @@ def take_token(node):
     try:
         return t.token_of(fd)
     finally:
+        fcntl.flock(fd, fcntl.LOCK_UN)
         os.close(fd)
 
 
@@ -43,11 +45,12 @@ def is_killed(argv, step):
     return t.run(argv, env=environment, start_new_session=True).returncode == -signal.SIGKILL
 
 
-def each_step(node, words, wanted):
-    argv = [LOCKFS, *words, "--yes", "--others-stopped", "--mount", node.mount]
+def each_step(node, make_words, wanted):
     newest = 0
     for step in itertools.count(1):
         for kills_daemon in (False, True) if os.environ.get("FULL") else (step % 2,):
+            words = make_words()
+            argv = [LOCKFS, *words, "--yes", "--mount", node.mount]
             shutil.rmtree(node.data, ignore_errors=True)
             shutil.copytree(node.data + ".saved", node.data)
             tokens = [take_token(node.start())]
@@ -76,14 +79,23 @@ def each_step(node, words, wanted):
 
 def restore():
     node, backup = prepare()
-    each_step(node, ["restore", backup], ["in-backup"])
+    each_step(node, lambda: ["restore", "--others-stopped", backup], ["in-backup"])
 
 
 def recover():
-    each_step(prepare()[0], ["recover"], ["in-backup", "in-log"])
+    each_step(prepare()[0], lambda: ["recover", "--others-stopped"], ["in-backup", "in-log"])
+
+
+def forced_join():
+    """Each join token works once only."""
+    node, backup = prepare()
+    restored = t.Node("--restore", backup, "--others-stopped", "--listen", t.own_address() + ":7110")
+    restored.is_new = False
+    restored.start()
+    each_step(node, lambda: ["join", "--force", restored.invite("add", "--learner")], ["in-backup"])
 
 
 # Numbers near 2^62 are ahead of any clock.
 if os.environ.get("OLD") == "62":
     os.environ["OLD"] = "33"
-t.main(lambda: t.separately(restore, recover))
+t.main(lambda: t.separately(restore, recover, forced_join))
