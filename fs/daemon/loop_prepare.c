@@ -126,8 +126,10 @@ static int prepare_join(struct daemon *daemon)
         return error;
     if (daemon->data_dir.is_replacing && only_tries)
         return -EHOSTUNREACH;
-    if (daemon->data_dir.is_replacing)
+    if (daemon->data_dir.is_replacing) {
+        daemon->data_dir.is_invited = true; /* a forced join needs no step LEAVE */
         fencing_end_old_cluster(daemon->config, daemon->data_dir.directory);
+    }
     return loop__start_membership(daemon, only_tries ? MEMBERSHIP_TRY_JOIN : MEMBERSHIP_JOIN);
 }
 
