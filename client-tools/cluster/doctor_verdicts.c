@@ -290,7 +290,7 @@ static void judge_gates(struct judge *judge)
     if (mount->gates == GATES_HANG)
         add(judge, SEVERITY_WARNING,
             "opening a directory hangs, because the gatekeeper does not answer\n"
-            "ps -o pid,stat,cmd -C lockfs-gate; in state T: kill -CONT PID");
+            "ps -o pid,stat,cmd $(pgrep lockfs-gate); in state T: kill -CONT PID");
     if (mount->directory_waiter[0] != '\0')
         add(judge, SEVERITY_WARNING,
             "%s waits for flock of a directory, which lockfs never grants, because it would not "
@@ -324,7 +324,8 @@ static void judge_mount(struct judge *judge)
     case MOUNT_HANGS:
         add(judge, SEVERITY_FAULT,
             "%s: lockfsd does not answer\n"
-            "ps -o pid,stat,cmd -C lockfsd; in state T: kill -CONT PID; in state D: check the "
+            "ps -o pid,stat,cmd $(pgrep lockfsd); in state T: kill -CONT PID; in state D: check "
+            "the "
             "disk; else: %s",
             mount->point,
             mount->is_personal ? "stop lockfsd, and start it again" : "systemctl restart lockfsd");

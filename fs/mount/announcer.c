@@ -7,7 +7,6 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/utsname.h>
@@ -20,6 +19,7 @@
 #include "fs/os/compat.h"
 #include "fs/os/mounts.h"
 #include "fs/os/report.h"
+#include "fs/os/service.h"
 
 /* The server's side */
 
@@ -156,7 +156,7 @@ void announcer_run(const char *mount_point)
     struct announcement announcement;
 
     close_from(STDIN_FILENO + 1);
-    prctl(PR_SET_NAME, "lockfs-announce");
+    service_name_survivor("lockfs-announce");
     /* While it waits, the announcer is outside the mount, which can therefore be unmounted. */
     while (chdir("/") == 0 && receive(&announcement, 0)) {
         bool has_removed = false;

@@ -34,6 +34,7 @@
 #include "fs/os/child.h"
 #include "fs/os/clock.h"
 #include "fs/os/compat.h"
+#include "fs/os/service.h"
 #include "fs/proc/ability.h"
 #include "fs/proc/proc.h"
 
@@ -500,7 +501,7 @@ void gatekeeper_run(const char *variable)
     if (self->gates == MAP_FAILED)
         _exit(1);
     self->gates->end = FIRST_GATE;
-    prctl(PR_SET_NAME, GATEKEEPER_NAME);
+    service_name_survivor(GATEKEEPER_NAME);
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = only_wake}, NULL);
     self->gates_max = raise_descriptor_limit() - PROC_DESCRIPTORS;
     leave_mount(self);

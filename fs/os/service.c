@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "notify.h"
@@ -23,6 +24,14 @@ bool service_is_of_system(void)
     const char *pid = getenv("SYSTEMD_EXEC_PID");
 
     return pid && strtol(pid, NULL, 10) == getpid() && getppid() == 1;
+}
+
+void service_name_survivor(const char *name)
+{
+    char enclosed[16]; /* the kernel keeps 15 bytes of a name */
+
+    snprintf(enclosed, sizeof enclosed, "(%.13s)", name);
+    prctl(PR_SET_NAME, service_is_managed() ? enclosed : name);
 }
 
 static void notify(const char *state, const int *files, size_t count)

@@ -11,6 +11,11 @@ bool service_is_managed(void);
 /* Whether the systemd of the system, and not that of a user, has started this very process. */
 bool service_is_of_system(void);
 
+/* Names a process that keeps running while systemd restarts the unit. systemd reports each such
+ * process as a sign of an unclean termination, unless its name is in parentheses, so under a
+ * service manager it gets those. */
+void service_name_survivor(const char *name);
+
 /* Sends a state such as "READY=1". Does nothing if NOTIFY_SOCKET is not set. */
 void service_notify(const char *state);
 

@@ -240,9 +240,3 @@ bool finder__users_may_signal(const struct fence *fence, const struct entry *ent
     }
     return true;
 }
-
-/* A program that takes this name only goes without fencing, as it can by LOCKFS_IOC_ON_LOSS. */
-bool finder__is_lockfsd(const char *name)
-{
-    return strncmp(name, "lockfsd", strlen("lockfsd")) == 0;
-}

@@ -155,7 +155,6 @@ void finder__take_census(struct finder *finder);
 void finder__sweep(struct finder *finder, bool all);
 bool finder__is_older(const struct entry *entry, struct process_id than);
 bool finder__users_may_signal(const struct fence *fence, const struct entry *entry);
-bool finder__is_lockfsd(const char *name);
 
 /* descriptors.c */
 

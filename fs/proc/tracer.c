@@ -73,7 +73,7 @@ static enum hold stop_thread(uint32_t pid, uint32_t tid)
         if (status.state == 'Z' || status.state == 'X')
             return HOLD_STOPPED;
         if (status.tracer && proc_read_status(status.tracer, &status) == 0 &&
-            finder__is_lockfsd(status.name))
+            proc_is_lockfsd(status.name))
             return HOLD_BORROWED;
     }
     return HOLD_REFUSED;

@@ -26,6 +26,7 @@
 #include "fs/os/compat.h"
 #include "fs/os/datagram.h"
 #include "fs/os/report.h"
+#include "fs/os/service.h"
 #include "reload.h"
 #include "supervised.h"
 
@@ -115,6 +116,7 @@ _Noreturn static void become_server(const struct supervisor *self, int channel, 
     sigset_t none;
 
     note_server(self->record, getpid());
+    service_name_survivor("lockfsd");
     close(self->signals);
     close(self->channel);
     setsid(); /* signals from the terminal reach the supervisor only */

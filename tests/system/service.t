@@ -21,6 +21,7 @@ REPACK = """repack() {
 JOB_IS = '[ "$(ps -o state= -u nobody | grep -v Z | xargs)" = "%s" ]'
 RUNS, IS_PAUSED, HAS_ENDED = (JOB_IS % states for states in ("S S", "t t", ""))
 JOURNAL = "journalctl -u lockfsd | grep '/locks/%s: %s processes .*(flock).*(sleep)'"
+NO_LEFTOVERS = "journalctl --sync; ! journalctl | grep -E 'unclean termination|lockfsd.service.*remains running'"
 IN_UNIT = "systemd-run --collect --uid nobody -p PrivateTmp=yes -p NoNewPrivileges=yes -p KillMode=process"
 
 
@@ -48,10 +49,13 @@ def survives(box, before, script, name=None):
 
 def restarts(box):
     before = hold(box)
+    box.run("""systemd-run -u reader python3 -c 'import os, signal; os.open("/locks", os.O_DIRECTORY); signal.pause()'""")
+    box.soon("pgrep lockfs-gate", "an open directory keeps the gatekeeper running")
     for script in ("systemctl restart lockfsd", "systemctl try-restart lockfsd", "systemctl reload lockfsd",
                    "kill -9 " + SERVER, "kill -9 " + SUPERVISOR, "kill -9 %s %s" % (SUPERVISOR, SERVER),
                    "systemctl daemon-reexec; systemctl restart lockfsd"):
         survives(box, before, script)
+    box.check("systemctl stop reader; " + NO_LEFTOVERS, "systemd reports no left-over process at a restart or crash")
 
     wakes = "awk '/^voluntary/ { print $2 }' /proc/1/status"
     box.check("a=$(%s); for i in {1..100}; do flock /locks/x true; done; (($(%s) - a < 50))" % (wakes, wakes),
@@ -119,12 +123,16 @@ def fencing(voter, box):
         box.soon(HAS_ENDED + "; " + JOURNAL % (name, "killed"), "a break kills the job, and the journal names it")
 
     start_job(box, "kept")
+    box.run("systemd-run --collect -u guarded lockfs run /locks/guarded.lock -- tail -f /dev/null")
+    box.soon("pgrep -x tail", "a command runs under lockfs run")
     box.check("systemctl restart lockfsd; systemctl reload lockfsd; " + RUNS, "a restart and a reload end no job")
     voter.run(SIGNAL % "STOP")
     box.soon(IS_PAUSED, "an outage pauses the job")
     for verb in ("restart", "reload"):
         box.check("systemctl %s lockfsd; %s" % (verb, IS_PAUSED), "the pause outlasts a " + verb)
+    box.check(NO_LEFTOVERS, "systemd does not report the fencer as a left-over process")
     voter.run(SIGNAL % "CONT")
+    box.soon("ps -o state= -C tail | grep S", "lockfs run recognizes the fencer of the unit, so its command goes on")
     box.soon(RUNS + "; " + JOURNAL % ("kept", "resumed"), "the job goes on after the outage")
     box.check("systemctl stop lockfsd; " + HAS_ENDED, "a stop kills the job before it returns")
     box.soon(JOURNAL % ("kept", "killed") + "; ! pgrep lockfsd", "a stop names the job, and leaves no fencer")

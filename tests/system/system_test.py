@@ -22,6 +22,7 @@ BOOT = """
     mount -t cgroup2 cgroup2 /sys/fs/cgroup && mount -t tmpfs tmpfs /run &&
     echo 0 >"/sys/fs/cgroup/$2/cgroup.procs" &&
     exec systemd-nspawn --boot --directory "$1" --register=no --keep-unit --bind /dev/fuse \
+        --system-call-filter=open_by_handle_at \
         --link-journal=no --resolv-conf=off --console=read-only --machine "$(hostname)"
 """
 
