@@ -114,6 +114,7 @@ fi
 %{_sbindir}/mount.fuse.lockfs
 %{_prefix}/libexec/lockfs
 %{_prefix}/lib/systemd/system/lockfsd.service
+%{_prefix}/lib/systemd/system/lockfs-services.target
 %{_includedir}/lockfs.h
 %{_mandir}/man[1578]/*lockfs*
 %{_datadir}/bash-completion

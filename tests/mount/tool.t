@@ -670,7 +670,7 @@ def installs(_):
                        for where, _, names in os.walk(root) for name in names)
     t.same(installed, sorted(["../etc/lockfs/lockfsd.conf", "bin/lockfs", "libexec/lockfs/lockfs-web", "sbin/lockfsd",
                               "include/lockfs.h",
-                              "lib/systemd/system/lockfsd.service",
+                              "lib/systemd/system/lockfsd.service", "lib/systemd/system/lockfs-services.target",
                               "share/man/man1/lockfs.1", "share/man/man5/lockfs.5",
                               "share/man/man7/lockfs.7", "share/man/man8/lockfsd.8",
                               "sbin/mount.fuse.lockfs", "share/zsh/site-functions/_lockfs",

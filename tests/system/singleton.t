@@ -101,9 +101,17 @@ def simple(a, b, c):
     b.check("pkill -KILL -x myservice; rm /tmp/notes", "the service crashes")
     is_active(c, "a standby takes over after a crash")
     stands_by(b, c, "the machine of the crash stands by again")
-    c.check("systemctl restart lockfsd")
-    t.same(show(c, "NRestarts"), "0", "the service runs on through a restart of lockfsd")
+    before = show(c, "InvocationID")
+    for script in ("systemctl restart lockfsd", "systemctl reload lockfsd", "dpkg -i build/*.deb",
+                   "systemctl kill --kill-who=main -s KILL lockfsd", "systemctl kill -s KILL lockfsd"):
+        worker = c.output("grep '^pid ' /locks/.lockfs/status")
+        c.check(script)
+        c.soon("systemctl is-active lockfsd; grep '^pid ' /locks/.lockfs/status | grep -vx '%s'" % worker,
+               "another worker runs")
+        t.same((show(c, "InvocationID"), show(c, "SubState")), (before, "running"), "the service runs on through " + script)
     c.check("systemctl stop lockfsd; rm /tmp/notes")
+    c.check("journalctl --sync; journalctl -u myservice >log; grep Stopped log; ! grep -i 'fail\\|lost' log",
+            "a stop of lockfsd stops the service cleanly")
     is_active(a, "a standby takes over when the holder's lockfsd is stopped")
     c.soon("systemctl status myservice | grep 'Status: \"standby, ' && ! systemctl is-active lockfsd",
            "a machine without lockfsd stands by, and leaves it stopped")
@@ -116,6 +124,7 @@ def simple(a, b, c):
     stands_by(a, b, "a machine boots as a standby")
     a.check("systemctl disable myservice; journalctl -b -1 -u myservice >log; grep Stopped log; ! grep -i 'fail\\|lost' log",
             "the service has stopped cleanly at the shutdown")
+    a.check("! journalctl -b -1 -u lockfsd | grep -E 'Failed|timed out'", "lockfsd has stopped cleanly at the shutdown")
 
     b.node.cluster.isolate(b.node)
     t.wait_until(lambda: any(box.run("pgrep -x myservice").returncode == 0 for box in (a, c)), 60)
@@ -173,6 +182,28 @@ def sick(a, b, c):
     stops_cleanly(c, "the stop of the last holder is clean")
 
 
+def in_order(a):
+    """Two services, of which the front needs the back. Each takes longer to stop than the daemon would wait."""
+    a.run("""cat >/usr/local/bin/slow <<'END'
+#!/bin/sh
+trap 'sleep $2; flock -n /locks/probe echo $1 >>/tmp/stopped; exit 0' TERM
+touch /tmp/$1.runs
+while :; do sleep 0.1; done
+END
+chmod +x /usr/local/bin/slow; echo drain-timeout 1s >>/etc/lockfs/lockfsd.conf; systemctl reload lockfsd""")
+    for name, seconds, more in (("back", 2, ""), ("front", 4, "[Unit]\nAfter=back.service")):
+        a.run("cat >/etc/systemd/system/%s.service <<'END'\n%s%s\nEND"
+              % (name, RECIPE.replace("myservice", "slow %%N %d" % seconds), more))
+    a.check("systemctl daemon-reload; systemctl start back front")
+    for units in ("lockfsd", "lockfsd front"):
+        a.soon("test -e /tmp/back.runs -a -e /tmp/front.runs", "both services run")
+        a.check("rm -f /tmp/*.runs /tmp/stopped; systemctl stop " + units)
+        t.same(a.output("xargs </tmp/stopped"), "front back", "the services stop in their order, while lockfsd still serves")
+        a.check("systemctl start lockfsd")
+    a.soon("test -e /tmp/back.runs; ! systemctl is-active front myservice", "services that the operator has stopped stay stopped")
+    a.check("systemctl stop back")
+
+
 def without_recipe(a):
     """With the default KillMode=, all processes get SIGTERM at once."""
     a.check("""for i in $(seq 10); do
@@ -196,6 +227,7 @@ def test():
     notify(a, b)
     forking(a, b)
     sick(a, b, c)
+    in_order(a)
     without_recipe(a)
 
 
