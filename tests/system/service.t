@@ -157,10 +157,27 @@ def fencing(voter, box):
     box.shut_down()
 
 
+def confinement(box):
+    """What needs a privilege, apart from fencing."""
+    exposure = box.output("systemd-analyze security lockfsd | grep -Po 'Overall exposure.*: \\K[0-9.]+'")
+    t.ok("exposure at %s out of" % exposure in t.cat(t.REPOSITORY + "/SECURITY.md"), "SECURITY.md has the exposure " + exposure)
+    box.check("lockfs doctor | grep 'it refuses flock of a directory'", "the gatekeeper works in the confined unit")
+    box.check("""mkdir /locks/whole; mount --make-private /run; touch /run/kept; unshare --mount=/run/kept true
+        flock /locks/whole grep . /locks/whole/holders; umount /run/kept""",
+              "flock of a lock directory works, for which the daemon enters another mount namespace")
+    box.check("mount --bind / /mnt; lsattr -dl /mnt/locks | grep Immutable; umount /mnt", "the mount point is immutable")
+    box.check("printf 'snapshot-log-bytes 4096\\nmetrics-listen 900\\n' >>%s; systemctl reload lockfsd" % CONF)
+    box.soon("ss -ltn | grep ':900 '", "the confined daemon listens on a port below 1024")
+    box.soon("for i in {1..100}; do flock /locks/x true; done; grep '^lockfs_snapshots_total [1-9]' /locks/.lockfs/metrics",
+             "the confined daemon writes a snapshot")
+    box.check("lockfs backup saved", "the confined daemon writes a backup")
+
+
 def test():
     box, learner = s.containers(2)
     box.check("apt install ./build/*.deb; lockfs init")
     fencing(box, learner)
+    confinement(box)
     restarts(box)
     stops(box)
     without_store(box)
