@@ -285,8 +285,8 @@ static void judge_gates(struct judge *judge)
     else if (mount->gates == GATES_MISSING)
         add(judge, SEVERITY_WARNING,
             "flock of a directory is granted locally, and does not exclude other nodes\n"
-            "lock files instead, or run lockfsd with full root privileges; its log says what is "
-            "missing");
+            "lock files instead, or remove the cause that lockfsd has logged: journalctl -t "
+            "lockfsd | grep gatekeeper");
     if (mount->gates == GATES_HANG)
         add(judge, SEVERITY_WARNING,
             "opening a directory hangs, because the gatekeeper does not answer\n"

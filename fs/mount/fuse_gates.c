@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <linux/capability.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,7 @@
 
 #include "fs/os/child.h"
 #include "fs/os/compat.h"
+#include "fs/os/privilege.h"
 #include "fs/os/report.h"
 #include "fuse_internal.h"
 
@@ -32,12 +34,28 @@ static void on_tick(uv_timer_t *timer);
 
 /* Directories without a gate */
 
+/* The gatekeeper has the privileges of this process. That of an ordinary user needs none. */
+static const char *explain_denial(void)
+{
+    if (!privilege_is_root())
+        return strerror(EPERM);
+    if (privilege_is_in_user_namespace())
+        return "lockfsd runs in a user namespace, as in an unprivileged container";
+    if (!privilege_has(CAP_SYS_ADMIN))
+        return "lockfsd lacks CAP_SYS_ADMIN";
+    if (!privilege_has(CAP_DAC_READ_SEARCH))
+        return "lockfsd lacks CAP_DAC_READ_SEARCH";
+    if (!privilege_has(CAP_SETGID))
+        return "lockfsd lacks CAP_SETGID";
+    return "a system call filter or security policy forbids open_by_handle_at or open_tree "
+           "(systemd-nspawn needs --system-call-filter=open_by_handle_at)";
+}
+
 static const char *explain(int error)
 {
     switch (error) {
     case EPERM:
-        return "it needs root with CAP_SYS_ADMIN, CAP_DAC_READ_SEARCH and CAP_SETGID, outside of "
-               "user namespaces";
+        return explain_denial();
     case EWOULDBLOCK:
         return "a process locked the directory while the gatekeeper was not protecting it";
     case ENODEV:

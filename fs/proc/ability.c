@@ -13,6 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/os/privilege.h"
 #include "proc.h"
 
 /* The second argument of both calls is a process, and none has the number 0. */
@@ -39,14 +40,6 @@ bool ability_has_call(long number)
     return status == 0;
 }
 
-static bool has_capability(int number)
-{
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {{.effective = 0}};
-
-    return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & 1U << number);
-}
-
 bool ability_can_pause(void)
 {
     FILE *file = fopen("/proc/sys/kernel/yama/ptrace_scope", "re");
@@ -54,12 +47,12 @@ bool ability_can_pause(void)
 
     if (file)
         fclose(file);
-    return scope <= (has_capability(CAP_SYS_PTRACE) ? 2 : 0) && ability_has_call(SYS_ptrace);
+    return scope <= (privilege_has(CAP_SYS_PTRACE) ? 2 : 0) && ability_has_call(SYS_ptrace);
 }
 
 bool ability_sees_all(void)
 {
-    return has_capability(CAP_SYS_PTRACE) && proc_is_ours();
+    return privilege_has(CAP_SYS_PTRACE) && proc_is_ours();
 }
 
 bool ability_is_under_hidepid(void)
@@ -70,10 +63,10 @@ bool ability_is_under_hidepid(void)
 const char *ability_describe(bool has_supervisor)
 {
     static char text[96];
-    const bool reads_all = has_capability(CAP_DAC_OVERRIDE) || has_capability(CAP_DAC_READ_SEARCH);
+    const bool reads_all = privilege_has(CAP_DAC_OVERRIDE) || privilege_has(CAP_DAC_READ_SEARCH);
     const int len = snprintf(
-        text, sizeof text, "lacks:%s%s%s%s%s%s%s", has_capability(CAP_KILL) ? "" : "CAP_KILL,",
-        has_capability(CAP_SYS_PTRACE) ? "" : "CAP_SYS_PTRACE,",
+        text, sizeof text, "lacks:%s%s%s%s%s%s%s", privilege_has(CAP_KILL) ? "" : "CAP_KILL,",
+        privilege_has(CAP_SYS_PTRACE) ? "" : "CAP_SYS_PTRACE,",
         reads_all ? "" : "CAP_DAC_READ_SEARCH,", ability_has_call(SYS_ptrace) ? "" : "ptrace,",
         ability_has_call(SYS_kcmp) ? "" : "kcmp,", has_supervisor ? "" : "supervisor,",
         ability_is_under_hidepid() ? "view," : "");

@@ -188,10 +188,15 @@ def without_gates():
     node = Restricted("setpriv", "--bounding-set", "-dac_read_search").start()
     t.fails("EACCES", "without the capability, an open that may be meant for flock", os.open, node.mount, 0)
     t.ok("files" in os.listdir(node.mount), "without the capability, directories can be listed")
-    t.ok(node.says("cannot block it: it needs root with"), "the log says what is missing")
+    t.ok(node.says("cannot block it: lockfsd lacks CAP_DAC_READ_SEARCH"), "the log says what is missing")
     t.ok("flock of a directory is granted locally" in doctor(node), "the doctor warns that there are no gates")
     t.same(t.shell('cd "$M"/files && mkdir -p a/b c/d && test -d c/d', M=node.mount).returncode, 0,
            "without gates, mkdir -p finds its way back")
+
+    node = Restricted(t.BUILD + "/tests/mount/helpers/refuse", "open_by_handle_at", "1").start()
+    said = doctor(node)
+    t.ok("granted locally" in said and "privileges" not in said, "under a container's filter, the doctor blames no privilege")
+    t.ok(node.says("cannot block it: a system call filter"), "the log names the filter as the cause")
 
     limit = 256
     node = Restricted("prlimit", "--nofile=%d" % limit, "setpriv", "--bounding-set", "-sys_resource").start()

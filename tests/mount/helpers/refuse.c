@@ -17,9 +17,9 @@
 static const struct {
     const char *name;
     unsigned number;
-} calls[] = {CALL(close_range),       CALL(faccessat2),   CALL(fsopen),    CALL(fspick),
-             CALL(getrandom),         CALL(memfd_create), CALL(open_tree), CALL(pidfd_open),
-             CALL(pidfd_send_signal), CALL(statx),        CALL(ioctl)};
+} calls[] = {CALL(close_range),       CALL(faccessat2),        CALL(fsopen),       CALL(fspick),
+             CALL(open_by_handle_at), CALL(getrandom),         CALL(memfd_create), CALL(open_tree),
+             CALL(pidfd_open),        CALL(pidfd_send_signal), CALL(statx),        CALL(ioctl)};
 
 static int refuse(const char *name, unsigned error)
 {
