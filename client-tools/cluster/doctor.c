@@ -2,36 +2,48 @@
 #include "doctor.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "client-tools/base/fields.h"
 #include "client-tools/control/lock_path.h"
+#include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
+#include "fs/base/json.h"
 
 /* A node that starts has its connections, a leader and a session after this time. */
 enum { SETTLE_S = 3 };
 
+static const struct option_row options[] = {
+    {"json", 0, NULL, "print a JSON array with one object per finding", .take = option_take_flag},
+    {0},
+};
+
 const struct syntax doctor_syntax = {
-    .usage = "Usage: lockfs doctor [PATH]\n"
+    .usage = "Usage: lockfs doctor [--json] [PATH]\n"
              "Checks this machine and its cluster, and says how to fix each problem. It looks\n"
              "at the kernel, mount, clocks, disk, ports, votes, fencing and any layers above\n"
              "the mount, and lists stale lockfiles of all nodes. It changes nothing.\n"
              "PATH is where a program takes its locks; the default is the mount point.\n"
              "Any user may run it, but only root can check the data directory.\n",
+    .options = options,
     .notes = "Exit status: 0 nothing found, 1 only warnings, 64 wrong usage, 69 a fault.\n",
 };
 
+static const char *const areas[] = {
+    [AREA_KERNEL] = "kernel", [AREA_MOUNT] = "mount",  [AREA_CLOCKS] = "clocks",
+    [AREA_DISK] = "disk",     [AREA_PORTS] = "ports",  [AREA_VOTES] = "votes",
+    [AREA_FENCE] = "fence",   [AREA_LAYERS] = "layers"};
+static const char *const severities[] = {[SEVERITY_OK] = "ok",
+                                         [SEVERITY_UNCHECKED] = "unchecked",
+                                         [SEVERITY_WARNING] = "warning",
+                                         [SEVERITY_FAULT] = "fault"};
+
 static void print_verdict(const struct verdict *verdict)
 {
-    static const char *const areas[] = {
-        [AREA_KERNEL] = "kernel", [AREA_MOUNT] = "mount",  [AREA_CLOCKS] = "clocks",
-        [AREA_DISK] = "disk",     [AREA_PORTS] = "ports",  [AREA_VOTES] = "votes",
-        [AREA_FENCE] = "fence",   [AREA_LAYERS] = "layers"};
-    static const char *const severities[] = {[SEVERITY_OK] = "ok",
-                                             [SEVERITY_UNCHECKED] = "unchecked",
-                                             [SEVERITY_WARNING] = "warning",
-                                             [SEVERITY_FAULT] = "FAULT"};
-    const int indent = printf("%-6s  %-9s  ", areas[verdict->area], severities[verdict->severity]);
+    const int indent =
+        printf("%-6s  %-9s  ", areas[verdict->area],
+               verdict->severity == SEVERITY_FAULT ? "FAULT" : severities[verdict->severity]);
 
     /* Other users choose the names of their mounts, which must not command the terminal. */
     for (const char *rest = verdict->text; *rest != '\0';) {
@@ -45,6 +57,29 @@ static void print_verdict(const struct verdict *verdict)
         rest += length > 0 ? length : 1;
     }
     putchar('\n');
+}
+
+static void print_json(const struct verdicts *verdicts)
+{
+    struct json json = json_to_stdout();
+
+    json_open(&json, NULL, '[');
+    for (size_t i = 0; i < verdicts->count; i++) {
+        struct verdict verdict = verdicts->items[i];
+        char *advice = verdict.severity >= SEVERITY_WARNING ? strrchr(verdict.text, '\n') : NULL;
+        if (advice != NULL)
+            *advice++ = '\0';
+        json_open(&json, NULL, '{');
+        json_string(&json, "area", areas[verdict.area]);
+        json_string(&json, "severity", severities[verdict.severity]);
+        json_string(&json, "message", verdict.text);
+        if (advice != NULL)
+            json_string(&json, "advice", advice);
+        else
+            json_literal(&json, "advice", "null");
+        json_close(&json, '}');
+    }
+    json_close(&json, ']');
 }
 
 /* Returns false if the facts cannot be gathered. There is only one more check, because checking
@@ -73,7 +108,8 @@ int doctor_main(int argc, char *argv[])
     static struct verdicts verdicts;
     struct failure failure;
     char mount[PATH_MAX];
-    const int code = syntax_parse(&doctor_syntax, argc, argv, NULL);
+    bool as_json = false;
+    const int code = syntax_parse(&doctor_syntax, argc, argv, &as_json);
 
     if (code >= 0)
         return code;
@@ -86,8 +122,11 @@ int doctor_main(int argc, char *argv[])
         print_message("cannot run the checks: this machine is short of memory or processes");
         return EXIT_SYSTEM;
     }
-    for (size_t i = 0; i < verdicts.count; i++)
-        print_verdict(&verdicts.items[i]);
+    if (as_json)
+        print_json(&verdicts);
+    else
+        for (size_t i = 0; i < verdicts.count; i++)
+            print_verdict(&verdicts.items[i]);
     if (finish_output() != 0)
         return EXIT_SYSTEM;
     return verdicts.worst == SEVERITY_FAULT     ? EXIT_UNAVAILABLE

@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
 """`lockfs doctor` finds real faults of one machine and of a cluster."""
 
+import json
 import os
 import re
 import signal
@@ -158,6 +159,16 @@ def serving(node):
     finds(result, "disk", "unchecked", "needs root", "for an ordinary user")
     finds(result, "votes", "warning", "one voter", "for an ordinary user")
     t.same(doctor("a", "b").returncode, 64, "two paths are wrong usage")
+
+    odd = directory('a "quoted"\nname')
+    result = doctor("--json", odd, cwd=node.mount)
+    found = json.loads(result.stdout)
+    t.same((list(dict.fromkeys(one["area"] for one in found)), result.returncode), (AREAS, 69),
+           "--json has all areas, and the usual exit status")
+    t.ok(all((one["advice"] is None) == (one["severity"] in ("ok", "unchecked")) for one in found),
+         "--json has advice for just the warnings and faults")
+    t.ok(any(one["severity"] == "fault" and one["message"].startswith(odd) and one["advice"].startswith("lock in the mount")
+             for one in found), "--json separates a message with an odd path from its advice")
 
 
 def layers(node):
