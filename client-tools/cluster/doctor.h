@@ -50,9 +50,10 @@ struct mount_facts {
     bool is_read_only;
     bool is_subdirectory;  /* a bind mount of a directory of the lockfs, so without `.lockfs` */
     bool is_of_service;    /* the configuration of the service names this mount point */
-    bool service_runs;     /* known only for MOUNT_NOT_WANTED */
+    int service_pid;       /* of the worker, or 0; known only for MOUNT_NOT_WANTED */
     bool is_off_at_boot;   /* systemd runs, and neither the service nor fstab would mount it */
     bool daemon_is_remote; /* lockfsd runs in another pid namespace, as outside a container */
+    int pid_outside_unit;  /* the worker, if it runs in place of the installed unit; else 0 */
     bool default_port_is_taken;
     /* Whether lockfsd keeps the kernel from granting flock of a directory. */
     enum { GATES_UNKNOWN, GATES_SHUT, GATES_MISSING, GATES_HANG } gates;

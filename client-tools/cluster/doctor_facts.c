@@ -379,7 +379,7 @@ static void choose_mount(struct facts *facts, size_t row)
         return;
     strcpy(service.data, geteuid() == 0 ? configured.data : "");
     mount->state = MOUNT_NOT_WANTED;
-    mount->service_runs = local_daemon_has_data(&service);
+    mount->service_pid = local_daemon_worker(&service);
 }
 
 static void probe_mount(struct facts *facts, size_t row)
@@ -533,6 +533,17 @@ static int ask_program(const char *command, char ret_word[64])
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_NO_COMMAND;
 }
 
+/* Returns false if /proc does not show the process. */
+static bool is_outside_unit(int pid)
+{
+    char path[PROC_PATH_BYTES];
+    char groups[4096];
+
+    snprintf(path, sizeof path, "/proc/%d/cgroup", pid);
+    return read_file(path, groups, sizeof groups) > 0 &&
+           strstr(groups, "/lockfsd.service\n") == NULL;
+}
+
 static void ask_systemd(struct facts *facts, size_t row)
 {
     char answer[64];
@@ -543,6 +554,11 @@ static void ask_systemd(struct facts *facts, size_t row)
         return;
     ask_program("systemctl is-enabled lockfsd.service", answer);
     facts->mount.is_off_at_boot = strcmp(answer, "disabled") == 0 || strcmp(answer, "masked") == 0;
+    const bool has_unit = strcmp(answer, "enabled") == 0 || strcmp(answer, "disabled") == 0;
+    const int pid =
+        facts->mount.state == MOUNT_NOT_WANTED ? facts->mount.service_pid : (int)facts->status.pid;
+    if (has_unit && is_outside_unit(pid))
+        facts->mount.pid_outside_unit = pid;
 }
 
 /* ---- The disk */

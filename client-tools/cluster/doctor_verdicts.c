@@ -311,7 +311,7 @@ static void judge_mount(struct judge *judge)
         if (judge->facts->disk.directory[0] == '\0')
             add(judge, SEVERITY_UNCHECKED,
                 "with no-mount, only root can check whether lockfsd is running");
-        else if (!mount->service_runs)
+        else if (mount->service_pid == 0)
             add(judge, SEVERITY_FAULT,
                 "lockfsd, which only votes here, is not running or has not joined\n"
                 "systemctl start lockfsd, or: lockfs join JOIN_TOKEN");
@@ -356,6 +356,13 @@ static void judge_mount(struct judge *judge)
             "stop the programs that use it, remove it with rm -r, then: lockfs create --files "
             "%s/files",
             mount->point, mount->point);
+    if (mount->pid_outside_unit != 0)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd runs outside lockfsd.service, so systemd cannot start, reload or stop it\n"
+            "put any options of its command line into " SERVICE_CONFIG
+            ", then run this, which ends the locks of this node: "
+            "kill %d; tail -f --pid=%d /dev/null; systemctl restart lockfsd",
+            mount->pid_outside_unit, mount->pid_outside_unit);
     if (mount->is_off_at_boot)
         add(judge, SEVERITY_WARNING,
             "lockfsd will not start after a reboot\nsystemctl enable lockfsd");

@@ -29,8 +29,7 @@ enum {
     EXECUTE_MS = 15 * 1000,
 };
 
-/* The PID of the worker that is using the data directory, or 0. */
-static pid_t find_worker(const struct local_daemon *daemon)
+pid_t local_daemon_worker(const struct local_daemon *daemon)
 {
     char path[PATH_MAX + 32];
     char text[64];
@@ -50,7 +49,7 @@ static pid_t find_worker(const struct local_daemon *daemon)
 
 bool local_daemon_has_data(const struct local_daemon *daemon)
 {
-    return find_worker(daemon) != 0;
+    return local_daemon_worker(daemon) != 0;
 }
 
 static const char *daemon_program(void);
@@ -108,7 +107,7 @@ bool local_daemon_check_data(struct local_daemon *daemon)
         return true;
     read_options(daemon->arguments, &configured);
     strcpy(daemon->data, configured.data);
-    if (node_status_read(daemon->mount, &status) == 0 && find_worker(daemon) == status.pid)
+    if (node_status_read(daemon->mount, &status) == 0 && local_daemon_worker(daemon) == status.pid)
         return true;
     print_message(
         "cannot find the data of the running lockfsd. It was started with a relative path "
@@ -351,7 +350,7 @@ static void read_state(const struct local_daemon *daemon, struct node_status *re
         node_status_read(daemon->mount, ret_status);
         return;
     }
-    const pid_t worker = find_worker(daemon);
+    const pid_t worker = local_daemon_worker(daemon);
     *ret_status =
         (struct node_status){.state = worker ? NODE_SERVING : NODE_NO_CLUSTER, .pid = worker};
 }

@@ -60,6 +60,8 @@ bool local_daemon_check_data(struct local_daemon *daemon);
 
 /* For a daemon without a mount: whether a server is using its data directory now. */
 bool local_daemon_has_data(const struct local_daemon *daemon);
+/* The PID of that worker, or 0. */
+pid_t local_daemon_worker(const struct local_daemon *daemon);
 
 /* Runs `lockfsd --prepare STEP` with the daemon's options, and with `input` as its standard input.
  * SIGALRM ends it after `timeout_ms`, unless that is 0. Returns its status as a shell would. */

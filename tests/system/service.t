@@ -4,6 +4,8 @@ Under systemd a holder and a waiter survive restarts, reloads, crashes and an up
 reaches the jobs of other users and units.
 """
 
+import json
+
 import system_test as s
 from system_test import t
 
@@ -173,6 +175,24 @@ def confinement(box):
     box.check("lockfs backup saved", "the confined daemon writes a backup")
 
 
+def advice_on_unit(box, prefix=""):
+    found = json.loads(box.output(prefix + "lockfs doctor --json 2>/dev/null"))
+    return [one["advice"].rpartition(": ")[2] for one in found if "outside lockfsd.service" in one["message"]]
+
+
+def outside_unit(box):
+    for option, then in (("", ""), ("", "systemctl start --no-block lockfsd"), ("no-mount", "lockfsd --remove-guard /locks")):
+        box.check("systemctl stop lockfsd; echo %s >/etc/lockfs/conf.d/more.conf; lockfsd --config %s; %s" % (option, CONF, then))
+        advice = advice_on_unit(box)
+        t.same(len(advice), 1, "the doctor notices a daemon that was started by hand")
+        if not option:
+            t.same(advice_on_unit(box, "setpriv --reuid nobody "), advice, "an ordinary user gets the same advice")
+        box.check("".join(advice), "the commands that the doctor advises succeed")
+        box.check("systemctl is-active lockfsd; grep lockfsd.service /proc/%s/cgroup" % SERVER, "the daemon is back in its unit")
+        t.same(advice_on_unit(box), [], "the doctor accepts a daemon in its unit")
+    box.check("systemctl stop lockfsd; rm /etc/lockfs/conf.d/more.conf; systemctl start lockfsd")
+
+
 def test():
     box, learner = s.containers(2)
     box.check("apt install ./build/*.deb; lockfs init")
@@ -180,6 +200,7 @@ def test():
     confinement(box)
     restarts(box)
     stops(box)
+    outside_unit(box)
     without_store(box)
     private_mounts(box)
 

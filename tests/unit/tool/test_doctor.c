@@ -171,7 +171,7 @@ static void test_mount(void)
     facts.mount.is_of_service = false;
     expect(AREA_MOUNT, SEVERITY_FAULT, "lockfsd --wait-for-cluster /locks");
     lose_daemon(MOUNT_NOT_WANTED);
-    facts.mount.service_runs = true;
+    facts.mount.service_pid = 4711;
     expect(AREA_MOUNT, SEVERITY_OK, "runs with no-mount");
     lose_daemon(MOUNT_NOT_WANTED);
     facts.disk = (struct disk_facts){.state = DISK_UNKNOWN};
@@ -198,6 +198,8 @@ static void test_mount(void)
     expect(AREA_MOUNT, SEVERITY_WARNING, "find /locks -name '.lost-*'");
     facts.ended = (struct ended_lockfiles){1, {{"/locks/job.lock", "sh"}}};
     expect(AREA_MOUNT, SEVERITY_WARNING, "/locks/job.lock is a lockfile of sh");
+    facts.mount.pid_outside_unit = 4711;
+    expect(AREA_MOUNT, SEVERITY_WARNING, "kill 4711;");
     facts.mount.is_off_at_boot = true;
     expect(AREA_MOUNT, SEVERITY_WARNING, "systemctl enable lockfsd");
     for (enum area area = AREA_CLOCKS; area <= AREA_VOTES; area++) {
