@@ -65,6 +65,7 @@ struct disk_facts {
     enum { DISK_UNKNOWN, DISK_NO_ANSWER, DISK_MEASURED } state;
     uint64_t type; /* the magic number of statfs(2) */
     uint64_t free_bytes;
+    bool is_replacing; /* a restore, recovery or forced join has marked the directory */
 };
 
 enum path_kind {

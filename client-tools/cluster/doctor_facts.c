@@ -602,6 +602,8 @@ static void examine_disk(struct facts *facts, size_t row)
     }
     disk->type = (uint32_t)filesystem.f_type;
     disk->free_bytes = (uint64_t)filesystem.f_bavail * (uint64_t)filesystem.f_bsize;
+    disk->is_replacing =
+        snprintf(path, sizeof path, "%s/replacing", disk->directory) < PATH_MAX && exists(path);
     disk->state = DISK_MEASURED;
 }
 

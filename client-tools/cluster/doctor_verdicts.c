@@ -325,8 +325,7 @@ static void judge_mount(struct judge *judge)
         add(judge, SEVERITY_FAULT,
             "%s: lockfsd does not answer\n"
             "ps -o pid,stat,cmd $(pgrep lockfsd); in state T: kill -CONT PID; in state D: check "
-            "the "
-            "disk; else: %s",
+            "the disk; else: %s",
             mount->point,
             mount->is_personal ? "stop lockfsd, and start it again" : "systemctl restart lockfsd");
         break;
@@ -553,6 +552,11 @@ static void judge_disk(struct judge *judge)
     const struct disk_facts *disk = &facts->disk;
 
     judge_log(judge);
+    if (disk->is_replacing && facts->status.join != NODE_JOIN_REPLACING)
+        add(judge, SEVERITY_WARNING,
+            REPLACING_REASON ", so lockfsd will not serve after its next start\n"
+                             "run that command again; or to keep this cluster, stop and start "
+                             "lockfsd, and run: lockfs init");
     if (disk->state == DISK_MEASURED)
         judge_filesystem(judge);
     else if (disk->state == DISK_NO_ANSWER)
@@ -814,12 +818,13 @@ static void judge_votes(struct judge *judge)
     const struct census census = take_census(facts);
     judge->verdicts->may_be_transient = may_be_transient(facts, &census);
     judge_majority(judge, &census);
-    if (census.absent_spares.count > 0)
+    const bool can_remove = facts->status.leader[0] != '\0';
+    if (can_remove && census.absent_spares.count > 0)
         add(judge, SEVERITY_WARNING,
             "spares that are down cannot take over a vote:%s\n"
             "start them, or if they are gone for good: lockfs member remove%s",
             census.absent_spares.text, census.absent_spares.text);
-    if (census.absent_learners.count > 0)
+    if (can_remove && census.absent_learners.count > 0)
         add(judge, SEVERITY_WARNING,
             "learners that are down:%s\n"
             "start them, or if they are gone for good: lockfs member remove%s",

@@ -196,8 +196,8 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
     if (strcmp(daemon->mount, service_mount) != 0)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s: no lockfsd is running there; mount it first, or start 'lockfsd "
-                    "--wait-for-cluster' on it. If it cannot start with its data, see 'Disaster "
-                    "recovery' in lockfsd(8)",
+                    "--wait-for-cluster' on it. If it cannot start with its data, start it with "
+                    "--recover or --restore FILE, or move the data away and use --join",
                     daemon->mount);
     return take_service(daemon, ret_failure);
 }

@@ -471,7 +471,8 @@ static int show(const struct options *options)
     table.out = stdout;
     list_members(&table, &members);
     print_advice(options, &members);
-    print_absent_spares(&members);
+    if (status.leader[0]) /* a removal needs a quorum */
+        print_absent_spares(&members);
     print_zone_loss(&status);
     free(members.text);
     return finish_output();
@@ -686,8 +687,8 @@ static int print_rekeyed(const struct options *options, const char *answer)
     if (*answer != '\0')
         printf("These nodes were down, and can no longer connect: %s\n"
                "A learner must join again with a new join token: lockfs member add --learner\n"
-               "For any other node, run 'lockfs member replace NAME' here, and 'lockfs join "
-               "--force' there\n"
+               "For any other node, run 'lockfs member replace NAME' here. Then stop lockfsd\n"
+               "there, and run 'lockfs join --force JOIN_TOKEN'.\n"
                "For those that are gone for good: lockfs member remove NAME...\n",
                answer);
     return finish_output();

@@ -31,6 +31,7 @@
 
 #define NO_CLUSTER_REASON                                                                          \
     "this machine belongs to no cluster, so it grants no locks. As root, run 'lockfs init' to "    \
-    "start a cluster, or 'lockfs join JOIN_TOKEN' to join one"
+    "start a cluster, or 'lockfs join JOIN_TOKEN' to join one. If a restore or recovery was "      \
+    "interrupted, run it again instead"
 
 #endif

@@ -60,7 +60,7 @@ static const char *explain_refusal(int error)
         return "the cluster has the maximum number of members; remove one first";
     case -EEXIST:
         return "its data directory has lost its files, so it must not vote again under its old ID; "
-               "empty the directory, and use 'lockfs member replace'";
+               "use 'lockfs member replace' and 'lockfs join --force'";
     default:
         return "it sent no identity or no address";
     }

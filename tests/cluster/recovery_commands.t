@@ -164,6 +164,7 @@ def unfenced_run():
                            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     command = int(run.stdout.readline())
     t.attempt(node, "--prepare", "mark")
+    t.ok("has not finished" in t.run([LOCKFS, "doctor", node.mount]).stdout, "doctor reports a command that was killed before it stopped the worker")
     node.kill()
     t.attempt(node, "--prepare", "replace", "--recover", "--others-stopped")
     t.ok(not os.path.exists("/proc/%d" % command), "a recovery waits until lockfs run has ended a command that is not fenced")
