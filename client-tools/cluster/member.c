@@ -349,19 +349,7 @@ static void print_absent_spares(const struct member_list *members)
         putchar('\n');
 }
 
-static void print_absent_voter(const struct options *options, const char *name, bool spare_is_up)
-{
-    struct node_settings settings;
-
-    if (!spare_is_up || node_settings_read(options->mount, &settings) != 0) {
-        printf("To replace %s: lockfs member replace %s\n", name, name);
-        return;
-    }
-    printf("A spare takes over the vote of %s once that has been down for %s.\n", name,
-           display_seconds((uint64_t)settings.away_s).text);
-}
-
-static void print_advice(const struct options *options, const struct member_list *members)
+static void print_advice(const struct member_list *members)
 {
     const char *down = NULL;
     const char *voter = NULL;
@@ -397,8 +385,10 @@ static void print_advice(const struct options *options, const struct member_list
     if (down != NULL && up <= voters / 2)
         puts("There is no quorum. Start the voters that are down, or see \"Recover from a lost "
              "quorum\" in the lockfs guide.");
+    else if (down != NULL && spare_is_up)
+        printf("A spare will take over the vote of %s shortly.\n", down);
     else if (down != NULL)
-        print_absent_voter(options, down, spare_is_up);
+        printf("To replace %s: lockfs member replace %s\n", down, down);
     else if (voters == 1 && spares == 1 && !has_leaving)
         printf("Only %s votes, and its failure stops all locking. To add a third node: lockfs "
                "member add\n",
@@ -470,7 +460,7 @@ static int show(const struct options *options)
     list_members(&table, &members);
     table.out = stdout;
     list_members(&table, &members);
-    print_advice(options, &members);
+    print_advice(&members);
     if (status.leader[0]) /* a removal needs a quorum */
         print_absent_spares(&members);
     print_zone_loss(&status);

@@ -119,8 +119,7 @@ const char *explain_state(enum node_state state)
 void node_settings_parse(const char *text, struct node_settings *ret_settings)
 {
     *ret_settings = (struct node_settings){.fence = choice_of(text, "fence", "off on all"),
-                                           .election_ms = number_of(text, "election_ms"),
-                                           .away_s = number_of(text, "away")};
+                                           .election_ms = number_of(text, "election_ms")};
 }
 
 int node_settings_read(const char *mount, struct node_settings *ret_settings)

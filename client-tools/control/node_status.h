@@ -90,7 +90,6 @@ enum fence_setting { FENCE_SETTING_NONE, FENCE_SETTING_OFF, FENCE_SETTING_ON, FE
 struct node_settings {
     enum fence_setting fence;
     int64_t election_ms;
-    int64_t away_s;
 };
 
 void node_settings_parse(const char *text, struct node_settings *ret_settings);

@@ -49,9 +49,6 @@ bool session__is_away(const struct session *session, uint64_t id)
 {
     const uint64_t now_ms = session->step->now_ms;
     const uint64_t away_ms = session_settings(session).away_ms;
-    const struct raft *raft = replica_raft(session->replica);
-    const uint64_t absent_ms = session_is_voter(session, id)
-                                   ? raft_get_standstill_ms(raft, id, now_ms)
-                                   : raft_get_silence_ms(raft, id, now_ms);
+    const uint64_t absent_ms = raft_get_silence_ms(replica_raft(session->replica), id, now_ms);
     return now_ms >= session->leader.awake_ms + away_ms && absent_ms >= away_ms;
 }

@@ -51,15 +51,15 @@ static enum member_wanted wanted_by(const struct session *session, const struct 
     if (leaves_now(session, record))
         return MEMBER_LEAVES;
     if (record->leaves)
-        return session__is_away(session, record->id) ? MEMBER_IS_AWAY : MEMBER_UNKNOWN;
+        return session__is_down(session, record->id) ? MEMBER_IS_DOWN : MEMBER_UNKNOWN;
     const bool awaits_vote = lock_table_get_member(session->table, record->replaces, &replaced) &&
                              !leaves_now(session, &replaced);
     /* Where zones are used, that of a new member must be known before it gets a vote. */
     const bool awaits_zone = session->step->config.zone[0] && !record->name[0];
     if (record->learner || awaits_vote)
         return MEMBER_LEARNS;
-    if (session__is_away(session, record->id))
-        return MEMBER_IS_AWAY;
+    if (session__is_down(session, record->id))
+        return MEMBER_IS_DOWN;
     if (record->stops)
         return may_have_restarted(session, record->id) ? MEMBER_UNKNOWN : MEMBER_STOPS;
     return awaits_zone ? MEMBER_LEARNS : MEMBER_STAYS;
@@ -70,6 +70,27 @@ static bool is_ready(const struct session *session, const struct raft_member *me
 {
     return raft_has_caught_up(replica_raft(session->replica), member->id) &&
            (member->voter || session_disk_health(session, member->id) == DISK_WORKS);
+}
+
+/* A member gets its name after its first start, which therefore does not count. */
+void session__note_unstable(struct session *session, uint64_t id)
+{
+    struct lessee *lessee = session_leads(session) ? session__lessee_of(session, id) : NULL;
+    if (lessee && lock_table_member(session->table, id)->name[0])
+        lessee->stable_ms = session->step->now_ms + LIMIT_STABLE_MS;
+}
+
+/* A new leader does not know which members have just rebooted, so it assumes that all have. */
+static bool is_unstable(const struct session *session, uint64_t id)
+{
+    const uint64_t now_ms = session->step->now_ms;
+    if (session__is_down(session, id))
+        return raft_get_standstill_ms(replica_raft(session->replica), id, now_ms) < LIMIT_STABLE_MS;
+    if (id <= session->leader.last_old_member &&
+        now_ms < session->leader.leads_ms + LIMIT_STABLE_MS)
+        return true;
+    const struct lessee *lessee = session__lessee_of(session, id);
+    return lessee && now_ms < lessee->stable_ms;
 }
 
 /* The members of the latest configuration, and those that have a record only. */
@@ -90,6 +111,7 @@ static size_t list_members(const struct session *session, struct member *ret_mem
             .succeeds = has_record && record.replaces,
             .role = configured[count].voter ? MEMBER_VOTER : MEMBER_NONVOTER,
             .ready = is_ready(session, &configured[count]),
+            .unstable = has_record && !record.learner && is_unstable(session, id),
             .leads = id == session->step->config.id,
             .zone =
                 has_record && record.zone[0] ? hash_bytes(0, record.zone, strlen(record.zone)) : 0};
@@ -262,7 +284,7 @@ static bool changes_once_caught_up(const struct member *members, size_t count,
 }
 
 /* Whether a change may become possible when members answer again or catch up, a learner may
- * become quiet, or one of an even number of voters may be away. */
+ * become quiet, or one of an even number of voters may go down. */
 static bool is_unsettled(const struct session *session, const struct member *members, size_t count)
 {
     bool unsettled = session->step->now_ms < session->leader.members_known_ms;
@@ -291,13 +313,22 @@ static void choose_quiet(struct session *session, const struct member *members, 
     for (size_t i = 0; i < count; i++) {
         if (members[i].role != MEMBER_NONVOTER)
             continue;
-        /* A member that stops is waiting for the commit of its demotion. */
+        /* A member that stops is waiting for the commit of its demotion. One that is down would
+         * seem to recover for a while if it became quiet. */
         const bool is_needed = (seeks && members[i].wanted == MEMBER_STAYS) ||
                                members[i].wanted == MEMBER_STOPS ||
+                               members[i].wanted == MEMBER_IS_DOWN ||
                                (lock_table_get_member(session->table, members[i].id, &record) &&
                                 lock_table_get_member(session->table, record.replaces, &record));
         session__decide_quiet(session, members[i].id, is_needed);
     }
+}
+
+static void note_down_members(struct session *session, const struct member *members, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (members[i].wanted == MEMBER_IS_DOWN)
+            session__note_unstable(session, members[i].id);
 }
 
 static uint64_t next_check_ms(const struct session *session)
@@ -317,6 +348,7 @@ void session__members_tick(struct session *session)
          * applied first. */
         if (replica_applied(session->replica) >= session->leader.members_index) {
             const size_t count = list_members(session, members);
+            note_down_members(session, members, count);
             choose_quiet(session, members, count);
             if (!advance(session, members, count))
                 session->leader.members_ms =

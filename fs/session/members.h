@@ -14,7 +14,7 @@ enum member_wanted {
     MEMBER_LEARNS, /* it is to get the log, but no vote */
     /* A member in one of these two states gets no vote. If it has one, a spare takes it over. */
     MEMBER_STOPS,
-    MEMBER_IS_AWAY,
+    MEMBER_IS_DOWN, /* it is silent, or stores nothing */
 };
 
 enum member_role {
@@ -29,6 +29,7 @@ struct member {
     enum member_role role;
     /* It answers the leader, and has caught up with the log. */
     bool ready;
+    bool unstable; /* it may have gone down or come back within LIMIT_STABLE_MS */
     bool succeeds; /* it replaces a member, and gets a vote before other learners do */
     bool leads;
     uint64_t zone; /* equal for the members of one zone, and for those without one */

@@ -23,6 +23,14 @@ bool session_is_stuck(const struct session *session, uint64_t id)
     return false;
 }
 
+bool session__is_down(const struct session *session, uint64_t id)
+{
+    const uint64_t now_ms = session->step->now_ms;
+    const uint64_t down_ms = timeout_ms(session);
+    return now_ms >= session->leader.awake_ms + down_ms &&
+           raft_get_standstill_ms(replica_raft(session->replica), id, now_ms) >= down_ms;
+}
+
 bool session_member_works(const struct session *session, uint64_t id)
 {
     return step_peer_is_up(session->step, id) && session_disk_health(session, id) == DISK_WORKS &&

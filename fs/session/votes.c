@@ -20,7 +20,7 @@ struct census {
     size_t voters;
     size_t ready;    /* voters that are ready */
     size_t stay;     /* voters that are not to leave the cluster */
-    size_t yielding; /* voters that stop or are away */
+    size_t yielding; /* voters that stop or are down */
     size_t well;     /* voters that are ready and MEMBER_STAYS */
     size_t spares;   /* learners that could be promoted now */
     /* `keeping` has the voters that keep their votes. `present` adds the spares that are ready.
@@ -32,7 +32,7 @@ struct census {
 
 static bool yields(const struct member *member)
 {
-    return member->wanted == MEMBER_STOPS || member->wanted == MEMBER_IS_AWAY;
+    return member->wanted == MEMBER_STOPS || member->wanted == MEMBER_IS_DOWN;
 }
 
 static bool may_promote(const struct member *member)
@@ -43,6 +43,13 @@ static bool may_promote(const struct member *member)
 static bool keeps_vote(const struct member *member)
 {
     return member->role == MEMBER_VOTER && member->wanted != MEMBER_LEAVES && !yields(member);
+}
+
+/* Whether a member that may vote is ready, or may be so again after a reboot. */
+static bool is_expected(const struct member *member)
+{
+    return member->wanted == MEMBER_STAYS || member->wanted == MEMBER_STOPS ||
+           (member->wanted == MEMBER_IS_DOWN && member->unstable);
 }
 
 /* Zones */
@@ -112,7 +119,7 @@ static struct census take_census(const struct member *members, size_t count)
             add_to_zone(&census.keeping, member->zone);
         if (keeps_vote(member) || may_promote(member))
             add_to_zone(&census.present, member->zone);
-        if (keeps_vote(member) || member->wanted == MEMBER_STAYS || member->wanted == MEMBER_STOPS)
+        if (keeps_vote(member) || is_expected(member))
             add_to_zone(&census.expected, member->zone);
     }
     return census;
@@ -140,7 +147,9 @@ static bool is_better_spare(const struct census *census, const struct member *me
 {
     if (voters_beside(census, member) != voters_beside(census, than))
         return voters_beside(census, member) < voters_beside(census, than);
-    return member->succeeds && !than->succeeds;
+    if (member->succeeds != than->succeeds)
+        return member->succeeds;
+    return than->unstable && !member->unstable;
 }
 
 static void consider_voter(const struct census *census, const struct member *member,
@@ -181,25 +190,30 @@ static struct choice choose(const struct census *census, const struct member *me
 
 /* Which change is next */
 
-/* Votes move for the sake of zones only while every voter is ready and stays. */
-static bool is_calm(const struct census *census)
+/* Votes move for the sake of zones only while every voter is ready and stays. No such
+ * move begins while the best spare is unstable, since it might have to be undone. One that has
+ * begun, and has left an even number of voters, is finished. */
+static bool is_calm(const struct census *census, const struct choice *choice)
 {
-    return census->well == census->voters;
+    const bool spare_is_unstable = choice->spare && choice->spare->unstable;
+    return census->well == census->voters && (!spare_is_unstable || census->voters % 2 == 0);
 }
 
 static bool would_spread(const struct census *census, const struct choice *choice)
 {
-    return is_calm(census) && choice->spare && choice->crowded &&
+    return is_calm(census, choice) && choice->spare && choice->crowded &&
            voters_beside(census, choice->crowded) >= voters_beside(census, choice->spare) + 2;
 }
 
 /* Returns the voter that loses its vote for the sake of zones, or NULL. */
 static const struct member *crowded_out(const struct census *census, const struct choice *choice)
 {
-    if (!is_calm(census) || !choice->crowded)
+    if (!is_calm(census, choice) || !choice->crowded)
         return NULL;
     const size_t beside = voters_beside(census, choice->crowded);
-    const size_t most = most_that_survive(&census->present);
+    /* The cluster does not shrink for a reboot, after which it would grow again. */
+    const size_t most =
+        most_that_survive(&census->present) ? most_that_survive(&census->expected) : 0;
     bool is_uneven = false;
     for (size_t at = 0; at < census->keeping.count; at++)
         is_uneven = is_uneven || beside >= census->keeping.members[at] + 2;
@@ -209,7 +223,7 @@ static const struct member *crowded_out(const struct census *census, const struc
     return are_too_many || ends_move || makes_room ? choice->crowded : NULL;
 }
 
-/* Returns the voter to demote because a voter stops or is away, or NULL. A silent voter is demoted
+/* Returns the voter to demote because a voter stops or is down, or NULL. A silent voter is demoted
  * before a spare is promoted, because it would count against the larger majority. A voter that
  * still answers is demoted after the promotion if RAFT_VOTERS_MAX allows, so that the cluster
  * tolerates as many failures meanwhile. */

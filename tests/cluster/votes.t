@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Votes move by themselves: when voters stop or are away, and between zones. A lock is held all the
+"""Votes move by themselves: when voters stop or die, and between zones. A lock is held all the
 while, and nobody removes a member."""
 
 import shutil
@@ -10,7 +10,6 @@ import lockfs_test as t
 
 # A lock must outlast elections on a busy machine, and a stop waits for twelve election timeouts.
 OPTIONS = ("--ttl", "15", "--election-ms", "400", "--heartbeat-ms", "80")
-AWAY_S = 4
 
 
 def names(*nodes):
@@ -82,18 +81,16 @@ def voter_reboots(cluster):
          "a voter that has handed its vote over returns as a spare, and stays one")
 
 
-def voter_is_away(cluster):
+def voter_dies(cluster):
     one, two, three, four = cluster
-    two.kill()
-    t.ok(t.comes_true(lambda: "A spare takes over the vote of node2 once that has been down for 5m00s" in one.member()[1], 30),
-         "`lockfs member` says that a silent voter need not be replaced")
     before = len(three.log())
-    t.eventually(one.put, "away %d\n" % AWAY_S, ".lockfs", "settings")
-    t.ok(vote(four, one, three, four), "a voter that has died loses its vote after `away`")
+    two.kill()
+    t.ok(t.comes_true(lambda: "A spare will take over the vote of node2" in one.member()[1], 30),
+         "`lockfs member` says that a silent voter need not be replaced")
+    t.ok(vote(four, one, three, four), "a voter that has died loses its vote, long before it counts as away")
     t.ok(t.comes_true(lambda: "the voters are now node1 " in three.said(before), 30), "the log says who votes now")
     start(cluster, two)
-    t.ok(vote(two, one, three, four), "a voter that was away learns at its return that it has lost its vote")
-    t.eventually(one.put, "away 5m\n", ".lockfs", "settings")
+    t.ok(vote(two, one, three, four), "a voter that was down learns at its return that it has lost its vote")
 
 
 def all_are_stopped(cluster):
@@ -121,7 +118,7 @@ def four_machines(cluster):
     start(cluster, four)
     holder, fd, token = hold(four)
     voter_reboots(cluster)
-    voter_is_away(cluster)
+    voter_dies(cluster)
     t.same(c.held(holder, fd), token, "a lock stays held while votes move")
     holder.close(fd)
     all_are_stopped(cluster)

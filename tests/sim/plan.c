@@ -361,6 +361,11 @@ static void make_root(struct plan *plan, struct rng *rng)
 /* Time passes quickly, and a move is mostly over before the next server stops. */
 static void make_votes(struct plan *plan, struct rng *rng)
 {
+    /* Votes move after fixed times, which would take too many events with short timeouts. */
+    const uint32_t election_ms = (uint32_t)rng_between(rng, 800, 1500);
+
+    plan->ttl_ms = plan->ttl_ms / plan->election_ms * election_ms;
+    plan->election_ms = election_ms;
     plan->heartbeat_ms = plan->election_ms / (uint32_t)rng_between(rng, 3, 5);
     plan->fault_us = 250 * (uint64_t)plan->election_ms * rng_between(rng, 3, 10);
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 1, 4);

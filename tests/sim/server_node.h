@@ -39,6 +39,11 @@ struct node_server {
     uint64_t kept_seq, kept_ms;            /* the first command that is kept back, and since when */
     uint64_t stop_us;                      /* when it was told to stop; 0: it was not */
     uint64_t answered_ms[SIM_SERVERS_MAX]; /* when it last had an answer as a leader, by slot */
+    uint64_t lost_vote_us;                 /* when it was last demoted while it was not running */
+    /* The dead voter that this leader could replace by a spare, or 0, and since when. */
+    struct {
+        uint64_t id, term, since_ms, checked_ms;
+    } replaceable;
     bool drained;
     bool failed;
     bool leader_was_full; /* the last answer to a renewal said that the leader has no room */

@@ -12,7 +12,10 @@
 
 #include "tests/lib/node_inspect.h"
 
-enum { INVITATION = 1, ZONES = 3, AWAY_ELECTIONS = 10, DRAIN_ELECTIONS = 15 };
+enum { INVITATION = 1, ZONES = 3, DOWN_ELECTIONS = 10, DRAIN_ELECTIONS = 15 };
+
+/* What the manual promises. */
+enum { DOWN_MS = 10 * 1000, REPLACED_MS = 30 * 1000, STABLE_MS = 10 * 60 * 1000 };
 
 static bool has_zones(const struct sim *sim)
 {
@@ -48,9 +51,10 @@ bool votes_operate(struct server *server, const struct raft_change *change,
     const struct settings_view settings = lock_table_get_settings(table);
     while (lock_table_next_member(table, record.id, &record))
         members++;
-    if (settings.away_ms == 0)
+    if (settings.away_ms == 0) /* No vote may depend on whether it is short or long. */
         *ret_command = (struct command){.type = COMMAND_SET_AWAY,
-                                        .cluster.away_ms = AWAY_ELECTIONS * sim->plan.election_ms};
+                                        .cluster.away_ms = (sim->options.seed % 3 ? 60 : 5) *
+                                                           sim->plan.election_ms};
     else if (lock_table_check_join(table, INVITATION, 0, 0) == -ENOKEY)
         *ret_command = (struct command){.type = COMMAND_INVITE,
                                         .invite.number = INVITATION,
@@ -67,12 +71,12 @@ bool votes_operate(struct server *server, const struct raft_change *change,
     return true;
 }
 
-/* From a reboot to an absence of twice the setting `away`. */
+/* From a reboot to an absence of twice the time after which a vote moves. */
 static uint64_t return_us(struct sim *sim)
 {
     const uint64_t election_us = 1000 * (uint64_t)sim->plan.election_ms;
 
-    return sim->now_us + rng_between(&sim->rng, election_us / 2, election_us * 2 * AWAY_ELECTIONS);
+    return sim->now_us + rng_between(&sim->rng, election_us / 2, election_us * 2 * DOWN_ELECTIONS);
 }
 
 void votes_end_stop(struct server *server)
@@ -161,16 +165,59 @@ void votes_strike(struct sim *sim)
 
 /* Oracles */
 
+/* Returns a dead voter, if the leader has a quorum and a spare that all store its log; or 0. */
+static uint64_t find_replaceable(const struct server *leader)
+{
+    const struct node *node = node_of(leader);
+    const struct raft *raft = node_inspect_raft(node);
+    struct member_view record = {.id = 0};
+    uint64_t dead = 0;
+    int margin = 0;
+    bool has_spare = false;
+
+    while (lock_table_next_member(node_table(node), record.id, &record)) {
+        const bool works = raft_get_standstill_ms(raft, record.id, node_kind_of(leader)->now_ms) <
+                           leader->sim->plan.election_ms;
+        if (node_has_voter(node, record.id)) {
+            margin += works ? 1 : -1;
+            dead = is_dead(leader->sim, record.id) ? record.id : dead;
+        } else if (works && record.name[0] && !record.stops && !record.leaves) {
+            const struct server *spare = server_by_id(leader->sim, record.id);
+            has_spare = has_spare || (spare != NULL && spare->state == SERVER_UP);
+        }
+    }
+    return has_spare && margin > 0 ? dead : 0;
+}
+
+/* A pause of the leader starts the time again. */
+static void check_replaced_in_time(const struct server *leader)
+{
+    struct node_server *own = node_kind_of(leader);
+    const uint64_t dead = find_replaceable(leader);
+
+    if (dead != own->replaceable.id || node_term(own->node) != own->replaceable.term ||
+        own->now_ms > own->replaceable.checked_ms + leader->sim->plan.election_ms)
+        own->replaceable.since_ms = own->now_ms;
+    own->replaceable.id = dead;
+    own->replaceable.term = node_term(own->node);
+    own->replaceable.checked_ms = own->now_ms;
+    if (dead != 0 && own->now_ms > own->replaceable.since_ms + REPLACED_MS)
+        sim_fail(leader->sim, SIM_LIVENESS,
+                 "the dead server %" PRIu64 " has kept its vote from a spare for 30 s", dead);
+}
+
 void oracle_votes_received(const struct server *server, const struct raft_message *message)
 {
     struct node_server *own = node_kind_of(server);
     const unsigned slot = server->sim->slot_of_id[message->from];
 
-    /* A voter that answers but lacks entries may be away, too. */
+    /* A voter that answers but lacks entries may be down, too. */
     if (slot < SIM_SERVERS_MAX && message->type == RAFT_MESSAGE_APPEND_REPLY &&
         message->append_reply.match == raft_get_last_index(node_inspect_raft(own->node)) &&
         node_is_leader(own->node) && message->term == node_term(own->node))
         own->answered_ms[slot] = own->now_ms;
+    if (server->sim->plan.profile == PROFILE_VOTES && node_is_leader(own->node))
+        check_replaced_in_time(server);
 }
 
 /* The configuration of a leader, and its records. */
@@ -202,14 +249,15 @@ static struct roll call_roll(const struct node *leader, uint64_t but)
     return roll;
 }
 
-static bool is_away(const struct server *leader, uint64_t id)
+static bool is_down(const struct server *leader, uint64_t id)
 {
     const struct sim *sim = leader->sim;
     const struct node_server *own = node_kind_of(leader);
+    const uint64_t down_ms = DOWN_ELECTIONS * (uint64_t)sim->plan.election_ms;
 
     return sim->slot_of_id[id] == SIM_SERVERS_MAX || own->answered_ms[sim->slot_of_id[id]] == 0 ||
-           own->now_ms >= own->answered_ms[sim->slot_of_id[id]] +
-                              AWAY_ELECTIONS * (uint64_t)sim->plan.election_ms;
+           own->now_ms >=
+               own->answered_ms[sim->slot_of_id[id]] + (down_ms > DOWN_MS ? down_ms : DOWN_MS);
 }
 
 /* Returns what is wrong with it, or NULL. */
@@ -229,13 +277,29 @@ static const char *judge_demotion(const struct server *leader, const struct memb
     }
     if ((others.voters - others.leaving) % 2 == 0 && others.spares == 0)
         return "and no spare can get it";
+    const struct server *demoted = server_by_id(leader->sim, record->id);
+    if (demoted != NULL && demoted->state != SERVER_UP)
+        node_kind_of(demoted)->lost_vote_us = leader->sim->now_us;
     if (record->stops)
         stats->votes_handed_over++;
-    else if (is_away(leader, record->id))
+    else if (is_down(leader, record->id))
         stats->votes_of_absent++;
     else if (is_ready || others.voters + 1 < RAFT_VOTERS_MAX || others.gone == 0)
-        return "though it neither stops nor is away";
+        return "though it neither stops nor is down";
     return NULL;
+}
+
+/* Whether a promotion that only zones can explain comes too soon after a reboot. A quarter of the
+ * time allows for the drift of the leader's clock. */
+static bool moves_back_early(const struct server *leader, uint64_t id)
+{
+    const struct roll others = call_roll(node_of(leader), id);
+    const struct server *promoted = server_by_id(leader->sim, id);
+
+    if (others.voters % 2 == 0 || others.gone + others.leaving + others.spares > 0 ||
+        promoted == NULL || node_kind_of(promoted)->lost_vote_us == 0)
+        return false;
+    return leader->sim->now_us < node_kind_of(promoted)->lost_vote_us + UINT64_C(750) * STABLE_MS;
 }
 
 void oracle_votes_entry(const struct server *server, const struct raft_entry *entry)
@@ -248,6 +312,9 @@ void oracle_votes_entry(const struct server *server, const struct raft_entry *en
     lock_table_get_member(node_table(node_of(server)), record.id, &record);
     if (entry->change.type == RAFT_CHANGE_PROMOTE && record.stops)
         sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 " stops, and gets a vote", record.id);
+    if (entry->change.type == RAFT_CHANGE_PROMOTE && moves_back_early(server, record.id))
+        sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 " gets its vote back too soon",
+                 record.id);
     if (entry->change.type == RAFT_CHANGE_DEMOTE)
         fault = judge_demotion(server, &record);
     if (fault != NULL)

@@ -54,10 +54,8 @@ static void ping(struct nodes *nodes, uint32_t from, uint32_t to)
 static void test_vote_moves(enum fault fault)
 {
     struct nodes *nodes = begin(1, fault);
-    order(nodes, (struct command){.type = COMMAND_SET_AWAY, .cluster.away_ms = 2 * LIMIT_STUCK_MS});
     nodes_run(nodes, LIMIT_STUCK_MS + SLACK_MS);
     tap_ok(names_c(nodes, A), "a voter is stuck if %s", faults[fault]);
-    nodes_run(nodes, LIMIT_STUCK_MS + SLACK_MS);
     const struct node *leader = nodes_at(nodes, A)->node;
     tap_ok(node_has_voter(leader, N) && !node_has_voter(leader, C),
            "a spare gets the vote of a voter if %s", faults[fault]);

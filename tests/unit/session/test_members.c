@@ -134,19 +134,19 @@ static void expect(const char *story, struct member members[MEMBERS], const char
 
 #define VOTER(n)                                                                                   \
     {                                                                                              \
-        n, MEMBER_STAYS, MEMBER_VOTER, true, false, false, 0                                       \
+        n, MEMBER_STAYS, MEMBER_VOTER, true, false, false, false, 0                                \
     }
 #define LEARNER(n)                                                                                 \
     {                                                                                              \
-        n, MEMBER_STAYS, MEMBER_NONVOTER, true, false, false, 0                                    \
+        n, MEMBER_STAYS, MEMBER_NONVOTER, true, false, false, false, 0                             \
     }
 #define NEW(n)                                                                                     \
     {                                                                                              \
-        n, MEMBER_STAYS, MEMBER_ABSENT, true, false, false, 0                                      \
+        n, MEMBER_STAYS, MEMBER_ABSENT, true, false, false, false, 0                               \
     }
 #define NONE(n)                                                                                    \
     {                                                                                              \
-        n, MEMBER_UNKNOWN, MEMBER_ABSENT, false, false, false, 0                                   \
+        n, MEMBER_UNKNOWN, MEMBER_ABSENT, false, false, false, false, 0                            \
     }
 
 int main(void)
@@ -158,35 +158,35 @@ int main(void)
     expect("a dead voter goes first, and a learner votes in its place",
            (struct member[]){VOTER(1),
                              VOTER(2),
-                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false, false, 0},
+                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false, false, false, 0},
                              LEARNER(4),
                              NONE(5)},
            "r3p4");
     expect("a living voter goes last",
            (struct member[]){VOTER(1),
                              VOTER(2),
-                             {3, MEMBER_LEAVES, MEMBER_VOTER, true, false, false, 0},
+                             {3, MEMBER_LEAVES, MEMBER_VOTER, true, false, false, false, 0},
                              NEW(4),
                              NONE(5)},
            "a4p4r3");
     expect("a voter without which there would be no majority stays",
            (struct member[]){VOTER(1),
-                             {2, MEMBER_LEAVES, MEMBER_VOTER, true, false, false, 0},
-                             {3, MEMBER_STAYS, MEMBER_VOTER, false, false, false, 0},
+                             {2, MEMBER_LEAVES, MEMBER_VOTER, true, false, false, false, 0},
+                             {3, MEMBER_STAYS, MEMBER_VOTER, false, false, false, false, 0},
                              NONE(4),
                              NONE(5)},
            "");
     expect("a successor gets the vote before another learner",
            (struct member[]){VOTER(1),
                              VOTER(2),
-                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false, false, 0},
+                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false, false, false, 0},
                              LEARNER(4),
-                             {5, MEMBER_STAYS, MEMBER_NONVOTER, true, true, false, 0}},
+                             {5, MEMBER_STAYS, MEMBER_NONVOTER, true, false, true, false, 0}},
            "r3p5");
     expect("a member that was invited as a learner gets no vote",
            (struct member[]){VOTER(1),
                              VOTER(2),
-                             {3, MEMBER_LEARNS, MEMBER_ABSENT, true, false, false, 0},
+                             {3, MEMBER_LEARNS, MEMBER_ABSENT, true, false, false, false, 0},
                              NONE(4),
                              NONE(5)},
            "a3");

@@ -16,19 +16,21 @@ struct cluster {
 };
 
 /* A member is written as a letter. Capitals vote: V is well, U does not answer, S stops, T has
- * stopped, A is away, L is to leave, Q answers and may or may not have stopped. n is a learner. */
+ * stopped, A is down, L is to leave, Q answers and may or may not have stopped. n is a learner.
+ * Two kinds are unstable: B has just gone down, and R has just returned. */
 static struct member member_of(char letter, uint64_t zone)
 {
     const bool votes = letter < 'a';
     const char kind = (char)(letter | ' ');
     return (struct member){.role = votes ? MEMBER_VOTER : MEMBER_NONVOTER,
-                           .wanted = kind == 's' || kind == 't' ? MEMBER_STOPS
-                                     : kind == 'a'              ? MEMBER_IS_AWAY
-                                     : kind == 'l'              ? MEMBER_LEAVES
-                                     : kind == 'q'              ? MEMBER_UNKNOWN
-                                     : kind == 'n'              ? MEMBER_LEARNS
-                                                                : MEMBER_STAYS,
-                           .ready = strchr("vslqn", kind) != NULL,
+                           .wanted = kind == 's' || kind == 't'   ? MEMBER_STOPS
+                                     : kind == 'a' || kind == 'b' ? MEMBER_IS_DOWN
+                                     : kind == 'l'                ? MEMBER_LEAVES
+                                     : kind == 'q'                ? MEMBER_UNKNOWN
+                                     : kind == 'n'                ? MEMBER_LEARNS
+                                                                  : MEMBER_STAYS,
+                           .ready = strchr("vslqnr", kind) != NULL,
+                           .unstable = kind == 'b' || kind == 'r',
                            .zone = zone};
 }
 
@@ -54,7 +56,7 @@ static struct tally count(const struct cluster *cluster)
         tally.ready += votes && member->ready;
         tally.well += votes && is_well;
         tally.yielding +=
-            votes && (member->wanted == MEMBER_STOPS || member->wanted == MEMBER_IS_AWAY);
+            votes && (member->wanted == MEMBER_STOPS || member->wanted == MEMBER_IS_DOWN);
         tally.spares += !votes && is_well;
         tally.voters_in[member->zone] += votes;
         tally.usable_in[member->zone] += is_well;
@@ -125,11 +127,28 @@ static const char *come_back(struct cluster *cluster)
     for (size_t i = 0; i < cluster->count; i++) {
         struct member *member = &cluster->members[i];
         member->ready = true;
-        if (member->wanted == MEMBER_STOPS || member->wanted == MEMBER_IS_AWAY)
+        if (member->wanted == MEMBER_STOPS || member->wanted == MEMBER_IS_DOWN)
             member->wanted = MEMBER_STAYS;
     }
     const char *fault = settle(cluster);
     return !fault && strchr(cluster->changes, 'd') ? "a vote moves back" : fault;
+}
+
+/* Ten minutes later, nobody is unstable, and those that did not answer are down. */
+static const char *settle_later(struct cluster *cluster)
+{
+    for (size_t i = 0; i < cluster->count; i++) {
+        struct member *member = &cluster->members[i];
+        member->unstable = false;
+        if (member->wanted == MEMBER_STOPS || !member->ready) {
+            member->wanted = MEMBER_IS_DOWN;
+            member->ready = false;
+        }
+    }
+    const char *fault = settle(cluster);
+    return fault || survives(count(cluster).voters_in)
+               ? fault
+               : "the loss of a zone could be survived, and is not";
 }
 
 static const char *judge(struct cluster cluster)
@@ -144,13 +163,13 @@ static const char *judge(struct cluster cluster)
     if (fault)
         return fault;
     if (after.yielding && after.spares)
-        return "a voter that stops or is away keeps its vote, though there is a spare";
+        return "a voter that stops or is down keeps its vote, though there is a spare";
     if (after.spares && after.voters % 2 == 0 && after.voters == after.well)
         return "the number of voters stays even, though there is a spare";
     if (has_zones)
         return after.well == after.voters && after.usable_in[0] && after.usable_in[1] &&
                        after.usable_in[2] && !survives(after.voters_in)
-                   ? "the loss of a zone could be survived, and is not"
+                   ? settle_later(&cluster)
                    : NULL;
     if (!has_left && after.voters < before.voters - (before.voters % 2 == 0))
         return "a vote is taken that nobody gets";
@@ -208,7 +227,7 @@ static void expect(const char *story, const char *letters, const char *zones, co
 int main(void)
 {
     expect("a voter that stops keeps its vote until a spare has one", "VVSv", "", "p4d3");
-    expect("a voter that is away loses its vote first", "VVAv", "", "d3p4");
+    expect("a voter that is down loses its vote first", "VVAv", "", "d3p4");
     expect("a voter that is only silent keeps its vote", "VVUv", "", "");
     expect("a voter that stops keeps its vote without a spare", "VVSsun", "", "");
     expect("the only voter hands its vote over too", "Sv", "", "p2d1");
@@ -223,6 +242,13 @@ int main(void)
     expect("no vote moves between zones while a voter may have stopped", "VQVv", "aabc", "");
     expect("a spare of the same zone is preferred", "VVSvv", "abcac", "p5d3");
     expect("the reboot of a zone's only machine adds no voters", "VVSvvvv", "abcaaaa", "p4d3");
+    expect("the crash of a zone's only machine adds no voters", "VVBvvvv", "abcaaaa", "d3p4");
+    expect("a crash does not make five voters three", "VVVVBv", "aabcba", "d5p6");
+    expect("a stop does not make five voters three", "VVVVSv", "aabcba", "p6d5");
+    expect("no vote moves to a zone whose spare has just returned", "VVVr", "aabc", "");
+    expect("a stable spare of that zone gets a vote", "VVVrv", "aabcc", "p5p4");
+    expect("a spare that has just returned replaces a dead voter", "VVBr", "abca", "d3p4");
+    test_all("VBvbr", ZONES);
     test_all("SVUTALvustan", 1);
     test_all("VUSvt", ZONES);
     return tap_done();
