@@ -787,12 +787,14 @@ static bool is_own(const char *path)
     return stat(path, &status) == 0 && status.st_uid == geteuid();
 }
 
-static bool default_data(const struct config *config, char ret_path[PATH_MAX],
+static bool default_data(struct config *config, char ret_path[PATH_MAX],
                          const struct problem *problem)
 {
+    static const char too_long[] = "--data: the default path is too long; pass a shorter one";
     const char *state = getenv("XDG_STATE_HOME");
     const char *home = getenv("HOME");
     struct text path = {.data = ret_path, .size = PATH_MAX - 1};
+    char base[PATH_MAX];
     char old[PATH_MAX + 32];
 
     if (privilege_is_root() || (geteuid() == 0 && is_own(ROOT_DATA))) {
@@ -813,10 +815,18 @@ static bool default_data(const struct config *config, char ret_path[PATH_MAX],
     const size_t name_at = path.len;
     add_data_name(&path, config);
     if (path.len >= path.size || path.len - name_at > NAME_MAX)
-        return complain(problem, "--data: the default path is too long; pass a shorter one");
+        return complain(problem, "%s", too_long);
     ret_path[path.len] = '\0';
-    /* Release 0.9.0 had one default for all mount points. Data that is still there must be refused
-     * for its format. If it were overlooked, this node would start a second cluster. */
+    /* Release 0.10.0 had one default for all machines, and 0.9.0 one for all mount points. Data
+     * that is still there must be refused for its format. If it were overlooked, this node would
+     * start a second cluster. */
+    snprintf(old, sizeof old, "%s/identity", ret_path);
+    if (is_own(old))
+        return true;
+    strcpy(base, ret_path);
+    base[name_at - 1] = '\0';
+    if (!user_data_find(base, base + name_at, config->joins, ret_path, &config->other_data))
+        return complain(problem, "%s", too_long);
     snprintf(old, sizeof old, "%.*s/lockfs/identity", state_len, ret_path);
     if (!is_own(ret_path) && is_own(old))
         strcpy(ret_path + state_len, "/lockfs");

@@ -18,6 +18,7 @@
 #include "fs/net/invitation.h"
 #include "fs/os/report.h"
 #include "fs/wire/command.h"
+#include "user_data.h"
 
 /* Flags for the cluster settings that were given as options. A later start may repeat these
  * settings, but not change them. */
@@ -56,6 +57,7 @@ struct config {
      */
     char mount_point[PATH_MAX];
     char data[PATH_MAX];
+    struct other_data other_data;
     bool makes_mount_point;                 /* create it if missing; false for root's MOUNT */
     char name[LIMIT_MEMBER_NAME_BYTES + 1]; /* empty: that of the host */
     struct config_cluster cluster;

@@ -21,19 +21,23 @@
 
 #include "fs/base/defaults.h"
 #include "fs/os/compat.h"
+#include "fs/os/machine.h"
 #include "fs/os/mounts.h"
 #include "fs/os/privilege.h"
 #include "fs/os/report.h"
 #include "fuse_internal.h"
 
-/* How long to wait for another lockfsd that mounts in the same parent directory. */
-enum { TURN_MS = 5000, TURN_PAUSE_MS = 10 };
+/* How long to wait for another lockfsd that mounts in the same parent directory, and for those
+ * of other machines, of which many may start at once. */
+enum { TURN_MS = 5000, SHARED_TURN_MS = 60000, TURN_PAUSE_MS = 10 };
+
+#define TURN_SUFFIX ".lockfs-lock"
 
 struct opening {
     const char *path;
     char aside[PATH_MAX + sizeof GUARD_SOURCE + 2]; /* the other name; empty: none can be used */
     mode_t closed_mode;
-    int parent;     /* locked, since two daemons must not exchange directories at once; or -1 */
+    int turn;       /* of directory_take_turn() */
     char self[32];  /* a name of the directory that leads below the mount */
     int descriptor; /* that of `self` */
     pid_t child;
@@ -45,7 +49,9 @@ bool directory_is_closed(const char *path)
     struct stat status;
 
     return !privilege_is_root() && lstat(path, &status) == 0 && S_ISDIR(status.st_mode) &&
-           status.st_uid == geteuid() && (status.st_mode & 0777) == 0;
+           status.st_uid == geteuid() &&
+           ((status.st_mode & 0777) == 0 ||
+            (status.st_mode & (CLOSED_GUARD_MODE | 0777)) == (CLOSED_GUARD_MODE | S_IRWXU));
 }
 
 int directory_first_name(int directory, char *ret_name, size_t size)
@@ -125,17 +131,47 @@ bool directory_lock(int directory, int timeout_ms)
     return true;
 }
 
-/* Chooses the other name, and removes what a crash of the machine has left under it. */
+static bool is_own_file(const char *path)
+{
+    struct stat status;
+
+    return lstat(path, &status) == 0 && S_ISREG(status.st_mode) && status.st_uid == geteuid();
+}
+
+/* A network filesystem does not pass the flock of a directory on to other machines, so a file is
+ * locked there. The file stays, and so tells the file server that the directory is shared. */
+int directory_take_turn(const char *path)
+{
+    struct mount_stack stack;
+    char parent[PATH_MAX];
+    char file[PATH_MAX + sizeof TURN_SUFFIX + 1];
+
+    if (geteuid() == 0 || mounts_on(path, &stack) != 0 || stack.count > 0)
+        return -1;
+    const char *name = strrchr(path, '/') + 1;
+    snprintf(parent, sizeof parent, "%.*s", (int)(name - path), path);
+    snprintf(file, sizeof file, "%s.%s" TURN_SUFFIX, parent, name);
+    const bool is_shared = machine_may_share(parent) || is_own_file(file);
+    const int turn = is_shared ? open(file, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600)
+                               : open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (turn < 0 || directory_lock(turn, is_shared ? SHARED_TURN_MS : TURN_MS))
+        return turn;
+    close(turn);
+    return -1;
+}
+
+/* Chooses the other name, and removes what a crash of the machine has left under it. A shared
+ * directory gets none, because other machines would lose their mounts if it were renamed. */
 static void reserve_aside(struct opening *opening)
 {
     const char *name = strrchr(opening->path, '/') + 1;
-    char parent[PATH_MAX];
+    struct stat locked;
 
-    snprintf(parent, sizeof parent, "%.*s", (int)(name - opening->path), opening->path);
-    opening->parent = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (opening->parent < 0 || !directory_lock(opening->parent, TURN_MS))
+    opening->turn = directory_take_turn(opening->path);
+    if (opening->turn < 0 || fstat(opening->turn, &locked) != 0 || !S_ISDIR(locked.st_mode))
         return;
-    snprintf(opening->aside, sizeof opening->aside, "%s.%s." GUARD_SOURCE, parent, name);
+    snprintf(opening->aside, sizeof opening->aside, "%.*s.%s." GUARD_SOURCE,
+             (int)(name - opening->path), opening->path, name);
     if (rmdir(opening->aside) != 0 && errno == EBUSY && mounts_detach(opening->aside) == 0)
         rmdir(opening->aside);
 }
@@ -176,14 +212,16 @@ static int finish_child(const struct opening *opening)
     return -ECANCELED;
 }
 
-/* A lock that was taken and released meanwhile has left no name, but has changed the time. */
-static bool is_untouched(int directory, const struct stat *before)
+/* A lock that was taken and released meanwhile has left no name, but has changed the time. The
+ * time must do if a file server refuses to list the directory, now that it is closed again. */
+static bool is_untouched(int directory, const struct stat *before, bool is_closed)
 {
     char name[2] = "";
     struct stat now;
+    const int error = directory_first_name(directory, name, sizeof name);
 
-    return directory_first_name(directory, name, sizeof name) == 0 && !name[0] &&
-           fstat(directory, &now) == 0 && now.st_mtim.tv_sec == before->st_mtim.tv_sec &&
+    return (!error || (error == -EACCES && is_closed)) && !name[0] && fstat(directory, &now) == 0 &&
+           now.st_mtim.tv_sec == before->st_mtim.tv_sec &&
            now.st_mtim.tv_nsec == before->st_mtim.tv_nsec;
 }
 
@@ -206,14 +244,14 @@ static int mount_while_open(struct fuse_session *session, const struct opening *
         got = recv(opening->channel, &is_aside, sizeof is_aside, 0);
     while (got < 0 && errno == EINTR);
     const int directory = open(opening->self, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int error = directory < 0 ? -errno : is_untouched(directory, before) ? 0 : -ENOTEMPTY;
+    int error = directory < 0 ? -errno : is_untouched(directory, before, false) ? 0 : -ENOTEMPTY;
     if (!error && fuse_session_mount(session, is_aside ? opening->aside : opening->path) != 0)
         error = -EIO;
     const bool is_mounted = !error;
     const int child_error = finish_child(opening);
     if (!error)
         error = child_error;
-    if (!error && (!is_untouched(directory, before) || is_locked(directory)))
+    if (!error && (!is_untouched(directory, before, true) || is_locked(directory)))
         error = -ENOTEMPTY;
     if (error && is_mounted)
         mounts_detach(is_aside && child_error ? opening->aside : opening->path);
@@ -224,7 +262,7 @@ static int mount_while_open(struct fuse_session *session, const struct opening *
     if (!error && !is_aside)
         report_warning("%s was briefly unguarded while it was being mounted; no file was created "
                        "meanwhile. To avoid this gap, lockfsd needs user namespaces, and "
-                       "permission to rename that directory",
+                       "a mount point on a local disk that it may rename",
                        opening->path);
     return error;
 }
@@ -247,12 +285,12 @@ static int mount_closed(struct fuse_session *session, struct opening *opening)
 int closed_directory_mount(struct fuse_session *session, const char *path, char *message,
                            size_t message_size)
 {
-    struct opening opening = {.path = path, .parent = -1, .descriptor = -1, .channel = -1};
+    struct opening opening = {.path = path, .turn = -1, .descriptor = -1, .channel = -1};
 
     if (geteuid() == 0 || !directory_is_closed(path))
         return fuse_session_mount(session, path) == 0 ? 0 : -EIO;
     const int error = mount_closed(session, &opening);
-    const int descriptors[] = {opening.channel, opening.descriptor, opening.parent};
+    const int descriptors[] = {opening.channel, opening.descriptor, opening.turn};
     for (size_t i = 0; i < sizeof descriptors / sizeof *descriptors; i++)
         if (descriptors[i] >= 0)
             close(descriptors[i]);

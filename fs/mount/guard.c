@@ -213,6 +213,9 @@ static int check_empty(int directory, const char *path, bool covered, char *mess
     char name[NAME_MAX + 1] = "";
     const int error = directory_first_name(directory, name, sizeof name);
 
+    /* A file server may refuse to list a directory that was closed after it was opened. */
+    if (error == -EACCES && directory_is_closed(path))
+        return 0; /* closed_directory_mount() inspects it */
     if (error != 0)
         return describe_error(message, message_size, error, "%s: cannot be read: %s", path,
                               strerror(-error));
@@ -264,6 +267,7 @@ int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_
     if (error != 0)
         return error;
 
+    const int turn = directory_take_turn(path);
     /* The lock keeps two daemons that start at once from mounting two guards. */
     int directory = directory_below(path, stack.count > 0);
     if (directory >= 0)
@@ -299,6 +303,8 @@ int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_
 out:
     if (directory >= 0)
         close(directory);
+    if (turn >= 0)
+        close(turn);
     return error;
 }
 
@@ -427,7 +433,7 @@ static int open_below(const char *mount_point, mode_t *ret_mode)
     return directory;
 }
 
-static void mark_early(const char *mount_point, bool is_early)
+static void set_early_mode(const char *mount_point, bool is_early)
 {
     mode_t mode;
     bool was_immutable = false;
@@ -446,6 +452,16 @@ static void mark_early(const char *mount_point, bool is_early)
         fsync(directory);
     }
     close(directory);
+}
+
+static void mark_early(const char *mount_point, bool is_early)
+{
+    char path[PATH_MAX];
+    const int turn = mounts_resolve(mount_point, path) == 0 ? directory_take_turn(path) : -1;
+
+    set_early_mode(mount_point, is_early);
+    if (turn >= 0)
+        close(turn);
 }
 
 int guard_lay_early(const char *mount_point, char *message, size_t message_size)

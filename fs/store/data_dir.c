@@ -22,14 +22,15 @@
 #include "disk.h"
 #include "disk_format.h"
 #include "fs/os/compat.h"
+#include "fs/os/machine.h"
 #include "fs/os/mounts.h"
 #include "fs/wire/format.h"
+#include "host_file.h"
 
 enum {
     VERSION = 1,
     IDENTITY_BYTES_MAX = 128,
     BIRTH_BYTES = 192,
-    MACHINE_ID_CHARS = 32,
     FIRST_CLUSTER_BYTES = 16384, /* more than all the files of a join need */
 };
 
@@ -135,6 +136,8 @@ static int open_with(const char *path, int inherited, const char *why_not_new, c
         data_dir_close(&data_dir);
         return error;
     }
+    if (inherited < 0)
+        host_file_write(data_dir.directory);
     identify_lock(&data_dir);
     read_facts(path, &data_dir);
     *ret_data_dir = data_dir;
@@ -306,6 +309,21 @@ static void write_pid(int file)
     (void)done;
 }
 
+static int refuse_busy(const struct opening *opening, long pid)
+{
+    const struct last_host host = host_file_read(opening->directory);
+
+    if (host.name[0] && !host.is_this_boot)
+        return refuse(
+            opening, -EBUSY,
+            "is in use by another lockfsd on the machine or container %s. Each node needs "
+            "its own data directory: choose a different one with --data",
+            host.name);
+    if (pid <= 0)
+        return refuse(opening, -EBUSY, "is in use by another lockfsd");
+    return refuse(opening, -EBUSY, "is in use by another lockfsd (PID %ld)", pid);
+}
+
 /* Whether the name still leads to the file that was locked. */
 static bool is_named(const struct opening *opening, int file)
 {
@@ -333,9 +351,7 @@ static int lock_directory(const struct opening *opening, int *ret_file)
             close(file);
             if (error != -EWOULDBLOCK)
                 return cannot_be(opening, "locked", error);
-            if (pid <= 0)
-                return refuse(opening, -EBUSY, "is in use by another lockfsd");
-            return refuse(opening, -EBUSY, "is in use by another lockfsd (PID %ld)", pid);
+            return refuse_busy(opening, pid);
         }
         if (is_named(opening, file)) {
             /* The directory is locked too, in case somebody removes 'lock' as a stale lockfile.
@@ -439,9 +455,9 @@ static bool outlasts_cluster(const char *name)
  * files in it is somebody else's: a mistake on the command line. */
 static int check_is_new(const struct opening *opening, const char *missing)
 {
-    static const char *const expected[] = {".",       "..",       "lock",       "identity.new",
-                                           "holders", "original", "lost+found", "identity",
-                                           "invited", "unserved", "tags",       NULL};
+    static const char *const expected[] = {
+        ".",        "..",      "lock",     "identity.new", "holders", "original", "lost+found",
+        "identity", "invited", "unserved", "tags",         "host",    NULL};
     bool rest = false; /* of a node's directory */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;
@@ -527,7 +543,7 @@ static int move_aside(int directory, uint64_t identity, const char *name, int *f
 static int set_aside(const struct opening *opening, uint64_t identity, const char *keep)
 {
     const char *const stay[] = {".",          "..",   "lock", "identity", "original",
-                                "lost+found", "tags", keep,   NULL};
+                                "lost+found", "tags", "host", keep,       NULL};
     const struct dirent *entry;
     int folder = -1;
 
@@ -701,6 +717,7 @@ static int delete_node(int directory, const char *path)
     if (error)
         return error;
     unlinkat(directory, "holders", 0);
+    unlinkat(directory, "host", 0);
     unlinkat(directory, "tags", 0);
     unlinkat(directory, "original", 0);
     unlinkat(directory, "identity", 0);
@@ -828,23 +845,14 @@ static size_t describe_birth(const struct data_dir *data_dir, char *text, size_t
 }
 
 /* Writes the line of the file `original` that names this machine, or nothing if it has no id.
- * Returns whether that id will last: an id in memory changes at each boot, and a container's id
- * changes with its image. */
+ * Returns whether that id will last. */
 static bool describe_machine(char *text, size_t size)
 {
-    char id[MACHINE_ID_CHARS + 1] = "";
-    struct statfs filesystem;
-    const int file = open("/etc/machine-id", O_RDONLY | O_CLOEXEC);
+    const struct machine machine = machine_identify();
     text[0] = '\0';
-    if (file < 0)
-        return false;
-    const bool is_known =
-        read(file, id, MACHINE_ID_CHARS) == MACHINE_ID_CHARS && fstatfs(file, &filesystem) == 0;
-    close(file);
-    if (is_known)
-        snprintf(text, size, "machine %s\n", id);
-    return is_known && filesystem.f_type != TMPFS_MAGIC &&
-           filesystem.f_type != OVERLAYFS_SUPER_MAGIC;
+    if (machine.id[0])
+        snprintf(text, size, "machine %s\n", machine.id);
+    return machine.id_lasts;
 }
 
 void data_dir_store_original(const struct data_dir *data_dir)

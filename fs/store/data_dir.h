@@ -3,6 +3,7 @@
  * from when it was made, by which other nodes recognize it.
  *
  *     lock      locked by the running daemon, like the directory itself; contains its pid
+ *     host      see host_file.h
  *     identity  format version and identity, with a checksum
  *     original  when the file `identity` was created and written, which differs in a copy; and the
  *               machine-id(5), which differs in a clone of the whole disk. Or it says that the

@@ -2,12 +2,14 @@
 """An ordinary user runs `lockfsd ~/locks`, and no lock is ever a local one."""
 
 import fcntl
+import glob
 import os
 import shutil
 import signal
 import stat
 import subprocess
 import sys
+import uuid
 
 import lockfs_test as t
 
@@ -66,6 +68,9 @@ class User:
     def intrude(self):
         return self.begin("exec python3 -c '%s' ~/locks" % INTRUDER)
 
+    def data_directories(self):
+        return sorted(map(os.path.dirname, glob.glob(self.home + "/.local/state/lockfsd/*/*/cluster")))
+
     def server(self):
         return int(self.does("sed -n 's/^pid //p' locks/.lockfs/status"))
 
@@ -88,6 +93,30 @@ class User:
                     "(set -C; echo $$ >locks/x.lock)", "lockfs run locks/x -- true"]
         t.same(self.does("".join("if %s 2>/dev/null; then echo %d; fi\n" % (attempt, number)
                                  for number, attempt in enumerate(attempts))), "", when + ", no lock can be taken")
+
+
+class Machine(User):
+    """A machine that has just booted, and has the home of `user`. Its ID is in memory. With `remote`, it sees
+    the home through a FUSE filesystem with caches of its own, as the client of a file server does."""
+
+    def __init__(self, user, name, machine_id, remote=False):
+        self.home, self.mount, self.prefix = user.home, user.mount, ()
+        script = """hostname $1; echo $2 >$0.id; echo $3 >$0.boot
+            test -e /etc/machine-id || { mkdir $0; touch $0/machine-id; mount -t overlay -o lowerdir=$0:/etc etc /etc; }
+            mount --bind $0.id /etc/machine-id; mount --bind $0.boot /proc/sys/kernel/random/boot_id; echo; exec cat"""
+        boot = str(uuid.uuid4())
+        self.init = subprocess.Popen(["unshare", "--mount", "--uts", "sh", "-ec", script, t.base() + "/dev/" + boot,
+                                      name, machine_id * 32, boot], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        t.list_process(self.init.pid)
+        self.init.stdout.readline()
+        self.enter = ["nsenter", "--mount", "--uts", "--target", str(self.init.pid)]
+        if remote:
+            t.list_process(subprocess.Popen([*self.enter, "bindfs", "-f", "--multithreaded", "--enable-lock-forwarding",
+                                             "-o", "attr_timeout=0", self.home, self.home]).pid)
+            t.wait_until(lambda: " %s " % self.home in t.cat("/proc/%d/mountinfo" % self.init.pid))
+
+    def argv(self, script):
+        return [*self.enter, *super().argv(script)]
 
 
 def agent():
@@ -221,7 +250,7 @@ def daily_use():
     user.does("lockfsd --listen %s:7102 --join $(lockfs member --mount locks add --address %s:7101 --print-only) ~/second"
               % (address, address))
     t.same(user.run("flock locks/job flock -n second/job true")[0], 1, "a second node of the user excludes the first")
-    t.same(len(os.listdir(user.home + "/.local/state/lockfsd")), 2, "each mount has a data directory")
+    t.same(len(user.data_directories()), 2, "each mount has a data directory")
     fd = who.open(user.home + "/second", DIRECTORY)
     keepers = gatekeepers(user.home + "/second")
     for pid in keepers:
@@ -276,6 +305,59 @@ def in_user_namespace():
     t.same(stat.S_IMODE(os.stat(user.mount).st_mode) & 0o777, 0, "outside of it the directory is closed")
 
 
+def share_home(user, ids, remote):
+    kind = "on a file server" if remote else "on one disk"
+    first, *others = [Machine(user, "host%d" % number, each, remote) for number, each in enumerate(ids)]
+    first.does("lockfsd ~/locks")
+    data, = user.data_directories()
+    token = first.does("lockfs member --mount locks add --address %s:%d --print-only --ephemeral --uses unlimited"
+                       % (t.own_address(), 7103 + remote)).strip()
+    holder = first.begin("exec 9>>locks/job; flock 9; echo; exec sleep 600")
+    code, said = others[0].run("lockfsd ~/locks")
+    t.same((code, "--join" in said), (t.EXIT_REFUSED, True), kind + ": a second machine starts no second cluster")
+    code, said = others[0].run("lockfsd --data %s --join %s ~/locks" % (data, token))
+    t.same((code, "container host0" in said, "--data" in said), (t.EXIT_REFUSED, True, True),
+           kind + ": the refusal of a data directory names the machine that uses it")
+    starts = [other.begin("echo; lockfsd --join %s ~/locks 2>&1" % token) for other in others]
+    t.note(b"".join(start.communicate()[0] for start in starts).decode())
+    t.same([start.returncode for start in starts], [0] * len(others),
+           kind + ": machines with equal, different and missing IDs join at the same time")
+    t.same([machine.run("flock -n -E 75 locks/job true")[0] for machine in (first, *others)], [75] * len(ids),
+           kind + ": the first machine's lock is still held on all of them")
+    t.same(len(user.data_directories()), len(ids), kind + ": each machine has its own data directory")
+    user.cannot_lock(kind + ": on a machine without a daemon")
+    holder.kill()
+    user.signal_all(signal.SIGSTOP, signal.SIGKILL)
+
+
+def shared_home():
+    for remote in False, True:
+        share_home(User("shared%d" % remote), ["a", "a", "b", "", ""], remote)
+
+
+def renamed_machine():
+    user = User("renamed")
+    machine = Machine(user, "old", "a")
+    machine.does("lockfsd ~/locks; mkdir locks/job")
+    data, = user.data_directories()
+    subprocess.run([*machine.enter, "hostname", "new"], check=True)
+    t.same(machine.run("lockfsd --reload %d" % machine.server())[0], 0, "a daemon reloads after the host name has changed")
+    machine.stop()
+    for name, machine_id, what in ("new", "a", "host name"), ("old", "b", "ID in memory"):
+        machine = Machine(user, name, machine_id)
+        t.same(machine.run("lockfsd ~/locks; test -d locks/job")[0], 0, "a machine that boots with a new %s keeps its data" % what)
+        machine.stop()
+    user.does("rmdir locks")
+    machine = Machine(user, "new", "a", remote=True)
+    code, said = machine.run("lockfsd ~/locks")
+    t.same((code, "--data " + data in said), (t.EXIT_REFUSED, True),
+           "on a file server, a machine that may be a renamed one or its twin is refused, and told where the data is")
+    t.same(user.data_directories(), [data], "no change of a name has made a second node")
+    user.does("mv %s .local/state/lockfsd" % data)
+    t.same(user.run("lockfsd ~/locks; test -d locks/job")[0], 0, "data in the default place of 0.10.0 is not overlooked")
+    user.stop()
+
+
 def test():
     devices = t.base() + "/dev"
     os.mkdir(devices)
@@ -284,7 +366,8 @@ def test():
     for mount in t.cat("/proc/self/mounts").splitlines():
         if mount.split()[2] == "fuse.lockfs":
             t.run(["umount", "-lc", mount.split()[1]])
-    t.separately(guard, while_mounting, daily_use, after_the_daemon, without_user_namespaces, in_user_namespace)
+    t.separately(guard, while_mounting, daily_use, after_the_daemon, without_user_namespaces, in_user_namespace,
+                 shared_home, renamed_machine)
 
 
 # Only this test gets a /dev/fuse that all may open, and it does not see the mounts of other tests.

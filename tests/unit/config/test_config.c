@@ -1,6 +1,7 @@
 /* fs/config/config.c: the command line. fs/os/report.c: messages to people. */
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <signal.h>
 #include <string.h>
@@ -402,7 +403,7 @@ static void default_of_user(const char *state, const char *home, const char *exp
         enum config_action action = parse("/m-n/o");
         if (expected == NULL)
             _exit(action == CONFIG_USAGE_ERROR && strstr(message, "HOME") != NULL ? 0 : 3);
-        _exit(action == CONFIG_RUN && strcmp(config.data, expected) == 0 ? 0 : 4);
+        _exit(action == CONFIG_RUN && fnmatch(expected, config.data, FNM_PATHNAME) == 0 ? 0 : 4);
     }
     waitpid(child, &status, 0);
     tap_equal(status, 0, "the default data directory is right for XDG_STATE_HOME=%s HOME=%s",
@@ -436,10 +437,10 @@ static void test_default_data(void)
         tap_ok(strcmp(config.data, "/var/lib/lockfs") == 0, "root's default: %s", config.data);
         refused("/var/lib", "below the mount point");
     }
-    default_of_user("/nowhere/state", "/nowhere/home", "/nowhere/state/lockfsd/m%2dn-o");
-    default_of_user(NULL, "/nowhere/home", "/nowhere/home/.local/state/lockfsd/m%2dn-o");
-    default_of_user("", "/nowhere/home", "/nowhere/home/.local/state/lockfsd/m%2dn-o");
-    default_of_user("relative", "/nowhere/home", "/nowhere/home/.local/state/lockfsd/m%2dn-o");
+    default_of_user("/nowhere/state", "/nowhere/home", "/nowhere/state/lockfsd/*@*/m%2dn-o");
+    default_of_user(NULL, "/nowhere/home", "/nowhere/home/.local/state/lockfsd/*@*/m%2dn-o");
+    default_of_user("", "/nowhere/home", "/nowhere/home/.local/state/lockfsd/*@*/m%2dn-o");
+    default_of_user("relative", "/nowhere/home", "/nowhere/home/.local/state/lockfsd/*@*/m%2dn-o");
     default_of_user(NULL, NULL, NULL);
     default_of_user(NULL, "", NULL);
 }

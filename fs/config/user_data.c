@@ -1,0 +1,125 @@
+/* See user_data.h. */
+#include "user_data.h"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fs/base/hash.h"
+#include "fs/os/machine.h"
+#include "fs/store/host_file.h"
+
+enum { ID_DIGITS = 8 };
+
+/* Whose a data directory is. A later value is a better match. */
+enum owner {
+    OWNER_NONE, /* it contains no node */
+    OWNER_OTHER,
+    OWNER_UNCLEAR,
+    OWNER_RENAMED,   /* this machine, before its host name or its ID changed */
+    OWNER_THIS_BOOT, /* this machine has used it since it booted */
+};
+
+struct search {
+    struct machine machine;
+    char folder[MACHINE_NAME_BYTES + ID_DIGITS + 1]; /* HOST@ID */
+    bool id_is_unique;
+};
+
+/* A join that has failed leaves a directory without this file. */
+static bool has_node(const char *path)
+{
+    char file[PATH_MAX + sizeof "/cluster"];
+    struct stat status;
+
+    snprintf(file, sizeof file, "%s/cluster", path);
+    return stat(file, &status) == 0;
+}
+
+static bool is_unused(int directory)
+{
+    const int file = openat(directory, "lock", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    const bool is_free = file < 0 || flock(file, LOCK_SH | LOCK_NB) == 0;
+
+    if (file >= 0)
+        close(file);
+    return is_free;
+}
+
+/* A folder that the user has moved aside, for example to HOST@ID.old, is ignored. */
+static enum owner owner_of(const struct search *search, const char *folder, const char *path)
+{
+    const char *id = strchr(folder, '@');
+    if (!id || strlen(id + 1) != ID_DIGITS)
+        return OWNER_NONE;
+    const bool has_name = strncmp(folder, search->folder, (size_t)(id + 1 - folder)) == 0;
+    const bool has_id = strcmp(id, strchr(search->folder, '@')) == 0;
+    if (!has_name && !has_id)
+        return has_node(path) ? OWNER_OTHER : OWNER_NONE;
+    const int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    enum owner owner = OWNER_UNCLEAR;
+    if (directory < 0)
+        return OWNER_NONE;
+    /* A restore that was interrupted must find its directory again, whatever is in it. */
+    if (!(has_name && has_id) && host_file_read(directory).is_this_boot)
+        owner = OWNER_THIS_BOOT;
+    else if (!has_node(path))
+        owner = OWNER_NONE;
+    else if ((has_id ? search->id_is_unique : !search->machine.id_lasts) && is_unused(directory))
+        owner = OWNER_RENAMED;
+    close(directory);
+    return owner;
+}
+
+/* Finds the best match. Of two that are equally good, neither is taken for this machine's. */
+static enum owner find_best(const struct search *search, const char *base, const char *name,
+                            char ret_path[PATH_MAX])
+{
+    enum owner best = OWNER_NONE;
+    bool is_tied = false;
+    char path[PATH_MAX];
+    const struct dirent *entry;
+
+    DIR *folders = opendir(base);
+    if (!folders)
+        return best;
+    while ((entry = readdir(folders)) != NULL) {
+        if (snprintf(path, sizeof path, "%s/%s/%s", base, entry->d_name, name) >= PATH_MAX)
+            continue;
+        const enum owner owner = owner_of(search, entry->d_name, path);
+        if (owner == OWNER_NONE || owner < best)
+            continue;
+        is_tied = owner == best;
+        best = owner;
+        strcpy(ret_path, path);
+    }
+    closedir(folders);
+    return is_tied && best > OWNER_UNCLEAR ? OWNER_UNCLEAR : best;
+}
+
+bool user_data_find(const char *base, const char *name, bool joins, char ret_path[PATH_MAX],
+                    struct other_data *ret_other)
+{
+    struct search search = {.machine = machine_identify()};
+    const struct machine *machine = &search.machine;
+    char found[PATH_MAX] = "";
+
+    *ret_other = (struct other_data){.may_be_own = false};
+    snprintf(search.folder, sizeof search.folder, "%s@%0*" PRIx32, machine->name, ID_DIGITS,
+             (uint32_t)hash_bytes(0, machine->id, strlen(machine->id)));
+    if (snprintf(ret_path, PATH_MAX, "%s/%s/%s", base, search.folder, name) >= PATH_MAX)
+        return false;
+    if (has_node(ret_path))
+        return true;
+    /* Another machine from the same image would see the home over the network, or come to join. */
+    search.id_is_unique = machine->id[0] && !joins && !machine_may_share(base);
+    const enum owner owner = find_best(&search, base, name, found);
+    strcpy(owner > OWNER_UNCLEAR ? ret_path : ret_other->path, found);
+    ret_other->may_be_own = owner == OWNER_UNCLEAR;
+    return true;
+}
