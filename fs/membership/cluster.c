@@ -13,8 +13,9 @@
 #include "fs/wire/flat_codec.h"
 #include "lockfs.pb.h"
 
-/* A member has a tag and a length before it. No field is twice as long in bytes as in memory. */
-static_assert(lockfs_ClusterMember_size + 3 <= CLUSTER_MEMBER_BYTES &&
+/* A member and a name each have a tag and a length before them. No field is twice as long in bytes
+ * as in memory. */
+static_assert(lockfs_ClusterMember_size + 3 + lockfs_MemberName_size + 3 <= CLUSTER_MEMBER_BYTES &&
                   2 * sizeof(lockfs_Cluster) + (size_t)LIMIT_MEMBERS * CLUSTER_MEMBER_BYTES <=
                       CLUSTER_BYTES,
               "cluster.h");
@@ -27,6 +28,8 @@ static_assert(sizeof((lockfs_Cluster *)0)->address.bytes == CLUSTER_ADDRESS_BYTE
                   sizeof((lockfs_Key *)0)->bytes == PEER_KEY_BYTES,
               "wire/lockfs.options");
 static_assert(sizeof((lockfs_Cluster *)0)->invited_at == sizeof((struct cluster *)0)->invited_at,
+              "wire/lockfs.options");
+static_assert(sizeof((lockfs_MemberName *)0)->text == LIMIT_MEMBER_NAME_BYTES + 1,
               "wire/lockfs.options");
 
 #define PUT_ADDRESS(field, text)                                                                   \
@@ -41,9 +44,15 @@ static_assert(sizeof((lockfs_Cluster *)0)->invited_at == sizeof((struct cluster 
         (text)[(field).size] = '\0';                                                               \
     } while (0)
 
+static void clear_names(struct member_names *names)
+{
+    memset(names, 0, offsetof(struct member_names, items));
+}
+
 void cluster_clear(struct cluster *cluster)
 {
     memset(cluster, 0, offsetof(struct cluster, members));
+    clear_names(&cluster->names);
 }
 
 static size_t used_bytes(const struct cluster *cluster)
@@ -51,14 +60,21 @@ static size_t used_bytes(const struct cluster *cluster)
     return offsetof(struct cluster, members) + cluster->members_count * sizeof *cluster->members;
 }
 
+static size_t names_bytes(const struct member_names *names)
+{
+    return offsetof(struct member_names, items) + names->count * sizeof *names->items;
+}
+
 void cluster_copy(struct cluster *to, const struct cluster *from)
 {
     memcpy(to, from, used_bytes(from));
+    memcpy(&to->names, &from->names, names_bytes(&from->names));
 }
 
 bool cluster_has_changed(const struct cluster *cluster, const struct cluster *copy)
 {
-    return memcmp(cluster, copy, used_bytes(cluster)) != 0;
+    return memcmp(cluster, copy, used_bytes(cluster)) != 0 ||
+           memcmp(&cluster->names, &copy->names, names_bytes(&cluster->names)) != 0;
 }
 
 void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cluster *ret_excerpt)
@@ -75,6 +91,7 @@ void cluster_begin(struct cluster *cluster, uint64_t identity, const struct clus
     cluster->ttl_began_ms = cluster->settings.ttl_ms;
     cluster->members[0] = (struct cluster_member){.id = cluster->id, .identity = identity};
     cluster->members_count = 1;
+    clear_names(&cluster->names);
     cluster->keys = (struct peer_keys){.items = {peer_key_after(0, seed->key)}, .count = 1};
     cluster->is_new = true;
     if (!cluster->number)
@@ -109,11 +126,12 @@ bool cluster_is_learner(const struct cluster *cluster)
 
 struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id)
 {
-    const struct cluster_member *member = cluster_member(cluster, id);
+    const char *known = member_names_get(&cluster->names, id);
     struct cluster_name name;
-    if (member && member->name.text[0])
-        return member->name;
-    snprintf(name.text, sizeof name.text, "%" PRIu64, id);
+    if (known)
+        strcpy(name.text, known);
+    else
+        snprintf(name.text, sizeof name.text, "%" PRIu64, id);
     return name;
 }
 
@@ -134,6 +152,14 @@ static bool encode_member(pb_ostream_t *stream, const struct cluster_member *mem
            pb_encode_submessage(stream, lockfs_ClusterMember_fields, &message);
 }
 
+static bool encode_name(pb_ostream_t *stream, const struct member_name *name)
+{
+    lockfs_MemberName message = {.id = name->id};
+    strcpy(message.text, name->text);
+    return pb_encode_tag(stream, PB_WT_STRING, lockfs_Cluster_names_tag) &&
+           pb_encode_submessage(stream, lockfs_MemberName_fields, &message);
+}
+
 size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
 {
     lockfs_Cluster message = {
@@ -151,6 +177,7 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
         .term = cluster->view.term,
         .voters = cluster->view.voters,
         .number = cluster->number,
+        .member_changes = cluster->names.member_changes,
         .keys_count = (pb_size_t)cluster->keys.count,
     };
     for (size_t i = 0; i < cluster->keys.count; i++) {
@@ -165,6 +192,8 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
     bool fits = pb_encode(&stream, lockfs_Cluster_fields, &message);
     for (size_t i = 0; fits && i < cluster->members_count; i++)
         fits = encode_member(&stream, &cluster->members[i]);
+    for (size_t i = 0; fits && i < cluster->names.count; i++)
+        fits = encode_name(&stream, &cluster->names.items[i]);
     return fits ? stream.bytes_written : 0;
 }
 
@@ -211,10 +240,24 @@ static bool decode_member(pb_istream_t *stream, const pb_field_t *field, void **
     return true;
 }
 
+static bool decode_name(pb_istream_t *stream, const pb_field_t *field, void **context)
+{
+    struct member_names *names = *context;
+    lockfs_MemberName message;
+    (void)field;
+    if (names->count == LIMIT_MEMBERS || !pb_decode(stream, lockfs_MemberName_fields, &message))
+        return false;
+    struct member_name *name = &names->items[names->count++];
+    *name = (struct member_name){.id = message.id};
+    strcpy(name->text, message.text);
+    return true;
+}
+
 bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
 {
     struct cluster *cluster = ret_cluster;
-    lockfs_Cluster message = {.members = {.funcs.decode = decode_member, .arg = cluster}};
+    lockfs_Cluster message = {.members = {.funcs.decode = decode_member, .arg = cluster},
+                              .names = {.funcs.decode = decode_name, .arg = &cluster->names}};
     pb_istream_t stream = pb_istream_from_buffer((const pb_byte_t *)bytes.data, bytes.len);
     cluster_clear(cluster);
     if (!pb_decode(&stream, lockfs_Cluster_fields, &message) || !FLAT_BYTES_FIT(message.address) ||
@@ -231,6 +274,7 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
     cluster->is_copy = message.is_copy;
     cluster->view = (struct cluster_view){message.term, message.voters};
     cluster->number = message.number;
+    cluster->names.member_changes = message.member_changes;
     cluster->keys.count = message.keys_count;
     for (size_t i = 0; i < cluster->keys.count; i++) {
         cluster->keys.items[i].number = message.keys[i].number;

@@ -1,7 +1,7 @@
 /*
  * What a data directory knows of its cluster before it has read its log: the id of this node, the
- * key, the settings, and the members to connect to. It is kept in the file `cluster`, which only
- * its owner can read and which is always replaced as a whole.
+ * key, the settings, the members to connect to, and their names. It is kept in the file `cluster`,
+ * which only its owner can read and which is always replaced as a whole.
  */
 #ifndef FS_MEMBERSHIP_CLUSTER_H
 #define FS_MEMBERSHIP_CLUSTER_H
@@ -11,12 +11,13 @@
 #include <stdint.h>
 
 #include "credentials.h"
+#include "fs/state/member_names.h"
 #include "fs/wire/command.h"
 
 enum {
     CLUSTER_FIRST_ID = 1, /* of the node with which every cluster begins */
     CLUSTER_ADDRESS_BYTES = LIMIT_ADDRESS_BYTES + 1, /* "host:port" with its zero byte */
-    CLUSTER_MEMBER_BYTES = 512,                      /* the largest size of an encoded member */
+    CLUSTER_MEMBER_BYTES = 512,                      /* enough for an encoded member and its name */
     CLUSTER_BYTES = 8192 + LIMIT_MEMBERS * CLUSTER_MEMBER_BYTES,
 };
 
@@ -52,9 +53,6 @@ struct cluster_member {
     struct log_position progress;        /* the most that its pings have reported (rule C33) */
     bool learner;                        /* it never votes, and nobody connects to it */
     char address[CLUSTER_ADDRESS_BYTES]; /* of a learner: the host from which it connects */
-    /* For messages, from its record; empty until that is applied. cluster_encode() leaves it out.
-     */
-    struct cluster_name name;
 };
 
 struct cluster {
@@ -81,8 +79,11 @@ struct cluster {
     bool is_copy;             /* see store/data_dir.h; each start finds that out anew */
     struct cluster_view view; /* only in hellos */
     size_t members_count;
-    /* Sorted by id, including this node. They come last, so that unused ones take no memory. */
+    /* Sorted by id, including this node. The lists come last, so that unused items take no memory.
+     */
     struct cluster_member members[LIMIT_MEMBERS];
+    /* These include the other learners, which a learner does not have in `members`. */
+    struct member_names names;
 };
 
 /* These two touch no unused member, as an initializer or an assignment would. */

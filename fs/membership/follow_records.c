@@ -4,17 +4,18 @@
 
 #include "membership_internal.h"
 
+/* The stored names stay while the table is catching up. Once a session has begun the table is
+ * current, even if the cluster has lost entries that this node had applied. */
 static void note_names(struct membership *membership)
 {
-    for (const struct member *member = membership->members; member < members_end(membership);
-         member++) {
-        const char *name = lock_table_member_name(node_table(membership->node), member->id);
-        if (!name || strcmp(name, member->stored->name.text) == 0)
-            continue;
-        strcpy(member->stored->name.text, name);
-        if (member->id != membership->cluster.id)
-            membership->edge->set_name(membership->peers, member->id, name);
-    }
+    const struct lock_table *table = node_table(membership->node);
+    struct member_names *names = &membership->cluster.names;
+    if (membership->session == SESSION_NOT_BEGUN && member_names_are_newer(names, table))
+        return;
+    if (!member_names_update(names, table))
+        return;
+    membership__name_peers(membership);
+    membership__store_later(membership);
 }
 
 /* Forgets the members that have left, and connects to those with ids below `below`. */

@@ -41,6 +41,19 @@ uint32_t membership__count_voters(const struct membership *membership)
     return count;
 }
 
+static void name_peer(const struct membership *membership, uint64_t id)
+{
+    membership->edge->set_name(membership->peers, id, cluster_name(&membership->cluster, id).text);
+}
+
+void membership__name_peers(const struct membership *membership)
+{
+    for (const struct member *member = membership->members; member < members_end(membership);
+         member++)
+        if (member->id != membership->cluster.id)
+            name_peer(membership, member->id);
+}
+
 #define SHIFT(list, to, from, count) memmove(&(list)[to], &(list)[from], (count) * sizeof *(list))
 
 /* Shifts the members from the index `from` on to the index `to`. */
@@ -62,6 +75,7 @@ void membership__add_member(struct membership *membership, const struct cluster_
         membership__endpoint_of(stored, &endpoint, NULL, 0) != 0 ||
         membership->edge->connect(membership->peers, &endpoint) != 0)
         return;
+    name_peer(membership, stored->id);
     shift(membership, at + 1, at);
     membership->members[at] = (struct member){.id = stored->id};
     membership->cluster.members[at] = *stored;

@@ -140,7 +140,6 @@ static void finish(struct membership *membership, bool failed)
                     "the key was not changed, because these members have not confirmed a new one:");
     for (const struct member *member = membership->members; member < members_end(membership);
          member++) {
-        const char *name = lock_table_member_name(node_table(membership->node), member->id);
         if (has_confirmed(membership, member))
             continue;
         if (answer.size - answer.len < 2 * (size_t)LIMIT_MEMBER_NAME_BYTES) {
@@ -148,10 +147,7 @@ static void finish(struct membership *membership, bool failed)
             continue;
         }
         text_string(&answer, answer.len ? " " : "");
-        if (name)
-            text_string(&answer, name);
-        else
-            text_number(&answer, member->id);
+        text_string(&answer, cluster_name(&membership->cluster, member->id).text);
     }
     if (unnamed) {
         text_string(&answer, " and ");

@@ -158,8 +158,8 @@ def moves(cluster):
     for node in cluster:
         node.move("10.77.0.%d" % (100 + node.number))
         node.start()
-    for name, node in list(zip(one.members(), cluster))[1:]:
-        t.same(one.member("move", name, "%s:%d" % (node.address(), c.PORT)), (0, ""),
+    for node in cluster.others(one):
+        t.same(one.member("move", node.name, "%s:%d" % (node.address(), c.PORT)), (0, ""),
                "after all have moved, lockfs member move sets the address of node %d" % node.number)
     t.ok(all_connected(cluster), "all nodes find each other once one knows the new addresses")
 
