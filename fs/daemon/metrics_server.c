@@ -13,14 +13,11 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "fs/net/listener.h"
-
 enum {
     CONNECTIONS_MAX = 16,
     CONNECTIONS_MAX_OF_ADDRESS = 8,
     CONNECTION_BYTES = 8 << 10, /* for the head of a request and of its answer */
     CONNECTION_IDLE_S = 5,
-    BACKLOG = 16,
 };
 
 struct metrics_server {
@@ -146,15 +143,10 @@ static void free_server(uv_handle_t *wanted)
     free(server);
 }
 
-int metrics_server_open(uv_loop_t *loop, const char *address,
+int metrics_server_open(uv_loop_t *loop, int listener,
                         void (*report)(void *context, struct metrics_report *ret_report),
-                        void *context, char *message, size_t message_size,
-                        struct metrics_server **ret_server)
+                        void *context, struct metrics_server **ret_server)
 {
-    const int listener = listener_open(address, BACKLOG, "metrics", message, message_size);
-    if (listener < 0)
-        return listener;
-    snprintf(message, message_size, "cannot serve metrics: out of memory, threads or descriptors");
     struct metrics_server *server = calloc(1, sizeof *server);
     if (!server)
         goto no_server;

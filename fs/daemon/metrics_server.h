@@ -14,6 +14,7 @@
 #include "fs/node.h"
 
 enum {
+    METRICS_SERVER_BACKLOG = 16,
     METRICS_SERVER_FRESH_MS = 100,
     /* A loop that does not answer within this time grants no locks. */
     METRICS_SERVER_WAIT_MS = 1000,
@@ -27,12 +28,11 @@ struct metrics_report {
 
 struct metrics_server;
 
-/* Listens on HOST:PORT. The loop calls `report` when a client needs fresh values. Returns 0, or a
- * negative errno with a sentence in `message`. Resolving a name blocks. */
-int metrics_server_open(uv_loop_t *loop, const char *address,
+/* Serves on a listening socket, which it owns from now on. The loop calls `report` when a client
+ * needs fresh values. Returns 0, or -ENOMEM if memory, threads or descriptors have run out. */
+int metrics_server_open(uv_loop_t *loop, int listener,
                         void (*report)(void *context, struct metrics_report *ret_report),
-                        void *context, char *message, size_t message_size,
-                        struct metrics_server **ret_server);
+                        void *context, struct metrics_server **ret_server);
 
 /* Ends all connections and the thread. The loop must run once more, to free the memory. NULL is
  * allowed. */

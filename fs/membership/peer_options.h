@@ -21,7 +21,8 @@ struct peers_options {
     bool only_dials; /* this node has no port, and receives on the connections it makes */
     struct peer_address listen;
     /* If positive, the listening socket of an earlier process, which the caller still owns. A copy
-     * of it is used if it is bound to `listen`. Otherwise it is shut down, in all processes. */
+     * of it is used if it is bound to `listen`, or if that is a host name with the same port.
+     * Otherwise it is shut down, in all processes. */
     int inherited_listener;
     /* The other nodes, copied. No id is that of this node, 0, or there twice. */
     const struct peer_endpoint *peers;

@@ -4,13 +4,12 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fs/membership/peer_address.h"
-
-int listener_at(const struct addrinfo *at, int backlog)
+static int listen_at_one(const struct addrinfo *at, int backlog)
 {
     const int on = 1;
     int file = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -24,6 +23,28 @@ int listener_at(const struct addrinfo *at, int backlog)
     int error = -errno;
     close(file);
     return error;
+}
+
+int listener_at(const struct addrinfo *addresses, int backlog)
+{
+    int file = -EADDRNOTAVAIL;
+    for (const struct addrinfo *at = addresses;
+         at && (file == -EADDRNOTAVAIL || file == -EAFNOSUPPORT); at = at->ai_next)
+        file = listen_at_one(at, backlog);
+    return file;
+}
+
+bool listener_address(int listener, struct peer_address *ret_address)
+{
+    struct sockaddr_storage bound;
+    socklen_t size = sizeof bound;
+    char port[8];
+    if (getsockname(listener, (struct sockaddr *)&bound, &size) != 0 ||
+        getnameinfo((struct sockaddr *)&bound, size, ret_address->host, sizeof ret_address->host,
+                    port, sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) != 0)
+        return false;
+    ret_address->port = (uint16_t)strtoul(port, NULL, 10);
+    return true;
 }
 
 int listener_open(const char *text, int backlog, const char *what, char *message,

@@ -360,7 +360,8 @@ uint16_t peers_port(const struct peers *peers)
 int peers_listener(const struct peers *peers)
 {
     int file = -1;
-    uv_fileno((const uv_handle_t *)&peers->listener, &file);
+    if (peers->listener)
+        uv_fileno((const uv_handle_t *)peers->listener, &file);
     return file;
 }
 

@@ -32,6 +32,8 @@
 #include "peer_key.h"
 #include "round_trip.h"
 
+enum { PEERS_BACKLOG = 256 };
+
 struct peers;
 
 /* Callbacks to the owner. They are called from the loop, never from within a function of this file.
@@ -108,8 +110,11 @@ bool peers_close(struct peers *peers);
 
 /* The port on which this node listens. */
 uint16_t peers_port(const struct peers *peers);
-/* The listening socket, or -1. It is open until peers_close(). */
+/* The listening socket, or -1. It is open until it is replaced, or until peers_close(). */
 int peers_listener(const struct peers *peers);
+/* Accepts connections on this socket instead of the present one. Existing connections stay. Returns
+ * 0, or closes `file` and returns a negative errno. */
+int peers_set_listener(struct peers *peers, int file);
 
 /* Sends one message, made of these parts, to a node. At most LIMIT_PEER_FRAME_BYTES. Dropped if
  * there is no connection. */

@@ -8,6 +8,7 @@
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -15,10 +16,10 @@
 #include "fs/os/clock.h"
 #include "fs/os/report.h"
 #include "fs/wire/format.h"
+#include "listener.h"
 #include "peer_internal.h"
 
 enum {
-    BACKLOG = 256,
     /* The limit of connections per second from one address. A node needs a few; a handshake can
      * cost 0.2 ms of the time that this node has for its locks. */
     CONNECTIONS_PER_S = 50,
@@ -110,40 +111,75 @@ static bool is_bound_to(int file, const struct addrinfo *address)
            size == address->ai_addrlen && memcmp(&bound, address->ai_addr, size) == 0;
 }
 
-static int open_copy(uv_tcp_t *tcp, int file)
+static void on_listener_closed(uv_handle_t *handle)
 {
-    const int copy = fcntl(file, F_DUPFD_CLOEXEC, 0);
-    if (copy < 0)
-        return -errno;
-    const int error = uv_tcp_open(tcp, copy);
-    if (error)
-        close(copy);
-    return error;
+    peer__release(handle->data);
+    free(handle);
 }
 
-static int bind_listener(struct peers *peers, const struct addrinfo *address, int inherited)
+static void close_listener(uv_tcp_t *listener)
 {
-    if (inherited > 0 && is_bound_to(inherited, address))
-        return open_copy(&peers->listener, inherited);
+    if (listener)
+        uv_close((uv_handle_t *)listener, on_listener_closed);
+}
+
+int peers_set_listener(struct peers *peers, int file)
+{
+    struct peer_address bound;
+    uv_tcp_t *listener = malloc(sizeof *listener);
+    if (!listener) {
+        close(file);
+        return -ENOMEM;
+    }
+    uv_tcp_init(peers->loop, listener);
+    listener->data = peers;
+    peers->alive++;
+    int error = uv_tcp_open(listener, file);
+    if (error)
+        close(file);
+    else
+        error = uv_listen((uv_stream_t *)listener, PEERS_BACKLOG, on_connection);
+    if (error) {
+        close_listener(listener);
+        return error;
+    }
+    close_listener(peers->listener);
+    peers->listener = listener;
+    if (listener_address(file, &bound))
+        peers->port = bound.port;
+    /* A connection that was waiting to be accepted has ended with the old socket. */
+    peers->is_postponed = false;
+    if (peers->hung_up_state == PEER__HUNG_UP_AWAITED)
+        peers->hung_up_state = PEER__HUNG_UP_CLOSING;
+    return 0;
+}
+
+static int copy_of(int file)
+{
+    const int copy = fcntl(file, F_DUPFD_CLOEXEC, 0);
+    return copy < 0 ? -errno : copy;
+}
+
+/* Returns a socket or a negative errno. */
+static int bind_listener(const struct addrinfo *addresses, int inherited)
+{
+    if (inherited > 0 && is_bound_to(inherited, addresses))
+        return copy_of(inherited);
     /* The two addresses may overlap, and close(2) frees no port while another process has it. */
     if (inherited > 0)
         shutdown(inherited, SHUT_RDWR);
-    return uv_tcp_bind(&peers->listener, address->ai_addr, 0);
+    return listener_at(addresses, PEERS_BACKLOG);
 }
 
-static int listen_on(struct peers *peers, const struct addrinfo *address, int inherited)
+/* A live restart must not depend on the resolver, because leases run out meanwhile. If the name has
+ * another address by now, the owner moves the socket later (name_watch.h). It could not move one
+ * that occupies the port on all addresses. */
+static bool inherits_without_lookup(const struct peers_options *options)
 {
-    struct sockaddr_storage bound;
-    int size = sizeof bound;
-    int error = bind_listener(peers, address, inherited);
-    if (!error)
-        error = uv_listen((uv_stream_t *)&peers->listener, BACKLOG, on_connection);
-    if (!error)
-        error = uv_tcp_getsockname(&peers->listener, (struct sockaddr *)&bound, &size);
-    if (error)
-        return error;
-    peers->port = port_of(&bound);
-    return 0;
+    struct peer_address bound;
+    return peer_address_is_name(&options->listen) && options->inherited_listener > 0 &&
+           listener_address(options->inherited_listener, &bound) &&
+           bound.port == options->listen.port && !peer_address_is_any(&bound);
 }
 
 int peer__accept_open(struct peers *peers, const struct peers_options *options, char *message,
@@ -156,25 +192,30 @@ int peer__accept_open(struct peers *peers, const struct peers_options *options, 
     uv_getaddrinfo_t request;
     char text[PEER_ADDRESS_BYTES];
     char port[8];
+    int file;
 
-    uv_tcp_init(peers->loop, &peers->listener);
     uv_timer_init(peers->loop, &peers->strangers_timer);
     uv_timer_init(peers->loop, &peers->accept_timer);
-    peers->listener.data = peers;
     peers->strangers_timer.data = peers;
     peers->accept_timer.data = peers;
-    peers->alive += 3;
+    peers->alive += 2;
     if (peers->only_dials)
         return 0;
 
     peer_address_format(address, text);
     snprintf(port, sizeof port, "%u", (unsigned)address->port);
-    int error = uv_getaddrinfo(peers->loop, &request, NULL, address->host, port, &hints);
-    if (error)
-        return describe_error(message, size, -EADDRNOTAVAIL, "%s cannot be resolved: %s", text,
-                              uv_strerror(error));
-    error = listen_on(peers, request.addrinfo, options->inherited_listener);
-    uv_freeaddrinfo(request.addrinfo);
+    if (inherits_without_lookup(options)) {
+        file = copy_of(options->inherited_listener);
+    } else {
+        const int unknown =
+            uv_getaddrinfo(peers->loop, &request, NULL, address->host, port, &hints);
+        if (unknown)
+            return describe_error(message, size, -EADDRNOTAVAIL, "%s cannot be resolved: %s", text,
+                                  uv_strerror(unknown));
+        file = bind_listener(request.addrinfo, options->inherited_listener);
+        uv_freeaddrinfo(request.addrinfo);
+    }
+    const int error = file < 0 ? file : peers_set_listener(peers, file);
     if (error)
         snprintf(message, size, "cannot listen on %s: %s", text, uv_strerror(error));
     return error;
@@ -182,7 +223,8 @@ int peer__accept_open(struct peers *peers, const struct peers_options *options, 
 
 void peer__accept_close(struct peers *peers)
 {
-    uv_close((uv_handle_t *)&peers->listener, on_handle_closed);
+    close_listener(peers->listener);
+    peers->listener = NULL;
     uv_close((uv_handle_t *)&peers->strangers_timer, on_handle_closed);
     uv_close((uv_handle_t *)&peers->accept_timer, on_handle_closed);
     while (peers->strangers)
@@ -316,7 +358,7 @@ static void on_hung_up(uv_handle_t *handle)
     const bool is_awaited = peers->hung_up_state == PEER__HUNG_UP_AWAITED && !peers->closed;
     peers->hung_up_state = PEER__HUNG_UP_FREE;
     if (is_awaited)
-        on_connection((uv_stream_t *)&peers->listener, 0);
+        on_connection((uv_stream_t *)peers->listener, 0);
     peer__release(peers);
 }
 
@@ -332,7 +374,7 @@ static void hang_up(struct peers *peers)
     peers->alive++;
     uv_tcp_init(peers->loop, &peers->hung_up);
     peers->hung_up.data = peers;
-    uv_accept((uv_stream_t *)&peers->listener, (uv_stream_t *)&peers->hung_up);
+    uv_accept((uv_stream_t *)peers->listener, (uv_stream_t *)&peers->hung_up);
     uv_close((uv_handle_t *)&peers->hung_up, on_hung_up);
 }
 
@@ -357,7 +399,7 @@ static void on_next_turn(uv_timer_t *timer)
     peers->accepts = 0;
     peers->is_postponed = false;
     if (is_postponed)
-        on_connection((uv_stream_t *)&peers->listener, 0);
+        on_connection((uv_stream_t *)peers->listener, 0);
 }
 
 /* libuv accepts connections for as long as there are any, and does nothing else meanwhile. It stops

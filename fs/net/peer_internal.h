@@ -139,8 +139,8 @@ struct peers {
     bool closed;
     bool in_turn; /* a turn_end() is due */
     uint16_t port;
-    uv_tcp_t listener;
-    uv_tcp_t hung_up; /* accepts and closes a connection for which there is no memory */
+    uv_tcp_t *listener; /* NULL: there is none */
+    uv_tcp_t hung_up;   /* accepts and closes a connection for which there is no memory */
     enum {
         PEER__HUNG_UP_FREE,
         PEER__HUNG_UP_CLOSING,

@@ -101,7 +101,7 @@ void supervised_keep_listener(int listener)
     if (!supervision.record)
         return;
     close(supervision.files[KEPT_LISTENER]);
-    supervision.files[KEPT_LISTENER] = listener;
+    supervision.files[KEPT_LISTENER] = fcntl(listener, F_DUPFD_CLOEXEC, 0);
     send_listener();
 }
 

@@ -27,9 +27,8 @@ void supervised_keep(int fuse, int shared, int data_lock);
 /* The listening socket that the last server has left, or -1. The caller does not own it. */
 int supervised_listener(void);
 
-/* This server listens for other nodes on `listener`, which must stay open while the loop runs. The
- * supervisor gets a copy, and the socket of supervised_listener() is closed. Call this only once.
- */
+/* This server listens for other nodes on `listener` from now on. The supervisor gets a copy, and
+ * the socket of supervised_listener() is closed. */
 void supervised_keep_listener(int listener);
 
 /* From now on the server replaces a supervisor that dies. A server that inherits a mount must call

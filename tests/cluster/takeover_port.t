@@ -99,8 +99,10 @@ def name_has_another_address():
     for host in ("0.0.0.0", "127.0.0.3"):
         t.put(hosts, host + " moving\n", t.PLAIN | os.O_TRUNC)
         t.ok(s.crash(node) and holder.holds(), "the name in --listen now stands for " + host)
+    node.says("on 127.0.0.3:%d" % c.PORT)
     t.fails("EADDRINUSE", "listening on the server's new address", holder.agent.listen, "127.0.0.3", c.PORT)
-    t.ok(isinstance(t.outcome(holder.agent.listen, "127.0.0.2", c.PORT), int), "the server has freed its first address")
+    t.ok(t.comes_true(lambda: isinstance(t.outcome(holder.agent.listen, "127.0.0.2", c.PORT), int)),
+         "the server has freed its first address")
     node.die()
 
 

@@ -8,6 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "fs/net/listener.h"
 #include "tests/lib/tap.h"
 
 static uv_loop_t loop;
@@ -103,8 +104,10 @@ int main(void)
     uv_loop_init(&loop);
     uv_prepare_init(&loop, &other);
     uv_prepare_start(&other, do_nothing);
-    tap_equal(metrics_server_open(&loop, address, report, NULL, message, sizeof message, &server),
-              0, "the metrics server listens");
+    const int listener =
+        listener_open(address, METRICS_SERVER_BACKLOG, "metrics", message, sizeof message);
+    tap_equal(metrics_server_open(&loop, listener, report, NULL, &server), 0,
+              "the metrics server listens");
 
     const char *text = answer(ask(port, "/metrics"), true);
     tap_ok(has_status(text, "200") && strstr(text, "\r\n\r\nlockfs_test 1\n"),
