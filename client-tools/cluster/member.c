@@ -18,11 +18,15 @@
 #include "client-tools/control/mount_path.h"
 #include "client-tools/subcommands.h"
 #include "fs/base/limits.h"
+#include "fs/membership/peer_address.h"
 
 /* How long a change is waited for, and how many claims are named that a removal waits for. */
 enum { CHANGE_MS = 20000, CLAIMS_NAMED = 20 };
 
 enum { POLL_MS = 50 };
+
+/* How long a numeric address is expected to last. A day is a common length of a DHCP lease. */
+enum { ADDRESS_LIFE_MS = 24 * 3600 * 1000 };
 
 struct options {
     char mount[PATH_MAX];
@@ -32,7 +36,8 @@ struct options {
     const char *values[SYNTAX_OPTIONS_MAX]; /* for each row of options; NULL if not given */
     const char *valid;
     const char *only;
-    uint64_t uses; /* 0: unlimited */
+    uint64_t uses;      /* 0: unlimited */
+    bool is_long_lived; /* the join token is valid for more than ADDRESS_LIFE_MS */
     bool print_only;
     bool force;
     bool as_json;
@@ -255,6 +260,7 @@ static bool set_option(struct options *options, const struct option_row *row, co
         options->valid = value;
         if (!is_unlimited && !parse_duration(option, value, &valid_ms))
             return false;
+        options->is_long_lived = is_unlimited || valid_ms > ADDRESS_LIFE_MS;
     }
     options->all = options->all || strcmp(option, "--all") == 0;
     options->force = options->force || strcmp(option, "--force") == 0;
@@ -544,10 +550,30 @@ static uint64_t id_of(const char *invitation)
     return id;
 }
 
+/* A join token has the form HOST:PORT,HOST:PORT/CODE. */
+static bool has_host_name(const char *invitation)
+{
+    for (;;) {
+        const size_t len = strcspn(invitation, ",/");
+        char text[PEER_ADDRESS_BYTES];
+        struct peer_address address;
+        snprintf(text, sizeof text, "%.*s", (int)len, invitation);
+        if (peer_address_parse(text, &address, NULL, 0) == 0 && peer_address_is_name(&address))
+            return true;
+        if (invitation[len] != ',')
+            return false;
+        invitation += len + 1;
+    }
+}
+
 static int print_invitation(const struct options *options, const char *answer)
 {
     const bool expires = strcmp(options->valid, "unlimited") != 0;
 
+    if (options->is_long_lived && !has_host_name(answer))
+        print_message("warning: this join token may outlive the IP addresses in it, and stops "
+                      "working once all of those nodes have moved or been replaced. To avoid that, "
+                      "pass --address with a DNS name that always points to some voters");
     if (options->print_only) {
         puts(answer);
         return finish_output();

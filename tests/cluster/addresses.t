@@ -160,8 +160,23 @@ def names_without_quorum():
     t.ok(t.comes_true(learner.serves, 60), "the learner serves again after all addresses have changed")
 
 
+def join_tokens_that_last():
+    node = t.Node("--name", "first", "--listen", "%s:%d" % (t.own_address(), c.PORT)).start()
+    t.wait_until(lambda: "unnamed" not in t.status(node))
+    for words, warns in (("add", False), ("add --valid 1d --uses unlimited", False), ("add --valid 25h", True),
+                         ("add --ephemeral --valid unlimited", True), ("replace first --valid 7d", True),
+                         ("add --valid unlimited --address locks.example.com", False),
+                         ("add --valid 7d --address [2001:db8::1]:7101", True)):
+        result = t.run(node.member_argv(*words.split()))
+        t.same((result.returncode, "may outlive" in result.stderr), (0, warns),
+               "lockfs member %s %s" % (words, "warns of its addresses" if warns else "does not warn"))
+    result = t.run(node.member_argv("add", "--valid", "unlimited", "--print-only"))
+    t.same((len(result.stdout.split()), "may outlive" in result.stderr), (1, True),
+           "with --print-only the warning stays out of standard output")
+
+
 def test():
-    t.separately(voters_follow_their_names, reloads_and_bad_resolvers, names_without_quorum)
+    t.separately(voters_follow_their_names, reloads_and_bad_resolvers, names_without_quorum, join_tokens_that_last)
 
 
 t.main(test)

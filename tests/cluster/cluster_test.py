@@ -451,7 +451,7 @@ class Cluster:
     def invitation(self, *options):
         def invite():
             code, said = self.leader().member("add", "--print-only", *options)
-            return code == 0 and said.strip()
+            return code == 0 and said.splitlines()[0]  # a warning may follow
         found = t.comes_true(invite, 60)
         if not found:
             raise RuntimeError("nobody can be invited")

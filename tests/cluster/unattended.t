@@ -177,7 +177,7 @@ def wrong_terms(first):
 
 def revoked(first, lasting):
     first.invite("add", "--valid", "1ms")
-    said = first.member("add", "--uses", "3", "--valid", "3d", "--only", "/ci")[1].split()
+    said = t.run(first.member_argv("add", "--uses", "3", "--valid", "3d", "--only", "/ci")).stdout.split()
     invitation, number = said[said.index("join") + 1], said[-1]
     t.wait_until(lambda: len(listed(first)) == 2)
     t.same([row[1:] for row in listed(first)],

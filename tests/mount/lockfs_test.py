@@ -482,7 +482,7 @@ class Node:
         code, said = self.member(*(words or ["add"]), "--print-only")
         if code != 0:
             raise RuntimeError(said)
-        return said.strip()
+        return said.splitlines()[0]  # a warning may follow
 
     def is_up(self):
         lines = _mount_lines(self.mount)
