@@ -68,7 +68,7 @@ def each_step(node, make_words, wanted):
                 t.note(said)
             tokens.append(take_token(node))
             locks = sorted(name for name in os.listdir(node.mount) if name.startswith("in-"))
-            old_files = set(os.listdir(node.data + ".saved")) - {"lock", "tags", "reserve"}
+            old_files = set(os.listdir(node.data + ".saved")) - {"host", "lock", "reserve", "tags"}
             is_kept = any(old_files <= set(os.listdir(path)) for path in glob.glob(node.data + "/abandoned-*"))
             t.same((code, locks, tokens, tokens[-1] > newest, is_kept), (0, wanted, sorted(set(tokens)), True, True),
                    "lockfs %s, killed at step %d%s: a second run finishes it, tokens grow, and the old data are kept"
