@@ -68,22 +68,41 @@ static const char *find_running_node(const char *mount)
     return NULL;
 }
 
+/* A learner or spare starts no election, so it goes on naming a leader that it has lost. */
+static bool sees_quorum(const char *mount)
+{
+    struct member_list members = {.text = NULL};
+    struct node_status status;
+    size_t voters = 0;
+    size_t down = 0;
+
+    node_status_read(mount, &status);
+    if (!status.leader[0] || member_list_read(mount, &members) != 0)
+        return status.leader[0] != '\0';
+    for (const struct member *row = members.rows; row < members.rows + members.count; row++) {
+        voters += row->role == ROLE_VOTER;
+        down += row->role == ROLE_VOTER && member_is_down(row);
+    }
+    free(members.text);
+    return down == 0 || 2 * down < voters;
+}
+
 /* Refuses if this node can see that the old cluster still works, or that --others-stopped is not
  * true. A node that has only just stopped may still be listed, so this waits for a moment. */
 static bool is_old_cluster_gone(const struct local_daemon *daemon, const struct options *options)
 {
     const int64_t began_ms = now_ms();
-    struct node_status status;
+    bool has_quorum;
     const char *other;
 
     do {
-        node_status_read(daemon->mount, &status);
+        has_quorum = sees_quorum(daemon->mount);
         other = find_running_node(daemon->mount);
-        if (!other || (!status.leader[0] && !options->others_stopped))
+        if (!other || (!has_quorum && !options->others_stopped))
             return true;
         pause_for(DAEMON_POLL_MS);
     } while (now_ms() - began_ms < DAEMON_MEMBER_MS);
-    if (status.leader[0])
+    if (has_quorum)
         print_message(
             "the cluster of this node has a quorum, and a second cluster would grant the "
             "same locks. To replace it anyway, first stop lockfsd on %s and all other nodes",

@@ -68,6 +68,7 @@ def lost_quorum():
         said = is_refused(voter, "--yes", "the answer %r changes nothing" % answer, "recover", answer=answer)
     t.ok(re.search(r"term \d+ with entry \d+", said) and "Lost: the member learner" in said,
          "lockfs recover says where the log ends, and what will be lost")
+    is_refused(learner, "ends in term", "a learner without a quorum says where its log ends", "recover", answer="no\n")
     is_refused(voter, "running on learner", "--others-stopped is refused while another node is connected",
                "recover", "--yes", "--others-stopped")
     t.same(held.poll(), None, "a refused recovery kills no holder")
