@@ -48,9 +48,10 @@ struct mount_facts {
     bool has_guard;
     bool is_personal; /* its lockfsd is, or would be, that of an ordinary user */
     bool is_read_only;
-    bool is_subdirectory;  /* a bind mount of a directory of the lockfs, so without `.lockfs` */
-    bool is_of_service;    /* the configuration of the service names this mount point */
-    int service_pid;       /* of the worker, or 0; known only for MOUNT_NOT_WANTED */
+    bool is_subdirectory; /* a bind mount of a directory of the lockfs, so without `.lockfs` */
+    bool is_of_service;   /* the configuration of the service names this mount point */
+    int service_pid;      /* of the worker, or 0; known only for MOUNT_NOT_WANTED */
+    bool lacks_systemd;
     bool is_off_at_boot;   /* systemd runs, and neither the service nor fstab would mount it */
     bool daemon_is_remote; /* lockfsd runs in another pid namespace, as outside a container */
     int pid_outside_unit;  /* the worker, if it runs in place of the installed unit; else 0 */

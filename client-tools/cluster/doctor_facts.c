@@ -372,6 +372,7 @@ static void choose_mount(struct facts *facts, size_t row)
     if (mount->point[0] == '\0')
         strcpy(mount->point, service.mount);
     mount->is_of_service = exists(SERVICE_CONFIG) && strcmp(mount->point, service.mount) == 0;
+    mount->lacks_systemd = !exists("/run/systemd/system");
     /* The default of the data directory depends on the user, and the service runs as root. */
     if (mount->is_of_service && geteuid() == 0)
         strcpy(facts->disk.directory, configured.data);
@@ -550,7 +551,7 @@ static void ask_systemd(struct facts *facts, size_t row)
 
     (void)row;
     if (!facts->mount.is_of_service || facts->mount.daemon_is_remote ||
-        !exists("/run/systemd/system") || is_in_fstab(facts->mount.point))
+        facts->mount.lacks_systemd || is_in_fstab(facts->mount.point))
         return;
     ask_program("systemctl is-enabled lockfsd.service", answer);
     facts->mount.is_off_at_boot = strcmp(answer, "disabled") == 0 || strcmp(answer, "masked") == 0;

@@ -210,7 +210,7 @@ static void judge_answering_mount(struct judge *judge)
         add(judge, SEVERITY_FAULT,
             "the cluster was restored, and grants no locks for another %.0f s\n"
             "wait, or if all old nodes and their programs are stopped: "
-            "echo quarantine 0 >%s/.lockfs/settings",
+            "echo quarantine 0 >| %s/.lockfs/settings",
             (double)facts->status.quarantine_ms / 1000, point);
     if (facts->mount.is_read_only)
         add(judge, SEVERITY_FAULT,
@@ -243,8 +243,9 @@ static void judge_missing_daemon(struct judge *judge)
             "start your lockfsd with its usual options, for example: lockfsd ~/locks",
             mount->point, what);
     else if (mount->is_of_service)
-        add(judge, SEVERITY_FAULT, "%s: %s\nsystemctl start lockfsd; if that fails: " READ_LOG,
-            mount->point, what);
+        add(judge, SEVERITY_FAULT, "%s: %s\n%s", mount->point, what,
+            mount->lacks_systemd ? "lockfsd --config " SERVICE_CONFIG " --wait-for-cluster"
+                                 : "systemctl start lockfsd; if that fails: " READ_LOG);
     else
         add(judge, SEVERITY_FAULT,
             "%s: %s\nstart it with its usual options: lockfsd --wait-for-cluster %s", mount->point,

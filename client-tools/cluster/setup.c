@@ -132,7 +132,8 @@ static int return_to_cluster(const struct local_daemon *daemon)
         return finish_without_mount(daemon, "has returned to its previous cluster");
     if (!runs_as_member(daemon))
         return local_daemon_report_absence(daemon, "this machine has its previous data again");
-    printf("This machine has returned to its previous cluster.\n");
+    printf("This machine has returned to its previous cluster. If that cluster has since been\n"
+           "recovered or restored elsewhere, stop lockfsd now: both would grant the same locks.\n");
     return finish_output();
 }
 
@@ -254,7 +255,7 @@ static int stay(struct local_daemon *daemon, const char *invitation)
     if (!is_member(daemon, invitation))
         return -1;
     local_daemon_report_absence(daemon, "this machine has the data of a member");
-    print_message("if those data are damaged or out of date, run 'lockfs join --force'");
+    print_message("if those data are damaged or out of date, " REJOIN_ADVICE);
     return EXIT_UNAVAILABLE;
 }
 
@@ -286,8 +287,7 @@ static bool is_admitted(const struct local_daemon *daemon, const char *invitatio
                       "start of the join token");
     if (status != 0)
         print_message(
-            "this machine has not joined, and grants no locks until 'lockfs join' succeeds. If it "
-            "had a working cluster before, 'lockfs init' returns to that");
+            "this machine has not joined, and grants no locks until 'lockfs join' succeeds");
     return status == 0;
 }
 
@@ -336,8 +336,7 @@ static int join_by_force(struct local_daemon *daemon, const char *invitation,
         return finish_output();
     if (!replace_data_begin(daemon) || join(daemon, invitation, options->timeout_ms) != 0)
         return EXIT_UNAVAILABLE;
-    puts("If the previous cluster is gone, run 'lockfs join --force' on its other nodes too.\n"
-         "If it still runs and lists this machine as down, run 'lockfs member remove NAME' there.");
+    puts("Other machines that have the data of a lost cluster need 'lockfs join --force' too.");
     return finish_output();
 }
 
