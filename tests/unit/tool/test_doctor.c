@@ -47,7 +47,7 @@ static void become_healthy(void)
     strcpy(facts.kernel.release, "6.1.0-18-amd64");
     facts.mount = (struct mount_facts){
         .point = "/locks", .state = MOUNT_ANSWERS, .has_guard = true, .is_of_service = true};
-    facts.disk = (struct disk_facts){"/data", DISK_MEASURED, EXT4_SUPER_MAGIC, 1 << 30};
+    facts.disk = (struct disk_facts){"/data", DISK_MEASURED, EXT4_SUPER_MAGIC, 1 << 30, false};
     strcpy(status, "version 1.0\nrole leader\nstate serving\nnode a\nleader a\n"
                    "fencer ready\npid_namespace 4026531836\n"
                    "op_timeout_ms 5000\nlog_room_bytes 9000\nlog_reserve_bytes 100\n");
