@@ -7,6 +7,7 @@ import glob
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -25,6 +26,8 @@ BOOT = """
         --system-call-filter=open_by_handle_at \
         --link-journal=no --resolv-conf=off --console=read-only --machine "$(hostname)"
 """
+RUNS_INSTALLED_PROGRAM = """for pid in $(systemctl show --value -p MainPID lockfsd) $(cat /var/lib/lockfs/lock); do
+    [ /proc/$pid/exe -ef /usr/sbin/lockfsd ]; done"""
 
 
 def must(*argv, **named):
@@ -36,6 +39,15 @@ def must(*argv, **named):
 
 def package():
     return glob.glob(t.REPOSITORY + "/build/lockfs_*.deb")[0]
+
+
+def later_package(number, edit="true"):
+    """A copy of the package with a version that grows with `number`. The script `edit` may change its files."""
+    tree = "%s/later%d" % (t.base(), number)
+    must("dpkg-deb", "--raw-extract", package(), tree)
+    must("sh", "-ec", "sed -i '/^Version:/s/$/.%d/' DEBIAN/control; %s" % (number, edit), cwd=tree)
+    must("dpkg-deb", "-Znone", "--build", tree)
+    return tree + ".deb"
 
 
 def debian(suite, packages, name=None):
@@ -55,7 +67,7 @@ def debian(suite, packages, name=None):
 class Container:
     def __init__(self, node, image):
         self.node = node
-        self.root = "%s/%s" % (t.base(), node.name)
+        self.root = node.data + ".root"
         for suffix in ("", ".upper", ".work"):
             os.mkdir(self.root + suffix)
         node.init.run("mount", "-t", "overlay", "overlay", self.root, "-o",
@@ -85,14 +97,26 @@ class Container:
         if self.process.poll() is not None:
             return
         self.process.terminate()
+        self._await_end()
+
+    def crash(self):
+        """Kills all processes at once. The other machines get no notice from the daemon."""
+        os.kill(self.systemd, signal.SIGKILL)
+        self._await_end()
+
+    def _await_end(self):
         self.process.wait(120)
         for directory, _, _ in os.walk(self.group_path, topdown=False):
             os.rmdir(directory)
 
+    def path(self, path):
+        """Where the test finds a file of the running container."""
+        return "/proc/%d/root%s" % (self.systemd, path)
+
     def run(self, script):
         # In a session of its own: the MainPID of a unit that does not run is 0, and `kill 0` would end the test.
         return t.run(["setsid", "--wait", "nsenter", "--all", "--target", str(self.systemd), "bash", "-ec",
-                      "cd /root\n" + script],
+                      "cd /root; PATH=/usr/local/sbin:/usr/local/bin:$PATH\n" + script],
                      300, stderr=subprocess.STDOUT, env=ENVIRONMENT)
 
     def output(self, script):
@@ -129,6 +153,12 @@ def image_with_package(*more):
 def containers(count):
     image = image_with_package()
     return [Container(node, image) for node in c.Cluster(count=count)]
+
+
+def named_container(node, image, name):
+    node.name = name
+    node.init.run("hostname", name)
+    return Container(node, image)
 
 
 def archive(architecture, folder):

@@ -7,6 +7,7 @@ import shutil
 
 import system_test as s
 import revisions
+from procedures import Procedure
 from system_test import t
 
 UNITS = "by-flock by-run by-lockfile by-job"
@@ -19,8 +20,7 @@ START = r"""
     lockfs lock --reason freeze /locks/$HOSTNAME.manual
 """
 HOLDERS = r"lockfs ls --json | grep -o '\"token\": *[0-9]*' | sort; cat /locks/*.pid"
-RUNS_NEW_PROGRAM = """for pid in $(systemctl show --value -p MainPID lockfsd) $(cat /var/lib/lockfs/lock); do
-    [ /proc/$pid/exe -ef /usr/sbin/lockfsd ]; done"""
+TOKEN = "lockfs run /locks/probe -- printenv LOCKFS_TOKEN"
 
 
 def package_of(revision):
@@ -35,18 +35,41 @@ def state(box):
     return box.output("%s; systemctl show -p MainPID -p SubState %s" % (HOLDERS, UNITS))
 
 
-def refusal(box, old):
-    """The package stops at old data, and the commands that it prints carry them over."""
-    shutil.copy(old, "/proc/%d/root/root/old.deb" % box.systemd)
-    box.check("apt install ./old.deb; lockfs init; lockfs lock --reason kept /locks/manual")
+def refusal(box):
+    """The package stops at old data. Returns the commands that it prints."""
     installed = "dpkg-query -W lockfs; cksum /usr/sbin/lockfsd; cat /var/lib/lockfs/lock"
     before = box.output(installed)
     box.check("if apt install ./build/*.deb >steps 2>&1; then false; fi; grep 'nothing has changed' steps",
               "the package refuses the data of the release")
     t.same(box.output(installed), before, "the old package is still installed, and its daemon still runs")
-    commands = "sed -n '/^%d\\./,/^%d\\./s/^       //p' steps | tr -d '\\r' >step; sh -e step"
-    box.check("%s; apt install ./build/*.deb; %s" % (commands % (2, 4), commands % (5, 6)), "the printed steps succeed")
-    box.soon("lockfs ls | grep kept", "the new version has the locks of the release")
+    return set(box.output(r"sed -n '/^1\./,/^6\./s/^       //p' steps | tr -d '\r'").splitlines())
+
+
+def by_backup(boxes, old):
+    procedure = Procedure("Upgrade from 0.10")
+    first, second = boxes
+    for box in boxes:
+        shutil.copy(old, box.path("/root/old.deb"))
+        box.check("apt install ./old.deb")
+    first.check("lockfs init; lockfs lock --reason kept /locks/manual")
+    second.check("lockfs join " + first.output("lockfs member add --print-only"), "a second node joins the release")
+    printed = refusal(first)
+
+    procedure.type(first, "lockfs backup")
+    token = int(first.output(TOKEN))
+    for box in boxes:
+        procedure.type(box, "systemctl stop")
+        procedure.type(box, "mv")
+    for box in boxes:
+        box.check("apt install ./build/*.deb")
+    procedure.type(first, "lockfs restore", answer="yes")
+    t.same(printed, procedure.used, "the package prints the same commands as the guide")
+    second.check("lockfs join " + first.output("lockfs member add --print-only"), "the second node joins again")
+    for box in boxes:
+        box.soon("systemctl is-active lockfsd; lockfs ls | grep kept", "the new version has the locks of the release")
+    t.ok(int(second.output(TOKEN)) > token, "tokens keep growing")
+    procedure.quote("make install")  # The page only mentions it.
+    procedure.check_complete()
 
 
 def test():
@@ -54,9 +77,10 @@ def test():
     if not revision:
         t.skip("an archive has no history")
     old = package_of(revision)
-    refuser, *boxes = s.containers(4)
+    machines = s.containers(5)
+    boxes = machines[:3]
     if not revisions.can_upgrade_from(revision):
-        refusal(refuser, old)
+        by_backup(machines[3:], old)
         t.note("the format of the last release is refused, so the package of the last commit is upgraded")
         old = package_of("HEAD~")
     first, *others = boxes
@@ -75,7 +99,7 @@ def test():
 
     for box in boxes:
         box.check("apt install ./build/*.deb")
-        box.soon(RUNS_NEW_PROGRAM, "the supervisor and the server run the new program")
+        box.soon(s.RUNS_INSTALLED_PROGRAM, "the supervisor and the server run the new program")
         t.same([state(each) for each in boxes], before, "after that upgrade, the same programs have the same locks")
     first.soon("echo fence on >/locks/.lockfs/settings", "fencing can be turned on")
     for box in boxes:

@@ -1,0 +1,61 @@
+"""Types the commands of docs/operations.md into containers, and keeps track of those that no test has typed."""
+
+import re
+import shlex
+
+from system_test import t
+
+PAGE = "docs/operations.md"
+# The answer waits for the question, because apt discards what was typed earlier.
+ON_TERMINAL = """: >screen
+    { until grep -qF -e '? [y' -e 'Script done' screen; do sleep 0.1; done; echo %s; } |
+        DEBIAN_FRONTEND=teletype timeout 200 script -qefc %s screen"""
+
+
+def sections():
+    """Maps each heading to its quotations: the lines of its code blocks, and the code within its sentences."""
+    found, quotations = {}, None
+    for title, block, span in re.findall(r"^#+ ([^\n]*)$|^ *```\w*\n(.*?)^ *```$|`([^`]+)`",
+                                         t.cat(t.REPOSITORY + "/" + PAGE), re.M | re.S):
+        if title:
+            quotations = found.setdefault(title, [])
+        else:
+            quotations += [" ".join(text.split()) for text in block.splitlines() or [span]]
+    return found
+
+
+class Procedure:
+    """One section of the page. A test names a command by its first words, and the page supplies the rest."""
+
+    def __init__(self, title):
+        self.title = title
+        self.quotations = set(sections()[title])
+        self.used = set()
+
+    def quote(self, start):
+        found = self.quotations & {start} or {text for text in self.quotations if text.startswith(start)}
+        if len(found) != 1:
+            raise LookupError("'%s' has %d quotations that begin with '%s'" % (self.title, len(found), start))
+        self.used |= found
+        return found.pop()
+
+    def type(self, box, start, values=None, answer=None):
+        """One test point: the command succeeds. `values` replaces placeholders such as JOIN_TOKEN. With an
+        `answer`, the command runs on a terminal where that is typed. Returns the output."""
+        command = printed = self.quote(start)
+        for placeholder, value in (values or {}).items():
+            command = command.replace(placeholder, value)
+        if answer:
+            command = ON_TERMINAL % (answer, shlex.quote(command))
+        return box.check(command, "%s: %s" % (self.title, printed))
+
+    def check_complete(self):
+        """A quotation of a single word is a name or a path. Any other is a command, an option or a message."""
+        missed = sorted(text for text in self.quotations - self.used if " " in text)
+        t.ok(self.used, "the section '%s' was played" % self.title)
+        t.same(missed, [], "no command of '%s' was left out" % self.title)
+
+
+def join_token(output):
+    """The `values` for a command that needs the join token in this output of `lockfs member`."""
+    return {"JOIN_TOKEN": re.search(r"lockfs join (?:--force )?(\S+)", output)[1]}
