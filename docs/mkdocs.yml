@@ -37,5 +37,6 @@ nav:
       - docs/man/lockfsd.8.md
   - Examples:
       - examples/README.md
+      - examples/ansible/README.md
       - examples/monitoring/README.md
   - CHANGELOG.md

@@ -1,0 +1,8 @@
+# The path of the Debian package on the machine that runs Ansible.
+lockfs_package: lockfs.deb
+
+# The inventory group that lists all nodes of the cluster.
+lockfs_group: lockfs
+
+# Whether this host joins as a learner, which uses locks but never votes.
+lockfs_learner: false

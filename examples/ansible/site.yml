@@ -1,0 +1,6 @@
+- name: Install lockfs and form its cluster
+  hosts: lockfs
+  become: true
+  gather_facts: false
+  roles:
+    - lockfs
