@@ -303,7 +303,7 @@ static void test_votes(void)
     expect(AREA_VOTES, SEVERITY_FAULT, "only 1 of 3 voters");
     set_members(SELF ABSENT_B ABSENT_C);
     facts.ports[0] = PORT_ACCEPTS;
-    expect(AREA_VOTES, SEVERITY_FAULT, "Recover from a lost quorum");
+    expect(AREA_VOTES, SEVERITY_FAULT, "lockfs recover");
     tap_ok(!verdicts.may_be_transient, "a lost majority is reported at once");
     set_members(SELF ABSENT_B ABSENT_C);
     facts.ports[1] = PORT_ACCEPTS;
@@ -345,7 +345,7 @@ static void test_votes(void)
     set_members(THREE "d learner follower up - 0 0 0.9\n");
     expect(AREA_VOTES, SEVERITY_WARNING, "version 1.0, and these run another: d");
     prepend(facts.metrics, "lockfs_peer_round_trip_seconds{peer=\"c\"} 0.3\n");
-    expect(AREA_VOTES, SEVERITY_WARNING, "--election-ms 2100 --ttl 42s");
+    expect(AREA_VOTES, SEVERITY_WARNING, "'election-ms 2100' and 'ttl 42s'");
     prepend(facts.metrics, "lockfs_peer_round_trip_seconds{peer=\"c\"} 0.3\n");
     expect(AREA_VOTES, SEVERITY_WARNING, "op-timeout 21s");
 }
