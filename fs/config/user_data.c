@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -18,8 +19,7 @@ enum { ID_DIGITS = 8 };
 
 /* Whose a data directory is. A later value is a better match. */
 enum owner {
-    OWNER_NONE, /* it contains no node */
-    OWNER_OTHER,
+    OWNER_NONE, /* it contains no node, or that of another machine */
     OWNER_UNCLEAR,
     OWNER_RENAMED,   /* this machine, before its host name or its ID changed */
     OWNER_THIS_BOOT, /* this machine has used it since it booted */
@@ -52,15 +52,21 @@ static bool is_unused(int directory)
 }
 
 /* A folder that the user has moved aside, for example to HOST@ID.old, is ignored. */
+static bool is_machine_folder(const char *folder)
+{
+    const char *id = strchr(folder, '@');
+    return id && strlen(id + 1) == ID_DIGITS;
+}
+
 static enum owner owner_of(const struct search *search, const char *folder, const char *path)
 {
     const char *id = strchr(folder, '@');
-    if (!id || strlen(id + 1) != ID_DIGITS)
+    if (!is_machine_folder(folder))
         return OWNER_NONE;
     const bool has_name = strncmp(folder, search->folder, (size_t)(id + 1 - folder)) == 0;
     const bool has_id = strcmp(id, strchr(search->folder, '@')) == 0;
     if (!has_name && !has_id)
-        return has_node(path) ? OWNER_OTHER : OWNER_NONE;
+        return OWNER_NONE;
     const int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     enum owner owner = OWNER_UNCLEAR;
     if (directory < 0)
@@ -109,7 +115,7 @@ bool user_data_find(const char *base, const char *name, bool joins, char ret_pat
     const struct machine *machine = &search.machine;
     char found[PATH_MAX] = "";
 
-    *ret_other = (struct other_data){.may_be_own = false};
+    strcpy(ret_other->base, base);
     snprintf(search.folder, sizeof search.folder, "%s@%0*" PRIx32, machine->name, ID_DIGITS,
              (uint32_t)hash_bytes(0, machine->id, strlen(machine->id)));
     if (snprintf(ret_path, PATH_MAX, "%s/%s/%s", base, search.folder, name) >= PATH_MAX)
@@ -119,7 +125,31 @@ bool user_data_find(const char *base, const char *name, bool joins, char ret_pat
     /* Another machine from the same image would see the home over the network, or come to join. */
     search.id_is_unique = machine->id[0] && !joins && !machine_may_share(base);
     const enum owner owner = find_best(&search, base, name, found);
-    strcpy(owner > OWNER_UNCLEAR ? ret_path : ret_other->path, found);
-    ret_other->may_be_own = owner == OWNER_UNCLEAR;
+    strcpy(owner > OWNER_UNCLEAR ? ret_path : ret_other->similar, found);
     return true;
+}
+
+bool user_data_find_other(const struct other_data *other, const char *own, char ret_path[PATH_MAX])
+{
+    const struct dirent *entry;
+    char path[PATH_MAX];
+    bool is_found = false;
+
+    DIR *folders = opendir(other->base);
+    if (!folders)
+        return false;
+    while (!is_found && (entry = readdir(folders)) != NULL) {
+        if (!is_machine_folder(entry->d_name) ||
+            snprintf(path, sizeof path, "%s/%s%s", other->base, entry->d_name, strrchr(own, '/')) >=
+                PATH_MAX ||
+            !realpath(path, ret_path) || strcmp(ret_path, own) == 0)
+            continue;
+        const int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        if (directory < 0)
+            continue;
+        is_found = !is_unused(directory) || has_node(path);
+        close(directory);
+    }
+    closedir(folders);
+    return is_found;
 }

@@ -14,15 +14,20 @@
 #include <limits.h>
 #include <stdbool.h>
 
-/* A directory for the same mount point that was passed over, while this machine has none. */
+/* Where the data of other machines for the same mount point may be. All zeros with --data. */
 struct other_data {
-    char path[PATH_MAX]; /* empty if there is none */
-    bool may_be_own;     /* it has the host name or the ID of this machine */
+    char base[PATH_MAX];
+    char similar[PATH_MAX]; /* was passed over, but has the host name or the ID of this machine */
 };
 
 /* `joins` says that the daemon has a join token. Writes no file. Returns false if the path would be
  * too long. */
 bool user_data_find(const char *base, const char *name, bool joins, char ret_path[PATH_MAX],
                     struct other_data *ret_other);
+
+/* Finds a directory beside `own` that has a node, or that a daemon has locked. No cluster may be
+ * created then. Of two machines that ask while their own directories are locked, at least one finds
+ * the other. Returns false if there is none. */
+bool user_data_find_other(const struct other_data *other, const char *own, char ret_path[PATH_MAX]);
 
 #endif

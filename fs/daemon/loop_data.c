@@ -30,11 +30,11 @@ int loop__note_data(struct daemon *daemon, int error)
         report_answer("%s%s", daemon->message, error == -EBADMSG ? ". " DAMAGE_ADVICE : "");
     else if (daemon->config->prepare)
         data_dir_erase_pid(&daemon->data_dir);
-    if (!error && daemon->config->joins && daemon->config->other_data.may_be_own &&
+    if (!error && daemon->config->joins && daemon->config->other_data.similar[0] &&
         !daemon->data_dir.has_log)
         report_answer("this machine joins as a new node. If it was a node before its host name or "
                       "machine ID changed, pass its data directory instead, such as --data %s",
-                      daemon->config->other_data.path);
+                      daemon->config->other_data.similar);
     daemon->data_dir_is_open = !error;
     return error;
 }

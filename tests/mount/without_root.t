@@ -352,10 +352,22 @@ def renamed_machine():
     code, said = machine.run("lockfsd ~/locks")
     t.same((code, "--data " + data in said), (t.EXIT_REFUSED, True),
            "on a file server, a machine that may be a renamed one or its twin is refused, and told where the data is")
+    code, said = Machine(user, "other", "c").run("lockfsd ~/locks")
+    t.same((code, "--data " + data in said), (t.EXIT_REFUSED, True), "a machine with a new name and a new ID starts no second cluster")
     t.same(user.data_directories(), [data], "no change of a name has made a second node")
     user.does("mv %s .local/state/lockfsd" % data)
     t.same(user.run("lockfsd ~/locks; test -d locks/job")[0], 0, "data in the default place of 0.10.0 is not overlooked")
     user.stop()
+
+
+def simultaneous_first_starts():
+    """The other machine has locked its directory, and has not stored its cluster yet."""
+    user = User("simultaneous")
+    name = user.mount[1:].replace("-", "%2d").replace("/", "-")
+    other = user.begin("d=.local/state/lockfsd/other@01234567/%s; mkdir -p $d; exec 9>$d/lock; flock 9; echo; exec sleep 600" % name)
+    code, said = user.run("lockfsd ~/locks")
+    t.same((code, "--join" in said), (t.EXIT_REFUSED, True), "no cluster is created while another machine is creating one")
+    other.kill()
 
 
 def test():
@@ -367,7 +379,7 @@ def test():
         if mount.split()[2] == "fuse.lockfs":
             t.run(["umount", "-lc", mount.split()[1]])
     t.separately(guard, while_mounting, daily_use, after_the_daemon, without_user_namespaces, in_user_namespace,
-                 shared_home, renamed_machine)
+                 shared_home, renamed_machine, simultaneous_first_starts)
 
 
 # Only this test gets a /dev/fuse that all may open, and it does not see the mounts of other tests.
