@@ -47,11 +47,6 @@ pid_t local_daemon_worker(const struct local_daemon *daemon)
     return read_file(path, text, sizeof text) > 0 && strstr(text, "lockfsd") ? (pid_t)pid : 0;
 }
 
-bool local_daemon_has_data(const struct local_daemon *daemon)
-{
-    return local_daemon_worker(daemon) != 0;
-}
-
 static const char *daemon_program(void);
 
 /* Leaves `ret_line` as it is if there is no further line. */
@@ -237,7 +232,7 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
     }
     if (!mount && !service.mount[0]) {
         strcpy(daemon->data, service.data);
-        daemon->state = local_daemon_has_data(daemon) ? DAEMON_SERVES : DAEMON_ABSENT;
+        daemon->state = local_daemon_worker(daemon) ? DAEMON_SERVES : DAEMON_ABSENT;
         return take_service(daemon, ret_failure);
     }
     resolve(mount ? mount : service.mount, daemon->mount);

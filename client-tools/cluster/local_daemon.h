@@ -35,8 +35,8 @@ struct local_daemon {
     /* Its arguments without --foreground, or those of the service if it is absent. NULL ends them.
      */
     const char *arguments[DAEMON_ARGUMENTS_MAX];
-    const char
-        *step_options[5]; /* further options for each step, set by the caller; NULL ends them */
+    /* Further options for each step, which the caller sets. NULL ends them. */
+    const char *step_options[5];
     char command_line[4 * PATH_MAX];
 };
 
@@ -58,9 +58,7 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
  * false after printing a message. */
 bool local_daemon_check_data(struct local_daemon *daemon);
 
-/* For a daemon without a mount: whether a server is using its data directory now. */
-bool local_daemon_has_data(const struct local_daemon *daemon);
-/* The PID of that worker, or 0. */
+/* Returns the PID of the worker that has locked `daemon->data`, or 0 if there is none. */
 pid_t local_daemon_worker(const struct local_daemon *daemon);
 
 /* Runs `lockfsd --prepare STEP` with the daemon's options, and with `input` as its standard input.

@@ -56,35 +56,25 @@ const struct syntax recover_syntax = {
 };
 
 /* Returns the name of another node that is connected to this one, or NULL. */
-static const char *find_running_node(const char *mount)
+static const char *find_running_node(const struct member_list *members)
 {
-    static struct member_list members;
-
-    if (member_list_read(mount, &members) != 0)
-        return NULL;
-    for (const struct member *row = members.rows; row < members.rows + members.count; row++)
+    for (const struct member *row = members->rows; row < members->rows + members->count; row++)
         if (row->state != STATE_SELF && row->state != STATE_UNKNOWN && !member_is_down(row))
             return row->name;
     return NULL;
 }
 
 /* A learner or spare starts no election, so it goes on naming a leader that it has lost. */
-static bool sees_quorum(const char *mount)
+static bool sees_quorum(const struct node_status *status, const struct member_list *members)
 {
-    struct member_list members = {.text = NULL};
-    struct node_status status;
     size_t voters = 0;
     size_t down = 0;
 
-    node_status_read(mount, &status);
-    if (!status.leader[0] || member_list_read(mount, &members) != 0)
-        return status.leader[0] != '\0';
-    for (const struct member *row = members.rows; row < members.rows + members.count; row++) {
+    for (const struct member *row = members->rows; row < members->rows + members->count; row++) {
         voters += row->role == ROLE_VOTER;
         down += row->role == ROLE_VOTER && member_is_down(row);
     }
-    free(members.text);
-    return down == 0 || 2 * down < voters;
+    return status->leader[0] && (down == 0 || 2 * down < voters);
 }
 
 /* Refuses if this node can see that the old cluster still works, or that --others-stopped is not
@@ -92,12 +82,17 @@ static bool sees_quorum(const char *mount)
 static bool is_old_cluster_gone(const struct local_daemon *daemon, const struct options *options)
 {
     const int64_t began_ms = now_ms();
+    static struct member_list members;
+    struct node_status status;
     bool has_quorum;
     const char *other;
 
     do {
-        has_quorum = sees_quorum(daemon->mount);
-        other = find_running_node(daemon->mount);
+        node_status_read(daemon->mount, &status);
+        if (member_list_read(daemon->mount, &members) != 0)
+            return true; /* a daemon that is absent or waiting knows nothing of other nodes */
+        has_quorum = sees_quorum(&status, &members);
+        other = find_running_node(&members);
         if (!other || (!has_quorum && !options->others_stopped))
             return true;
         pause_for(DAEMON_POLL_MS);

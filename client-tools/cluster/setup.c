@@ -90,9 +90,9 @@ static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
 {
     const int64_t began_ms = now_ms();
 
-    while (!local_daemon_has_data(daemon) && now_ms() - began_ms < timeout_ms)
+    while (!local_daemon_worker(daemon) && now_ms() - began_ms < timeout_ms)
         pause_for(DAEMON_POLL_MS);
-    return local_daemon_has_data(daemon);
+    return local_daemon_worker(daemon) != 0;
 }
 
 /* A daemon without a mount shows no status. The only sign of a waiting daemon is that it locks the

@@ -435,24 +435,20 @@ void fencing_note_mount(struct fencing *self, bool is_new)
     name_table(table);
 }
 
-static void end_mount(struct fencer_watch *watch, enum fence_cause cause)
+void fencing_end_mount(struct fencing *self, enum fence_cause cause)
 {
-    struct fence_table *table = watch->table;
     struct fence fence;
 
+    if (!self)
+        return;
+    struct fence_table *table = self->watch.table;
     for (uint32_t row = 1; cause == FENCE_LOCK_LOST && row < table->rows_end; row++) {
         if (!fence_table_get(table, row, &fence) || fence.cause)
             continue;
         fence.cause = cause;
         fence_table_put(table, row, &fence);
     }
-    fencer_watch_end_mount(watch, cause);
-}
-
-void fencing_end_mount(struct fencing *self, enum fence_cause cause)
-{
-    if (self)
-        end_mount(&self->watch, cause);
+    fencer_watch_end_mount(&self->watch, cause);
 }
 
 /* `lockfs run` needs a moment to end a command that is not fenced. Other programs that were
@@ -480,7 +476,7 @@ void fencing_end_old_cluster(const struct config *config, int directory)
     }
     fence_file_load(directory, self.watch.table);
     name_table(self.watch.table);
-    end_mount(&self.watch, FENCE_LOCK_LOST);
+    fencing_end_mount(&self, FENCE_LOCK_LOST);
     await_promised_holders(self.watch.table);
     close(self.watch.file);
 }

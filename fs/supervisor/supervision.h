@@ -111,8 +111,8 @@ struct supervision {
     struct fencer_watch fencer;
     char **argv;
     char *invitation; /* for the environment of the next supervisor: see config_handover() */
-    bool
-        worker_has_quit; /* the last worker has stopped although the supervisor did not ask it to */
+    /* The last worker has stopped although the supervisor did not ask it to. */
+    bool worker_has_quit;
 };
 
 /* Takes what was handed to this process, if anything. Returns 0 or a negative errno. */

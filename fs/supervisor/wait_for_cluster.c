@@ -56,8 +56,8 @@ enum waiting_outcome { WAITS, STARTS_ANEW, STOPPED, UNMOUNTED };
 
 static char message[PATH_MAX + 512];
 
-/* This is in the environment of a daemon that a command has made wait, so that it lasts when the
- * daemon executes itself. */
+/* The daemon sets this variable when a command asks it to wait for a cluster, so that it still
+ * knows of the request after it has executed itself. */
 #define REQUESTED_VARIABLE "LOCKFSD_WAIT_REQUESTED"
 
 static bool has_mark(const struct config *config, bool (*is_marked)(int directory))
@@ -80,8 +80,10 @@ static bool is_replacing(const struct config *config)
     return has_mark(config, data_dir_is_replacing);
 }
 
-/* A join token from standard input or from a file may be gone at a later start. The options then
- * name the cluster 0. */
+/* The options may still have a join token of a cluster that the operator has left, and the daemon
+ * would refuse to start with it. So this records the token's cluster while the data are being
+ * replaced, and ignores the token afterwards. It also records the number 0, which the options have
+ * when a token from standard input or from a file is missing at a later start. */
 static void drop_old_invitation(struct config *config)
 {
     static struct cluster present;
