@@ -27,6 +27,12 @@ bool recent_has(const struct recent_table *table, uint64_t key)
     return find(table, key) != 0;
 }
 
+void *recent_get(const struct recent_table *table, uint64_t key)
+{
+    const uint32_t slot = find(table, key);
+    return slot ? slab_at(&table->items, slot) : NULL;
+}
+
 void *recent_put(struct recent_table *table, uint64_t key)
 {
     uint32_t slot = find(table, key);

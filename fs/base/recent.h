@@ -29,6 +29,8 @@ void recent_layout(struct recent_table *table, struct arena *arena, size_t item_
     } while (0)
 
 bool recent_has(const struct recent_table *table, uint64_t key);
+/* Returns the item with this key without making it newer, or NULL. */
+void *recent_get(const struct recent_table *table, uint64_t key);
 /* Returns the item with this key, which is now the newest. An item that is made for it is zeroed.
  */
 void *recent_put(struct recent_table *table, uint64_t key);

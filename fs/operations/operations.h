@@ -62,7 +62,18 @@ operation_on_ordinary operations__rename_ordinary;
 operation_on_ordinary operations__readdir_ordinary;
 bool operations__is_closed_or_lost(const struct requests *requests, uint64_t number);
 
+/* operations/restarted_calls.c */
+/* Serves a request if it belongs to the second attempt of a call. Returns whether it did. */
+bool operations__serve_restarted(struct requests *requests, const struct node_request *request);
+/* Whether a request is the second CREATE of a call whose lockfile exists already. Such a request
+ * needs no facts about its caller. */
+bool operations__has_created(const struct requests *requests, const struct node_request *request);
+void operations__restarts_tick(struct requests *requests);
+
 /* operations/ordinary_changes.c */
+/* Proposes a command for ordinary files, whose result answers the request. */
+int operations__submit_change(struct requests *requests, const struct node_request *request,
+                              struct command *command);
 operation_on_ordinary operations__change_ordinary;
 int operations__break_lockfile(struct requests *requests, const struct node_request *request,
                                uint64_t lock);

@@ -19,19 +19,50 @@ static void propose_undo(struct requests *requests, uint32_t slot)
         pending__forget_undo(requests, slot);
 }
 
-/* Returns 0 if there is nothing to undo, or no room. */
-static uint32_t remember_undo(struct requests *requests, struct request *request)
+/* Returns 0 if there is no room. */
+static uint32_t remember(struct requests *requests, uint64_t incarnation, uint64_t seq,
+                         uint64_t linked)
 {
-    const uint32_t slot = request->can_be_undone ? slab_take(&requests->pending->undos) : 0;
-    request->can_be_undone = false;
+    const uint32_t slot = slab_take(&requests->pending->undos);
     if (!slot)
         return 0;
     *(struct undo *)slab_at(&requests->pending->undos, slot) =
-        (struct undo){.incarnation = session_incarnation(requests->session),
-                      .seq = request->seq,
-                      .linked = request->linked};
+        (struct undo){.incarnation = incarnation, .seq = seq, .linked = linked};
     list_append(&requests->pending->undos, undo_links, &requests->pending->undos_in_order, slot);
     return slot;
+}
+
+/* Returns 0 if there is nothing to undo, or no room. */
+static uint32_t remember_undo(struct requests *requests, struct request *request)
+{
+    if (!request->can_be_undone)
+        return 0;
+    request->can_be_undone = false;
+    return remember(requests, session_incarnation(requests->session), request->seq,
+                    request->linked);
+}
+
+void pending__undo_restarted(struct requests *requests, const struct restarted_call *call)
+{
+    if (call->op != NODE_OP_CREATE || call->state != RESTART_DONE ||
+        !session_has_spare_room(requests->session))
+        return;
+    const uint32_t undo = remember(requests, call->made_by.incarnation, call->made_by.seq, 0);
+    if (undo)
+        propose_undo(requests, undo);
+}
+
+void pending__end_restarts_of(struct requests *requests, const struct process *process)
+{
+    struct recent_table *calls = &requests->restarts.calls;
+    for (uint32_t at = calls->in_order.head; at;) {
+        const struct restarted_call *call = slab_at(&calls->items, at);
+        at = call->recent.in_order.next;
+        if (call->state == RESTART_PROPOSED || !view__same_process(&call->process, process))
+            continue;
+        pending__undo_restarted(requests, call);
+        recent_forget(calls, call->recent.key);
+    }
 }
 
 void pending__undo(struct requests *requests, struct request *request)

@@ -59,6 +59,18 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
     requests->data = arena_take(arena, LIMIT_FILE_BYTES);
 }
 
+static void lay_out_restarts(struct restarts *restarts, struct arena *arena,
+                             const struct node_limits *limits)
+{
+    const uint32_t most =
+        limits->requests < LIMIT_RESTARTED_CALLS ? limits->requests : LIMIT_RESTARTED_CALLS;
+    recent_layout(&restarts->directories, arena, sizeof(struct directory_use),
+                  LIMIT_BUSY_DIRECTORIES);
+    recent_layout(&restarts->calls, arena, sizeof(struct restarted_call), most);
+    recent_layout(&restarts->threads, arena, sizeof(struct recent), limits->requests);
+    restarts->commands = arena_take(arena, sizeof *restarts->commands * (most + 1));
+}
+
 static void lay_out_pending(struct requests *requests, struct arena *arena,
                             const struct node_limits *limits)
 {
@@ -151,6 +163,7 @@ struct requests *requests_layout(struct arena *arena, const struct node_limits *
     requests->reads = &parts->reads;
     requests->drain = &parts->drain;
     lay_out_view(requests, arena, limits);
+    lay_out_restarts(&requests->restarts, arena, limits);
     lay_out_pending(requests, arena, limits);
     lay_out_removals(requests->pending, arena, limits);
     lay_out_fence_notes(&requests->pending->fence_notes, arena, limits);

@@ -124,6 +124,24 @@ uint64_t node_inspect_incarnation(const struct node *node)
     return session_incarnation(node->session);
 }
 
+uint64_t node_inspect_seq(const struct node *node)
+{
+    return session_seq(node->session);
+}
+
+bool node_inspect_has_deferred_removals(const struct node *node)
+{
+    return node->requests->pending->removals.used != 0;
+}
+
+void node_inspect_make_busy(struct node *node, uint64_t inode)
+{
+    struct directory_use *use = recent_put(&node->requests->restarts.directories,
+                                           ino_of_id(view__ordinary_inode(node->requests, inode)));
+
+    use->busy_until_ms = node->step.now_ms + LIMIT_BUSY_MS;
+}
+
 uint64_t node_inspect_kept_back(const struct node *node)
 {
     const struct session *session = node->session;

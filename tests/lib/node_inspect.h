@@ -40,6 +40,11 @@ bool node_inspect_has_keyed_loan(const struct node *node, uint64_t now_ms);
 /* Whether it has given up waiting for a majority. */
 bool node_inspect_is_stalled(const struct node *node);
 uint64_t node_inspect_incarnation(const struct node *node);
+/* The number of its last command. */
+uint64_t node_inspect_seq(const struct node *node);
+bool node_inspect_has_deferred_removals(const struct node *node);
+/* Makes the node take a directory for busy (rule C34). No other function here changes a node. */
+void node_inspect_make_busy(struct node *node, uint64_t inode);
 /* The number of the first command that it does not try to send yet; 0: there is none. */
 uint64_t node_inspect_kept_back(const struct node *node);
 /* Whether a batch of its commands is under way. */

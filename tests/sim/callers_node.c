@@ -124,6 +124,7 @@ uint32_t callers_send(struct server *server, const struct caller_request *ask,
     if (ask->file >= 0 || ask->place.name != 0)
         trace_say(sim, server, "  on f%llu in d%llu, lock %llu", ask->place.name, ask->place.dir,
                   (uint64_t)ask->how + (ask->waits ? 10 : 0));
+    kernel_begin_call(server, &event.request);
     node_kind_step(server, &event);
     return slot;
 }
@@ -332,6 +333,7 @@ void callers_act(struct server *server)
             knock(server);
         return;
     }
+    kernel_resume_calls(server);
     /* A far node mostly reads, since its own commands keep it from using its loan. */
     if (network_is_far(server)
             ? callers_draw(server, 8) != 0
@@ -386,6 +388,7 @@ void callers_wind_down(struct server *server)
 
     if (!callers->ready)
         return;
+    kernel_resume_calls(server);
     for (int i = 0; i < CALLERS_FILES; i++) {
         struct caller_file *file = &callers->files[i];
         if (file->used && file->slot == 0)
@@ -441,7 +444,7 @@ static void count_answer(struct server *server, const struct caller_request *ask
         sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 ": a wait times out", server->id);
 }
 
-void callers_reply(struct server *server, const struct node_reply *reply)
+static void tell_caller(struct server *server, const struct node_reply *reply)
 {
     struct sim *sim = server->sim;
     struct node_callers *callers = callers_of(server);
@@ -488,6 +491,14 @@ void callers_reply(struct server *server, const struct node_reply *reply)
         callers_dir_told(server, &asked, reply);
     else
         callers_give_back(server, &asked, reply);
+}
+
+void callers_reply(struct server *server, const struct node_reply *reply)
+{
+    struct node_reply told = *reply;
+
+    if (!callers_of(server)->asks[reply->slot].used || !kernel_continues_call(server, &told))
+        tell_caller(server, &told);
 }
 
 void callers_lost(struct server *server, uint64_t handle)

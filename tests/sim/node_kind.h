@@ -31,6 +31,7 @@
 #include "fs/wire/peer_codec.h"
 #include "holders.h"
 #include "linear.h"
+#include "restarted_calls.h"
 #include "root.h"
 #include "sim.h"
 
@@ -283,6 +284,7 @@ struct node_callers {
     uint64_t daemon; /* identifies this daemon; set at its first request for a run */
     struct caller_file files[CALLERS_FILES];
     struct caller_request asks[CALLERS_SLOTS];
+    struct kernel_call calls[CALLERS_SLOTS];
     struct control_job jobs[CALLERS_JOBS];
     struct programs ordinary;
     struct process watched[CALLERS_WATCHED];

@@ -198,6 +198,8 @@ enum sim_exit {
     X(removals_deferred, 0)                                                                        \
     X(lockfiles_locked, 0)                                                                         \
     X(lockfiles_expired, 0)                                                                        \
+    X(creates_restarted, 0)                                                                        \
+    X(unlinks_restarted, 0)                                                                        \
     X(expired_asked_for, 0)                                                                        \
     X(flock_files_locked, 0)                                                                       \
     X(flock_files_evicted, 0)                                                                      \

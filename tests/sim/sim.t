@@ -78,7 +78,8 @@ def test_nodes():
 
 
 def test_root():
-    counters = ("lockfiles_locked", "lockfiles_expired", "expired_asked_for", "flock_files_locked",
+    counters = ("lockfiles_locked", "lockfiles_expired", "expired_asked_for",
+                "creates_restarted", "unlinks_restarted", "flock_files_locked",
                 "flock_files_evicted", "removals_deferred")
     for takeovers, events in (([], "300000"), (["--takeovers"], "100000")):
         result = run(SIM, "--kind", "node", "--profile", "root", *takeovers, "--seed", "1",

@@ -15,6 +15,11 @@ bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id)
     return is_only_for_locking(inode_at(table, lock_table__inode(table, id)));
 }
 
+bool lock_table_is_flock_file(const struct lock_table *table, uint64_t id)
+{
+    return inode_at(table, lock_table__inode(table, id))->role == ROLE_FLOCK_FILE;
+}
+
 void lock_table__list_if_idle(struct lock_table *table, uint32_t slot)
 {
     struct inode *inode = inode_at(table, slot);

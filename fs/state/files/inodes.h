@@ -82,6 +82,8 @@ uint64_t lock_table_id_of_ino(const struct lock_table *table, uint64_t ino);
 uint64_t lock_table_look_up(const struct lock_table *table, uint64_t directory, struct span name);
 /* The id of a name in a directory; 0 if there is none. */
 uint64_t lock_table_name_id(const struct lock_table *table, uint64_t directory, struct span name);
+/* Whether the creation of another file may evict this one, once it is idle (rule C22). */
+bool lock_table_is_flock_file(const struct lock_table *table, uint64_t id);
 /* A hash of the first LIMIT_LOCKFILE_BYTES of a content. It is never 0. */
 uint64_t lock_table_content_hash(const struct lock_table *table, uint64_t id);
 /* Copies up to `size` bytes of a content, from `offset` on, and returns how many. */

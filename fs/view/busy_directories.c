@@ -1,0 +1,51 @@
+/*
+ * Finds the directories in which callers queue up to create or remove lockfiles (rule C34).
+ *
+ * The daemon cannot see who waits for the kernel's lock on a directory. It takes a directory for
+ * busy when different threads change different lockfiles there in close succession. A wrong guess
+ * only costs time.
+ */
+#include "view.h"
+
+bool view__has_unfinished_unlink(const struct requests *requests, uint64_t ino)
+{
+    const struct recent_table *calls = &requests->restarts.calls;
+    for (uint32_t at = calls->in_order.head; at;) {
+        const struct restarted_call *call = slab_at(&calls->items, at);
+        if (ino_of_id(call->directory) == ino && call->op == NODE_OP_UNLINK &&
+            (call->state == RESTART_PROPOSED || call->state == RESTART_DONE))
+            return true;
+        at = call->recent.in_order.next;
+    }
+    return false;
+}
+
+/* A create that kept the directory locked would overtake the unlink that has freed its name. */
+bool view__is_busy_directory(const struct requests *requests, uint64_t ino)
+{
+    const struct directory_use *use = recent_get(&requests->restarts.directories, ino);
+    return use && (requests->step->now_ms < use->busy_until_ms ||
+                   view__has_unfinished_unlink(requests, ino));
+}
+
+void view__note_directory_unlocked(struct requests *requests, uint64_t id)
+{
+    struct directory_use *use = recent_get(&requests->restarts.directories, ino_of_id(id));
+    if (use)
+        use->last_ms = requests->step->now_ms;
+}
+
+void view__note_directory_use(struct requests *requests, uint32_t thread,
+                              const struct command *command)
+{
+    struct directory_use *use =
+        recent_put(&requests->restarts.directories, ino_of_id(command->inode));
+    const uint64_t name = hash_bytes(0, command->name.data, command->name.len);
+    const uint64_t now_ms = requests->step->now_ms;
+    if (use->thread && use->thread != thread && use->name != name &&
+        now_ms - use->last_ms <= LIMIT_BUSY_GAP_MS)
+        use->busy_until_ms = now_ms + LIMIT_BUSY_MS;
+    use->thread = thread;
+    use->name = name;
+    use->last_ms = now_ms;
+}

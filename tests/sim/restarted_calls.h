@@ -1,0 +1,40 @@
+/* The kernel's second attempt at a system call: see restarted_calls.c. */
+#ifndef TESTS_SIM_RESTARTED_CALLS_H
+#define TESTS_SIM_RESTARTED_CALLS_H
+
+#include "fs/node.h"
+#include "sim.h"
+
+/* The requests of a call, in their order. */
+enum call_step {
+    CALL_NONE = 0,
+    CALL_FIRST_ATTEMPT,
+    CALL_CHECKS_SEARCH,
+    CALL_CHECKS_WRITE,
+    CALL_REVALIDATES,
+    CALL_LOOKS_UP,
+    CALL_SECOND_ATTEMPT,
+};
+
+struct kernel_call {
+    enum call_step step;
+    uint64_t resumes_us;         /* 0: the call does not pause */
+    struct node_request request; /* it points to the next three members */
+    char name[16];
+    struct lineage lineage;
+    struct process ancestors[LIMIT_ANCESTORS];
+    uint64_t incarnation; /* this and `seq`: the node's last command before the call */
+    uint64_t seq;
+    bool follows_deferred; /* the removal of an earlier call may still be proposed */
+    unsigned entries;      /* that are committed, and have succeeded */
+};
+
+/* Call this before the node gets a caller's request. */
+void kernel_begin_call(struct server *server, const struct node_request *request);
+/* Returns true if the call goes on. Otherwise `reply` is changed to what the caller is told. */
+bool kernel_continues_call(struct server *server, struct node_reply *reply);
+void kernel_resume_calls(struct server *server);
+/* A committed command has succeeded while the call in this slot runs. */
+void oracle_call_entry(struct server *server, uint32_t slot, const struct command *command);
+
+#endif
