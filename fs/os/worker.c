@@ -7,11 +7,16 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
 
 struct worker {
     uv_thread_t thread;
     uv_sem_t wanted; /* posted for each job, and to end */
-    uv_async_t ended;
+    /* The thread reports the end of a job through an eventfd. With a uv_async_t of libuv 1.44, a
+     * loop that has preempted the sender spins until that runs again. */
+    int event;
+    uv_poll_t ended;
     atomic_bool closing;
     void (*work)(void *context);
     void (*done)(void *context);
@@ -27,20 +32,29 @@ static void run(void *argument)
         if (atomic_load(&worker->closing))
             return;
         worker->work(worker->context);
-        uv_async_send(&worker->ended);
+        const ssize_t len = write(worker->event, &(uint64_t){1}, sizeof(uint64_t));
+        assert(len > 0);
     }
 }
 
-static void on_ended(uv_async_t *async)
+static void on_ended(uv_poll_t *poll, int status, int events)
 {
-    struct worker *worker = async->data;
-    uv_unref((uv_handle_t *)async);
+    struct worker *worker = poll->data;
+    (void)status;
+    (void)events;
+    if (read(worker->event, &(uint64_t){0}, sizeof(uint64_t)) < 0)
+        return;
+    uv_unref((uv_handle_t *)poll);
     worker->done(worker->context);
 }
 
-static void free_worker(uv_handle_t *async)
+static void free_worker(uv_handle_t *poll)
 {
-    free(async->data);
+    struct worker *worker = poll->data;
+    uv_sem_destroy(&worker->wanted);
+    if (worker->event >= 0)
+        close(worker->event);
+    free(worker);
 }
 
 int worker_thread(uv_thread_t *ret_thread, void (*run_thread)(void *argument), void *argument)
@@ -70,17 +84,17 @@ int worker_open(uv_loop_t *loop, void (*work)(void *context), void (*done)(void 
         free(worker);
         return error;
     }
-    error = uv_async_init(loop, &worker->ended, on_ended);
+    worker->event = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    error = worker->event < 0 ? -errno : uv_poll_init(loop, &worker->ended, worker->event);
+    worker->ended.data = worker;
     if (error) {
-        uv_sem_destroy(&worker->wanted);
-        free(worker);
+        free_worker((uv_handle_t *)&worker->ended);
         return error;
     }
-    worker->ended.data = worker;
+    uv_poll_start(&worker->ended, UV_READABLE, on_ended);
     uv_unref((uv_handle_t *)&worker->ended);
     error = worker_thread(&worker->thread, run, worker);
     if (error) {
-        uv_sem_destroy(&worker->wanted);
         uv_close((uv_handle_t *)&worker->ended, free_worker);
         return error;
     }
@@ -101,7 +115,6 @@ void worker_close(struct worker *worker)
     atomic_store(&worker->closing, true);
     uv_sem_post(&worker->wanted);
     uv_thread_join(&worker->thread);
-    uv_sem_destroy(&worker->wanted);
     uv_close((uv_handle_t *)&worker->ended, free_worker);
 }
 
