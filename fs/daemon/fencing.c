@@ -316,7 +316,7 @@ struct fencing *fencing_open(uv_loop_t *loop, const struct config *config, int d
                             .context = context,
                             .directory = directory,
                             .timer_at_ms = INT64_MAX,
-                            .file = calloc(1, sizeof *self.file)};
+                            .file = fence_file_new(directory)};
     int error = open_table(&self, config);
     if (!error)
         error = self.file ? worker_open(loop, save, on_saved, &self, &self.saver) : -ENOMEM;

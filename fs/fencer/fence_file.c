@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -19,6 +20,8 @@
 /* A failed save costs the whole file. So it has room for this many further rows, which each open
  * file may need, when the disk fills up. */
 enum { SPARE_ROWS = 256 };
+/* Up to this many adjacent rows are written by one system call. */
+enum { BATCH_ROWS = 32 };
 
 struct header {
     uint64_t place; /* see place_of() */
@@ -60,9 +63,18 @@ static uint64_t place_of(int directory)
 
 /* Writing */
 
-static struct header header_of(int directory, const struct fence_table *table)
+struct fence_file *fence_file_new(int directory)
 {
-    struct header header = {.place = place_of(directory),
+    struct fence_file *file = calloc(1, sizeof *file);
+
+    if (file)
+        file->place = place_of(directory);
+    return file;
+}
+
+static struct header header_of(uint64_t place, const struct fence_table *table)
+{
+    struct header header = {.place = place,
                             .table = table->id,
                             .device = table->device,
                             .heard_ms = table->heard_ms,
@@ -110,22 +122,19 @@ static int write_at(int file, size_t offset, const void *data, size_t size)
     return len < 0 ? -errno : (size_t)len < size ? -ENOSPC : 0;
 }
 
-static int write_row(int file, const struct fence_table *table, uint32_t number)
+static void get_row(const struct fence_table *table, uint32_t number, struct row *ret_row)
 {
-    struct row row;
-
-    memset(&row, 0, sizeof row);
-    if (number < table->rows_end && !fence_table_get_live(table, number, &row.fence))
-        row.fence.id = 0;
+    memset(ret_row, 0, sizeof *ret_row);
+    if (number < table->rows_end && !fence_table_get_live(table, number, &ret_row->fence))
+        ret_row->fence.id = 0;
     if (number < table->files_end)
-        fence_table_get_file(table, number, &row.file);
+        fence_table_get_file(table, number, &ret_row->file);
     if (number < table->promises_end)
-        fence_table_get_promise(table, number, &row.promise);
+        fence_table_get_promise(table, number, &ret_row->promise);
     if (laps(table->removals_end, LIMIT_DEFERRED_REMOVALS, number))
-        row.removal = table->removals[number - 1];
+        ret_row->removal = table->removals[number - 1];
     if (laps(table->killed_end, LIMIT_FENCE_MEMORIES, number))
-        row.killed = table->killed[number - 1];
-    return write_at(file, number * sizeof row, &row, sizeof row);
+        ret_row->killed = table->killed[number - 1];
 }
 
 /* The daemon may be killed after any write, and the next one must still find the holders. So the
@@ -135,7 +144,8 @@ int fence_file_save(int directory, const struct fence_table *table, struct fence
 {
     const int fd = openat(directory, FILE_NAME, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     int error = fd < 0 ? -errno : 0;
-    const struct header header = header_of(directory, table);
+    const struct header header = header_of(file->place, table);
+    struct row batch[BATCH_ROWS];
     struct stat status;
 
     /* A file that has been removed is written anew. */
@@ -143,17 +153,23 @@ int fence_file_save(int directory, const struct fence_table *table, struct fence
     if (!error && !header.has_all_promises)
         error = write_at(fd, offsetof(struct header, has_all_promises), &header.has_all_promises,
                          sizeof header.has_all_promises);
-    for (uint32_t row = 1; row < header.rows_end && !error; row++) {
+    for (uint32_t row = 1, count = 0; row < header.rows_end && !error; row++) {
         const uint32_t version = version_of(table, &header, row);
-        if (is_new || version != file->versions[row])
-            error = write_row(fd, table, row);
+        const bool has_changed = is_new || version != file->versions[row];
         file->versions[row] = version;
+        if (has_changed)
+            get_row(table, row, &batch[count++]);
+        if (count && (!has_changed || count == BATCH_ROWS || row + 1 == header.rows_end)) {
+            const uint32_t first = row + has_changed - count;
+            error = write_at(fd, first * sizeof *batch, batch, count * sizeof *batch);
+            count = 0;
+        }
     }
     if (!error)
         error = write_at(fd, 0, &header, sizeof header);
-    if (!error) /* not every filesystem can do this */
-        fallocate(fd, FALLOC_FL_KEEP_SIZE, 0,
-                  (off_t)((header.rows_end + SPARE_ROWS) * sizeof(struct row)));
+    const off_t room = (off_t)((header.rows_end + SPARE_ROWS) * sizeof(struct row));
+    if (!error && (is_new || status.st_blocks * 512 < room))
+        fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, room); /* not every filesystem can do this */
     if (error)
         memset(file->versions, 0, header.rows_end * sizeof *file->versions);
     if (fd >= 0)

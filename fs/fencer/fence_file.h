@@ -13,10 +13,14 @@
 
 #include "fence_table.h"
 
-/* What the writer remembers, so that it writes only the rows that have changed. Zeros at first. */
+/* What the writer remembers, so that it writes only the rows that have changed. */
 struct fence_file {
+    uint64_t place; /* identifies the boot, the PID namespace and the directory */
     uint32_t versions[FENCE_TABLE_ROWS]; /* of the rows in the file; 0: unknown */
 };
+
+/* Returns NULL if memory is short. The caller frees the result with free(). */
+struct fence_file *fence_file_new(int directory);
 
 /* Both return 0 or a negative errno. After a failed save the file may be out of date, and must be
  * removed. Other threads and processes may write the table during a save. */

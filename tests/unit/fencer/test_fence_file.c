@@ -4,16 +4,18 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include "fs/fencer/fence_file.h"
+#include "fs/proc/proc.h"
 #include "tests/lib/tap.h"
 
 enum { ROW = 3, FAR_ROW = 500 };
 
-static struct fence_file writer;
+static struct fence_file *writer;
 static struct fence_table *table;
 static struct fence_table *loaded;
 static int directory;
@@ -42,7 +44,7 @@ static void load_from(int from)
 
 static void save_and_load(void)
 {
-    must(fence_file_save(directory, table, &writer) == 0);
+    must(fence_file_save(directory, table, writer) == 0);
     load_from(directory);
 }
 
@@ -119,9 +121,9 @@ static void save_in_part_and_load(void)
     getrlimit(RLIMIT_FSIZE, &before);
     put_promise(FAR_ROW, 10);
     setrlimit(RLIMIT_FSIZE, &(struct rlimit){8192, before.rlim_max});
-    const int error = fence_file_save(directory, table, &writer);
+    const int error = fence_file_save(directory, table, writer);
     setrlimit(RLIMIT_FSIZE, &before);
-    must(error == -EFBIG);
+    must(error == -EFBIG || error == -ENOSPC); /* the second after a short write */
     load_from(directory);
 }
 
@@ -161,6 +163,52 @@ static void test_ring(void)
            "the latest removals replace the oldest");
 }
 
+/* Returns a counter of /proc/self/io, or 0 if the kernel has none. */
+static uint64_t io_counter(const char *name)
+{
+    char text[512];
+    size_t len;
+
+    if (proc_read_file("/proc/self/io", text, sizeof text, &len) != 0)
+        return 0;
+    return strtoull(strstr(text, name) + strlen(name), NULL, 10);
+}
+
+/* Gives every `step`th row below `end` a new fence. Returns what their save adds to a counter. */
+static uint64_t cost_of_change(uint32_t step, uint32_t end, const char *counter)
+{
+    static uint64_t id = 100;
+
+    for (uint32_t row = step; row < end; row += step)
+        fence_table_put(table, row, &(struct fence){.id = ++id, .kind = FENCE_LOCKFILE});
+    const uint64_t before = io_counter(counter);
+    save_and_load();
+    return io_counter(counter) - before;
+}
+
+static void test_cost(void)
+{
+    enum { HELD = 10000 };
+    struct fence ours;
+    struct fence theirs;
+    uint32_t equal = 0;
+
+    const uint64_t writes = cost_of_change(1, HELD + 1, "syscw:");
+    const uint64_t bytes = cost_of_change(HELD / 2, HELD, "wchar:");
+    if (io_counter("wchar:")) {
+        tap_ok(writes > 0 && writes < HELD / 16, "adjacent rows are written together");
+        tap_ok(bytes > 0 && bytes <= 1024, "one change among 10,000 fences writes at most 1 KiB");
+    } else {
+        tap_ok(true, "# SKIP the kernel does not count the writes of a process");
+    }
+    cost_of_change(3, HELD, "wchar:");
+    cost_of_change(1, 50, "wchar:");
+    for (uint32_t row = 1; row <= HELD; row++)
+        equal += fence_table_get(table, row, &ours) && fence_table_get(loaded, row, &theirs) &&
+                 ours.id == theirs.id;
+    tap_equal(equal, HELD, "adjacent and scattered changes are read back in their rows");
+}
+
 int main(void)
 {
     char path[] = "/tmp/lockfs-test-XXXXXX";
@@ -168,10 +216,12 @@ int main(void)
     must(mkdtemp(path) != NULL);
     directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     table = new_table();
+    writer = fence_file_new(directory);
     test_changes();
     test_foreign_file();
     test_failures();
     test_ring();
+    test_cost();
     must(fence_file_remove(directory) == 0 && rmdir(path) == 0);
     return tap_done();
 }
