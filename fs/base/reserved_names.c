@@ -2,13 +2,12 @@
 #include "reserved_names.h"
 
 #include <errno.h>
-#include <string.h>
 
 #include "text.h"
 
-#define ROW(id, name, mode, ...) [CONTROL_##id] = {name, mode},
+#define ROW(id, name, mode, ...) [CONTROL_##id] = {{name, sizeof(name) - 1}, mode},
 static const struct {
-    const char *name;
+    struct span name;
     uint32_t mode;
 } controls[CONTROL_COUNT] = {CONTROL_FILES(ROW)};
 
@@ -30,15 +29,15 @@ static bool is_in(enum names_place place, enum control control)
 enum control names_control(enum names_place place, struct span name)
 {
     for (enum control control = CONTROL_TOKEN; control < CONTROL_COUNT; control++)
-        if (is_in(place, control) && text_equals(name, controls[control].name))
+        if (name.len == controls[control].name.len && is_in(place, control) &&
+            text_equals(name, controls[control].name.data))
             return control;
     return CONTROL_NONE;
 }
 
 struct span names_of_control(enum control control)
 {
-    const char *name = controls[control].name;
-    return (struct span){name, strlen(name)};
+    return controls[control].name;
 }
 
 uint32_t names_mode_of_control(enum control control)
