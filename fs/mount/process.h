@@ -53,6 +53,8 @@ int process_cache_identify(struct process_cache *cache, uint32_t tid, uint64_t n
  * requests were read before this call: a thread cannot end before its answer. At most
  * LIMIT_GROUP_REQUESTS. */
 void process_cache_check(struct process_cache *cache, const uint32_t *tids, size_t count);
+/* The same as process_of_thread(), without a system call if the last check has found the thread. */
+void process_cache_pid(const struct process_cache *cache, uint32_t tid, uint32_t *ret_pid);
 void process_cache_close(struct process_cache *cache);
 
 /* Returns the inode of the process's pid namespace, or 0 if it is unknown. The kernel reuses the
@@ -66,9 +68,10 @@ struct pid_namespace process_cache_namespace(struct process_cache *cache, uint32
  * `max` of them. Returns how many; 0 if there is no such process. */
 size_t process_ancestors(uint32_t pid, struct process *ret_processes, size_t max);
 
-/* Describes the process `pid`, which acts as `uid`, and the one that it knows by `number` (0:
- * none). Returns false if there is no process `pid`, or if /proc hides one of the two. */
-bool process_lineage(uint32_t pid, uint32_t uid, uint32_t number, struct lineage *ret_lineage);
+/* Describes the caller of a request, and the process that it knows by `number` (0: none). Returns
+ * false if the caller has ended, or if /proc hides one of the two. */
+bool process_lineage(const struct node_request *request, uint32_t number,
+                     struct lineage *ret_lineage);
 
 /* Whether this process is running and not about to end. */
 bool process_stays(uint32_t pid, uint64_t start);

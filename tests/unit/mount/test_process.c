@@ -221,6 +221,55 @@ static void body_grandchild(int pipe)
     child_tell(pipe, pids, sizeof pids);
 }
 
+static unsigned guarded_reads;
+
+static bool count_read(uint32_t pid, void (*function)(void *data), void *data, size_t size)
+{
+    (void)pid;
+    (void)size;
+    guarded_reads++;
+    function(data);
+    return true;
+}
+
+/* Also counts the reads that the daemon would hand to another thread. */
+static struct lineage lineage_of(enum node_op op, pid_t caller, pid_t number)
+{
+    const struct node_request request = {
+        .op = op, .process = identify((uint32_t)caller, 0), .pid_namespace.pid = 1};
+    struct lineage lineage;
+
+    guarded_reads = 0;
+    proc_set_runner(count_read);
+    if (!process_lineage(&request, (uint32_t)number, &lineage))
+        abort();
+    proc_set_runner(NULL);
+    return lineage;
+}
+
+static void test_lineage(void)
+{
+    pid_t pids[2] = {0, 0};
+
+    struct child child = child_start(body_grandchild);
+    tap_ok(child_hear(&child, pids, sizeof pids), "two nested subshells run");
+    struct lineage lineage = lineage_of(NODE_OP_CREATE, getpid(), 0);
+    tap_ok(lineage.count == 1 && guarded_reads == 1,
+           "a program that creates a lockfile costs one read of /proc");
+    lineage = lineage_of(NODE_OP_CREATE, pids[1], 0);
+    tap_ok(lineage.count == 3 && guarded_reads == 3,
+           "subshells are followed only up to their script");
+    lineage = lineage_of(NODE_OP_WRITE, pids[1], pids[1]);
+    tap_ok(lineage.named.process.pid == (uint32_t)pids[1] && guarded_reads == 0,
+           "a process that writes its own PID costs no read of /proc");
+    lineage = lineage_of(NODE_OP_WRITE, pids[1], getpid());
+    tap_ok(lineage.count == 3 && lineage.named.process.pid == (uint32_t)getpid(),
+           "the ancestors end with the script whose PID is written");
+    lineage_of(NODE_OP_WRITE, pids[1], getppid());
+    tap_ok(guarded_reads > 4, "the search for another PID goes on beyond the script");
+    child_stop(&child);
+}
+
 static void test_ancestors(void)
 {
     struct process ancestors[LIMIT_ANCESTORS];
@@ -867,6 +916,7 @@ int main(void)
     test_start_time();
     test_odd_names();
     test_ancestors();
+    test_lineage();
     test_alive();
     test_leader_ended();
     test_signal();
