@@ -55,6 +55,22 @@ static void test_lease_goes_on(uint32_t at)
     nodes_close(nodes);
 }
 
+static void test_no_wait_for_heartbeats(uint32_t at)
+{
+    struct nodes_file file, other;
+    struct nodes *nodes = begin(at, &file);
+    int error = nodes_open_file(nodes, at, "other", "g", PID, &other);
+
+    work_elsewhere(nodes, 2, NODES_ELECTION_MS);
+    const uint64_t before_ms = nodes_at(nodes, at)->now_ms;
+    for (uint32_t i = 0; i < 10 && !error; i++)
+        error = nodes_flock(nodes, &other, i % 2 ? NODE_FLOCK_UNLOCK : NODE_FLOCK_EXCLUSIVE, false,
+                            PID);
+    tap_ok(!error && nodes_at(nodes, at)->now_ms - before_ms < NODES_ELECTION_MS / 10,
+           "callers on a %s wait neither for its disk nor for heartbeats", role_of(at));
+    nodes_close(nodes);
+}
+
 static void test_needed_disk(void)
 {
     struct nodes_file file;
@@ -149,6 +165,7 @@ int main(void)
 {
     for (uint32_t at = B; at <= N; at += N - B) {
         test_lease_goes_on(at);
+        test_no_wait_for_heartbeats(at);
         test_power_failure(at);
         test_live_restart(at);
         test_full_backlog(at, false);

@@ -59,6 +59,39 @@ static void test_three_voters(void)
     lone_free(lone);
 }
 
+/* The other follower completes the quorum at once. Returns whether the waiting one is told that. */
+static bool is_told_of_quorum(struct lone *lone)
+{
+    propose_for(lone, WAITING);
+    lone_turn_end(lone);
+    lone_persisted(lone);
+    lone_turn_end(lone);
+    lone_reply(lone, OTHER, lone->raft->log.last, 1);
+    lone_turn_end(lone);
+    const struct raft_message *message = lone_sent(lone, RAFT_MESSAGE_APPEND, WAITING);
+    return message && message->append.committed == lone->raft->log.last;
+}
+
+static void acknowledge_after(struct lone *lone, uint64_t ms)
+{
+    lone->now_ms += ms;
+    lone_reply(lone, WAITING, lone->raft->log.last, 1);
+}
+
+static void test_slow_disk(void)
+{
+    struct lone *lone = new_leader(3, 3);
+    tap_ok(!is_told_of_quorum(lone), "a follower that merely comes second gets no further message");
+    acknowledge_after(lone, 10);
+    tap_ok(is_told_of_quorum(lone), "a slow follower is told that its disk is not needed");
+    tap_equal(commit_sent(lone, WAITING), 0, "a slow follower is told only once");
+    acknowledge_after(lone, 1);
+    tap_ok(!is_told_of_quorum(lone), "a follower that is fast again gets no further message");
+    lone->now_ms += 10;
+    tap_ok(is_told_of_quorum(lone), "a follower whose disk hangs is told that it is not needed");
+    lone_free(lone);
+}
+
 /* The follower that may have committed the entry stays silent, and the other one answers the round
  * before it has the entry. */
 static void test_read_by_round(void)
@@ -131,6 +164,7 @@ static void test_change(void)
 int main(void)
 {
     test_three_voters();
+    test_slow_disk();
     test_read_by_round();
     test_five_voters();
     test_learner();
