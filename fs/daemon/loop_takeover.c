@@ -172,7 +172,7 @@ bool loop_can_take_over(int shared_fd)
                                               .handle_slots =
                                                   node_handle_slots(&node_limits_default),
                                               .inherited = &shared};
-    void *memory = lazy_memory_take(node_size(&node_limits_default), abort);
+    void *memory = lazy_memory_take(node_size(&node_limits_default));
     if (!memory)
         return false;
     bool can = shared_file_open(&shared, fcntl(shared_fd, F_DUPFD_CLOEXEC, 0)) == 0;
@@ -181,6 +181,6 @@ bool loop_can_take_over(int shared_fd)
         can = fuse_edge_can_take_over(&options);
     }
     shared_file_close(&shared);
-    lazy_memory_give_back();
+    lazy_memory_give_back(memory);
     return can;
 }

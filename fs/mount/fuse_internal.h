@@ -171,7 +171,6 @@ struct fuse_edge {
     uint32_t due_head;
     uint32_t due_tail;
     struct quota requests; /* the slots of each user */
-    void *requests_memory;
 
     struct fuse_poller *pollers; /* by the low half of the handle */
     uint32_t handle_slots;

@@ -10,10 +10,12 @@ RESIDENT_KIB = 10 << 10
 # ASan's shadow and its own bookkeeping.
 RESIDENT_SANITIZED_KIB = 200 << 10
 # What the kernel must be able to provide where it promises no more than it has.
-CHARGED_KIB = 100 << 10
-CHARGED_SANITIZED_KIB = 200 << 10
+CHARGED_KIB = 35 << 10
+CHARGED_SANITIZED_KIB = 400 << 10
 # From version 1.45 on, libuv gives the four threads of its pool stacks of 8 MiB, where the daemon asks for 1.
 CHARGED_NEW_POOL_KIB = 4 * 7 << 10
+# From version 3.17 on, libfuse has a static buffer of 8 MiB, in both processes.
+CHARGED_NEW_FUSE_KIB = 2 * 8 << 10
 SECONDS = 3
 WAKEUPS = 5
 
@@ -30,11 +32,11 @@ def wakeups(node):
                for task in os.listdir("/proc/%d/task" % node.server_pid()))
 
 
-def charged_kib(node):
+def charged_kib(pid):
     """All private memory that it may write: what strict overcommit counts (proc(5)).
     A sanitizer reserves more than any machine has, without a charge ("nr")."""
     total = size = 0
-    with open("/proc/%d/smaps" % node.server_pid()) as file:
+    with open("/proc/%d/smaps" % pid) as file:
         for line in file:
             if line.startswith("Size:"):
                 size = int(line.split()[1])
@@ -71,11 +73,6 @@ def idle():
     if t.SLOW > 1:
         t.note("built with ASan: %d KiB are allowed" % limit)
     t.ok(node.rss_kib() < limit, "resident memory is below %d KiB" % limit)
-    charged = charged_kib(node)
-    charged_max = CHARGED_SANITIZED_KIB if t.SLOW > 1 else CHARGED_KIB
-    if t.run(["pkg-config", "--atleast-version=1.45", "libuv"]).returncode == 0:
-        charged_max += CHARGED_NEW_POOL_KIB
-    t.ok(charged < charged_max, "the server is charged with %d KiB, below %d" % (charged, charged_max))
     a, b = t.Agent(), t.Agent()
     os.mkdir(node.path("lock"))
     fd = a.flock_file(node.path("lock", "x"), t.EXCLUSIVE)
@@ -86,6 +83,31 @@ def idle():
     a.close(fd)
     b.finish()
     b.kill()
+
+
+def charge():
+    """Supervisor and worker together are charged with little memory, in each role and after a reload."""
+    limit = CHARGED_SANITIZED_KIB if t.SLOW > 1 else CHARGED_KIB
+    for library, more in ("libuv >= 1.45", CHARGED_NEW_POOL_KIB), ("fuse3 >= 3.17", CHARGED_NEW_FUSE_KIB):
+        if t.run(["pkg-config", "--exists", library]).returncode == 0:
+            limit += more
+
+    def check(node, name):
+        t.eventually(t.cat, node.path("last"))
+        charged = charged_kib(node.process.pid) + charged_kib(node.server_pid())
+        t.ok(charged <= limit, "%s is charged with %d KiB, at most %d" % (name, charged, limit))
+
+    leader, *followers, learner = (t.Node("--listen", "%s:%d" % (t.own_address(), 7101 + i)) for i in range(4))
+    leader.start()
+    for node in followers:
+        node.start("--join", leader.invite())
+    learner.start("--join", leader.invite("add", "--learner"))
+    t.wait_until(lambda: t.cat(leader.path(".lockfs", "members")).count(" voter ") == 3)
+    check(leader, "the leader")
+    check(followers[0], "a follower")
+    check(learner, "a learner")
+    t.same(t.run([t.LOCKFSD, "--reload", str(learner.process.pid)]).returncode, 0, "the learner reloads")
+    check(learner, "a learner after a reload")
 
 
 def churn(node):
@@ -116,7 +138,7 @@ def no_growth():
 
 
 def test():
-    t.separately(idle, no_growth)
+    t.separately(idle, charge, no_growth)
 
 
 t.main(test, limit_s=570)

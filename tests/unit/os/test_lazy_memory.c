@@ -1,6 +1,7 @@
 /* Memory that is charged as it is used. It begins as zeros, is private after fork(), and calls one
  * handler when a page is refused. Other faults end the process as usual. */
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -8,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/node.h"
 #include "fs/os/lazy_memory.h"
 #include "tests/lib/tap.h"
 
@@ -81,6 +83,38 @@ static void test_forget(char *memory)
     tap_ok(other[0] == 'x', "other memory stays as it is");
 }
 
+static size_t count_mappings(void)
+{
+    size_t count = 0;
+    FILE *file = fopen("/proc/self/maps", "r");
+    if (!file)
+        abort();
+    for (int c; (c = getc(file)) != EOF;)
+        count += c == '\n';
+    fclose(file);
+    return count;
+}
+
+/* Uses a sixteenth of a node's memory with gaps of each size, in a second area. */
+static void test_mappings(void)
+{
+    enum { PARTS = 16, DEFAULT_MAX_MAP_COUNT = 65530 };
+    const size_t bytes = node_size(&node_limits_default) / PARTS;
+    size_t most = 0;
+
+    for (size_t step = 128 << 10; step <= 1 << 20; step *= 2) {
+        char *memory = lazy_memory_take(bytes);
+        const size_t before = count_mappings();
+        for (size_t at = 0; at < bytes; at += step)
+            memory[at] = 1;
+        const size_t added = count_mappings() - before;
+        most = added > most ? added : most;
+        lazy_memory_give_back(memory);
+    }
+    tap_ok(most > 0 && most * PARTS < DEFAULT_MAX_MAP_COUNT * 3 / 4,
+           "scattered use of a node's memory stays below vm.max_map_count: %zu", most * PARTS);
+}
+
 static void fault(char *memory)
 {
     (void)memory;
@@ -90,10 +124,12 @@ static void fault(char *memory)
 
 int main(void)
 {
-    char *memory = lazy_memory_take(BYTES, end_refused);
+    char *memory = lazy_memory_take(BYTES);
 
     if (!memory)
         return 1;
+    lazy_memory_on_refusal(end_refused);
+    test_mappings();
     tap_equal(WEXITSTATUS(status_of(fill_with_little, memory)), EXIT_REFUSED,
               "a refused page calls the handler");
     tap_ok(holds(memory, 0), "lazy memory begins with zeros");
@@ -103,6 +139,6 @@ int main(void)
     test_forget(memory);
     int status = status_of(fault, memory);
     tap_ok(WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV, "another fault ends the process");
-    lazy_memory_give_back();
+    lazy_memory_give_back(memory);
     return tap_done();
 }
