@@ -11,20 +11,24 @@
  *     flock-dirs   the same, in a directory for each client
  *     excl         open with O_CREAT|O_EXCL and close, in a directory for each client
  *     excl-new     the same, each time a name that was never used
+ *     lockfile     open with O_CREAT|O_EXCL, write the PID, close, unlink; a name for each client
  *     handoff      flock and unlock of one file that all clients wait for
  *     kill         a holder, in the first DIR, is killed (SIGKILL) while another process, in the
  *                  last one, waits for its lock
  *     spawn        `flock FILE true`, as processes, in the first DIR
  *     redis        SET NX and DEL of a key for each client; DIR is the socket of a Redis server
+ *     etcd         Lock and Unlock of a name for each client, by gRPC; DIR is IP:PORT of a member
  *
  * Prints one line of name=value pairs. Times are of CLOCK_MONOTONIC, in microseconds, percentiles
  * are exact, over the cycles of all clients. `rate` is cycles per second; of handoff only those in
  * which the lock came from another client. A cycle that fails is counted in `errors`.
  */
+#include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
@@ -127,6 +131,7 @@ struct place {
     char path[4096];
     size_t directory_len; /* of the path, with the slash; 0: the file has no directory of its own */
     int fd;
+    uint32_t calls; /* to etcd */
 };
 
 static bool is(const struct bench *bench, const char *mode)
@@ -163,6 +168,119 @@ static int ask_redis(int fd, const char *command, int number, const char *rest, 
     return got == (ssize_t)strlen(wanted) && memcmp(text, wanted, (size_t)got) == 0 ? 0 : EPROTO;
 }
 
+/* etcd: as little of HTTP/2 (RFC 9113) as one gRPC call at a time needs. Its gateway for JSON would
+ * be simpler, but would cost etcd time that its usual clients do not. */
+
+enum { FRAME_DATA = 0, FRAME_HEADERS = 1, FRAME_RESET = 3, FRAME_SETTINGS = 4, FRAME_PING = 6 };
+enum { FRAME_WINDOW = 8, FRAME_HEAD_BYTES = 9, FRAME_BYTES_MAX = 255 };
+enum { END_STREAM = 1, ACKNOWLEDGE = 1, END_HEADERS = 4 };
+/* From here on, the number of a lease takes two bytes as a varint, and neither of them is 0. */
+enum { FIRST_LEASE = 128 };
+
+static void send_frame(int fd, uint8_t type, uint8_t flags, uint32_t stream, const char *bytes,
+                       int len)
+{
+    uint8_t frame[FRAME_HEAD_BYTES + FRAME_BYTES_MAX] = {0, 0, (uint8_t)len, type, flags};
+
+    memcpy(frame + 5, &(uint32_t){htonl(stream)}, 4);
+    memcpy(frame + FRAME_HEAD_BYTES, bytes, len);
+    if (send(fd, frame, FRAME_HEAD_BYTES + len, type == FRAME_HEADERS ? MSG_MORE : 0) < 0)
+        die("send");
+}
+
+/* A call has succeeded if its answer contains a message. */
+static int await_etcd(int fd)
+{
+    for (int error = EPROTO;;) {
+        uint8_t head[FRAME_HEAD_BYTES];
+        char bytes[FRAME_BYTES_MAX];
+
+        if (recv(fd, head, sizeof head, MSG_WAITALL) != sizeof head || head[0] || head[1] ||
+            (head[2] && recv(fd, bytes, head[2], MSG_WAITALL) != head[2]))
+            return EPROTO;
+        const uint8_t type = head[3];
+        const uint8_t flags = head[4];
+        if (type == FRAME_DATA)
+            error = 0;
+        else if ((type == FRAME_SETTINGS || type == FRAME_PING) && !(flags & ACKNOWLEDGE))
+            send_frame(fd, type, ACKNOWLEDGE, 0, bytes, type == FRAME_PING ? head[2] : 0);
+        else if (type == FRAME_RESET || (type == FRAME_HEADERS && flags & END_STREAM))
+            return error;
+    }
+}
+
+/* The message is `fields`, and then the lease as field 2, unless that is 0. */
+static int ask_etcd(struct place *place, const char *method, const char *fields, int lease)
+{
+    const uint32_t stream = 2 * place->calls++ + 1;
+    char text[FRAME_BYTES_MAX];
+
+    /* POST, http, the path and the content type, by the static table of HPACK. */
+    int len = snprintf(text, sizeof text, "\203\206\4%c%s\17\20\20application/grpc",
+                       (int)strlen(method), method);
+    send_frame(place->fd, FRAME_HEADERS, END_HEADERS, stream, text, len);
+    len = (int)strlen(fields) + (lease ? 3 : 0);
+    snprintf(text, sizeof text, "%c%c%c%c%c%s\20%c%c", 0, 0, 0, 0, len, fields, lease | 128,
+             lease >> 7);
+    send_frame(place->fd, FRAME_DATA, END_STREAM, stream, text, 5 + len);
+    return await_etcd(place->fd);
+}
+
+static void connect_etcd(const char *member, int number, struct place *ret_place)
+{
+    static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    struct sockaddr_in address = {.sin_family = AF_INET};
+    const char *port = strchr(member, ':');
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    char host[INET_ADDRSTRLEN];
+
+    snprintf(host, sizeof host, "%.*s", (int)strcspn(member, ":"), member);
+    address.sin_port = htons(port ? (uint16_t)atoi(port + 1) : 0);
+    if (fd < 0 || inet_pton(AF_INET, host, &address.sin_addr) != 1 ||
+        setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) != 0 ||
+        connect(fd, (const struct sockaddr *)&address, sizeof address) != 0 ||
+        write(fd, preface, strlen(preface)) < 0)
+        die(member);
+    send_frame(fd, FRAME_SETTINGS, 0, 0, "", 0);
+    send_frame(fd, FRAME_WINDOW, 0, 0, "\177\0\0\0", 4);
+    *ret_place = (struct place){.fd = fd};
+    /* The TTL is 16,383 seconds. The call fails if an earlier run has made this lease. */
+    (void)ask_etcd(ret_place, "/etcdserverpb.Lease/LeaseGrant", "\10\377\177",
+                   FIRST_LEASE + number);
+}
+
+static int cycle_etcd(struct place *place, int number, uint64_t ret_ns[3])
+{
+    const int lease = FIRST_LEASE + number;
+    char field[32];
+
+    field[1] = (char)(snprintf(field, sizeof field, "\n_lock-%d", number) - 2);
+    int error = ask_etcd(place, "/v3lockpb.Lock/Lock", field, lease);
+    ret_ns[1] = now_ns();
+    field[1] = (char)(snprintf(field, sizeof field, "\n_lock-%d/%x", number, lease) - 2);
+    error = error ? error : ask_etcd(place, "/v3lockpb.Lock/Unlock", field, 0);
+    ret_ns[2] = now_ns();
+    return error;
+}
+
+static int cycle_lockfile(const char *path, uint64_t ret_ns[3])
+{
+    char text[16];
+    const int len = snprintf(text, sizeof text, "%d\n", (int)getpid());
+    const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+
+    if (fd < 0)
+        return errno;
+    int error = write(fd, text, len) == len ? 0 : errno;
+    if (close(fd) != 0)
+        error = errno;
+    ret_ns[1] = now_ns();
+    if (unlink(path) != 0)
+        error = errno;
+    ret_ns[2] = now_ns();
+    return error;
+}
+
 /* What stays over all cycles: a directory, or an open file. */
 static void settle_in(const struct bench *bench, int number, struct place *ret_place)
 {
@@ -171,17 +289,20 @@ static void settle_in(const struct bench *bench, int number, struct place *ret_p
     int who = is(bench, "handoff") ? 0 : number;
 
     ret_place->fd = is(bench, "redis") ? connect_redis(dir) : -1;
+    if (is(bench, "etcd"))
+        connect_etcd(dir, number, ret_place);
     if (ret_place->fd != -1)
         return;
-    snprintf(ret_place->path, sizeof ret_place->path, "%s/%s-%d", dir, bench->mode, who);
+    snprintf(ret_place->path, sizeof ret_place->path, "%s/%s-%d%s", dir, bench->mode, who,
+             has_directory ? "" : ".lock");
     if (has_directory) {
         if (mkdir(ret_place->path, 0755) != 0 && errno != EEXIST)
             die(ret_place->path);
         strcat(ret_place->path, "/");
         ret_place->directory_len = strlen(ret_place->path);
         strcat(ret_place->path, "claim");
-    } else if (!is(bench, "flock-open")) {
-        ret_place->fd = open(ret_place->path, O_RDWR | O_CREAT | O_CLOEXEC, 0666);
+    } else if (!is(bench, "flock-open") && !is(bench, "lockfile")) {
+        ret_place->fd = open(ret_place->path, O_RDONLY | O_CREAT | O_CLOEXEC, 0666);
         if (ret_place->fd < 0)
             die(ret_place->path);
     }
@@ -214,6 +335,10 @@ static int cycle(const struct bench *bench, struct place *place, int number, uin
     if (is(bench, "excl-new"))
         set_new_name(place);
     ret_ns[0] = now_ns();
+    if (is(bench, "lockfile"))
+        return cycle_lockfile(place->path, ret_ns);
+    if (is(bench, "etcd"))
+        return cycle_etcd(place, number, ret_ns);
     if (is(bench, "redis")) {
         error = ask_redis(fd, "SET", number, " 1 NX PX 10000", "+OK\r\n");
         ret_ns[1] = now_ns();
@@ -385,6 +510,7 @@ static void run_clients(struct bench *bench)
             exit(1); /* it has said why */
         usleep(1000);
     }
+    const uint64_t begin_ns = now_ns();
     atomic_store(&shared->go, true);
     while (wait(NULL) > 0 || errno == EINTR)
         ;
@@ -403,8 +529,8 @@ static void run_clients(struct bench *bench)
         rate = longest_ns ? (double)handoffs * 1e9 / (double)longest_ns : 0;
         printf("handoffs=%" PRIu64 " overlaps=%u ", handoffs, atomic_load(&shared->overlaps));
     }
-    printf("cycles=%" PRIu64 " rate=%.1f errors=%" PRIu64 " errno=%d", cycles, rate, errors,
-           last_errno);
+    printf("cycles=%" PRIu64 " seconds=%f rate=%.1f errors=%" PRIu64 " errno=%d", cycles,
+           (double)(now_ns() - begin_ns) / 1e9, rate, errors, last_errno);
     for (enum phase phase = 0; phase < PHASES; phase++)
         print_phase(bench, phase, cycles);
     printf("\n");
@@ -517,9 +643,9 @@ static void run_spawn(struct bench *bench)
 
 int main(int argc, char **argv)
 {
-    static const char *const modes[] = {"flock-kept", "flock-open", "flock-dirs",
-                                        "excl",       "excl-new",   "handoff",
-                                        "kill",       "spawn",      "redis"};
+    static const char *const modes[] = {"flock-kept", "flock-open", "flock-dirs", "excl",
+                                        "excl-new",   "handoff",    "kill",       "spawn",
+                                        "redis",      "lockfile",   "etcd"};
     struct bench bench = {0};
     bool known = false;
 

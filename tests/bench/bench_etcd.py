@@ -1,11 +1,12 @@
-"""Three members of etcd on the first hosts of a slow network, to compare lockfs with."""
+"""Three members of etcd on the first hosts of a slow network, or on loopback, to compare lockfs with."""
 
+import contextlib
 import json
 import shutil
 import subprocess
 
 from bench_lib import base, end_with_parent, wait_until
-from bench_nodes import make_network, NODES
+from bench_nodes import make_network, NODES, own_address
 from bench_places import time_line
 from slow_network import address, inside
 
@@ -17,31 +18,23 @@ def is_installed():
     return bool(shutil.which("etcd") and shutil.which("etcdctl"))
 
 
-def client_url(number):
-    return "http://%s:2379" % address(number)
-
-
-def peer_url(number):
-    return "http://%s:2380" % address(number)
-
-
 class Etcd:
     """A learner of etcd grants no locks. What takes the place of a learner of lockfs is therefore a
     fourth host, whose etcdctl connects to the leader."""
 
-    def __init__(self, name):
-        self.network = make_network(CLIENT_HOST)
+    def __init__(self, name, loopback=False, prefix=lambda number: ()):
+        self.network = None if loopback else make_network(CLIENT_HOST)
         self.processes = []
-        members = ",".join("%d=%s" % (number, peer_url(number)) for number in NODES)
+        members = ",".join("%d=%s" % (number, self.peer_url(number)) for number in NODES)
         for number in NODES:
-            with inside(self.network.hosts[number]):
+            with self.on_host(number):
                 self.processes.append(subprocess.Popen(
-                    ["etcd", "--name", str(number), "--initial-cluster", members,
+                    [*prefix(number), "etcd", "--name", str(number), "--initial-cluster", members,
                      "--data-dir", "%s/%s-%d.data" % (base(), name, number),
-                     "--listen-peer-urls", peer_url(number),
-                     "--initial-advertise-peer-urls", peer_url(number),
-                     "--listen-client-urls", client_url(number),
-                     "--advertise-client-urls", client_url(number)],
+                     "--listen-peer-urls", self.peer_url(number),
+                     "--initial-advertise-peer-urls", self.peer_url(number),
+                     "--listen-client-urls", self.client_url(number),
+                     "--advertise-client-urls", self.client_url(number)],
                     stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
                     preexec_fn=end_with_parent, start_new_session=True))
         if not wait_until(self.leader, 60):
@@ -51,15 +44,37 @@ class Etcd:
         self.at = {"leader": leader, "learner": CLIENT_HOST,
                    "follower": next(number for number in NODES if number != leader)}
 
+    def on_host(self, number):
+        return inside(self.network.hosts[number]) if self.network else contextlib.nullcontext()
+
+    def address(self, number, port=2370):
+        return "%s:%d" % (address(number) if self.network else own_address(), port + number)
+
+    def client_url(self, number):
+        return "http://" + self.address(number)
+
+    def peer_url(self, number):
+        return "http://" + self.address(number, 2380)
+
+    def ask(self, *words):
+        """What etcdctl prints, or None if it fails."""
+        with self.on_host(CLIENT_HOST):
+            result = subprocess.run(["etcdctl", "--endpoints", ",".join(map(self.client_url, NODES)), *words],
+                                    capture_output=True, text=True, check=False)
+        return result.stdout if result.returncode == 0 else None
+
+    def move_leader(self, number):
+        members = json.loads(self.ask("member", "list", "--write-out", "json"))["members"]
+        self.ask("move-leader", next("%x" % one["ID"] for one in members if self.peer_url(number) in one["peerURLs"]))
+        if not wait_until(lambda: self.leader() == number, 30):
+            raise RuntimeError("etcd does not move its leader")
+
     def leader(self):
         """The number of the member that all members take for the leader, or None."""
-        with inside(self.network.hosts[CLIENT_HOST]):
-            result = subprocess.run(
-                ["etcdctl", "--endpoints", ",".join(map(client_url, NODES)), "endpoint", "status",
-                 "--write-out", "json"], capture_output=True, check=False)
-        if result.returncode != 0:
+        answer = self.ask("endpoint", "status", "--write-out", "json")
+        if answer is None:
             return None
-        states = [one["Status"] for one in json.loads(result.stdout)]
+        states = [one["Status"] for one in json.loads(answer)]
         return next((number for number, state in zip(NODES, states)
                      if all(one.get("leader") == state["header"]["member_id"] for one in states)),
                     None)
@@ -67,11 +82,12 @@ class Etcd:
     def time_lock(self, place):
         """Takes a lock on the host of that place, and returns the seconds that it took."""
         member = self.at["leader" if place == "learner" else place]
-        with inside(self.network.hosts[self.at[place]]):
-            return time_line("etcdctl --endpoints %s lock x true" % client_url(member))
+        with self.on_host(self.at[place]):
+            return time_line("etcdctl --endpoints %s lock x true" % self.client_url(member))
 
     def stop(self):
         for process in self.processes:
             process.kill()
             process.wait()
-        self.network.stop()
+        if self.network:
+            self.network.stop()

@@ -164,6 +164,14 @@ class Server:
             children = file.read().split()
         return int(children[0]) if children else pid
 
+    def pids(self):
+        """Of its process and all descendants."""
+        found = [self.process.pid]
+        for pid in found:
+            with contextlib.suppress(OSError), open("/proc/%d/task/%d/children" % (pid, pid)) as file:
+                found += map(int, file.read().split())
+        return found
+
     def cpu_ns(self):
         """Of its first thread, and of all others."""
         first = others = 0
@@ -264,6 +272,22 @@ def noop_server(syncs=False):
     mount = base() + "/noop.mnt"
     log = [base() + "/noop.log"] if syncs else []
     return Server([program("noop_fuse"), mount, *log], mount).wait_mounted()
+
+
+def start_redis(*prefix):
+    """Its process and socket; None where it is not installed."""
+    if not shutil.which("redis-server"):
+        return None, None
+    directory = tempfile.mkdtemp(dir=base())
+    socket = directory + "/socket"
+    process = subprocess.Popen(
+        [*prefix, "redis-server", "--port", "0", "--unixsocket", socket, "--dir", directory, "--save", "",
+         "--appendonly", "yes", "--appendfsync", "always"], stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, preexec_fn=end_with_parent,
+        start_new_session=True)
+    if not wait_until(lambda: os.path.exists(socket), 20):
+        trouble("redis-server does not start")
+    return process, socket
 
 
 def filesystem_of(path):

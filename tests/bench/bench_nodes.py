@@ -44,11 +44,13 @@ def metrics_in(text):
 
 class Cluster:
     """Servers by the number of their node; one that was killed is None. With a `network`, each node
-    runs on the host of its number there, and the network ends with the cluster."""
+    runs on the host of its number there, and the network ends with the cluster. `prefix` gives
+    the words before a daemon's command, from the number of its node."""
 
     port = 7100  # the highest that a node on loopback has
 
-    def __init__(self, name, *options, daemon=LOCKFSD, voters=len(NODES), network=None):
+    def __init__(self, name, *options, daemon=LOCKFSD, voters=len(NODES), network=None, prefix=lambda number: ()):
+        self.prefix = prefix
         self.name = name
         self.daemon = daemon
         self.options = options
@@ -126,7 +128,7 @@ class Cluster:
                     "--listen", self.addresses[number], *self.options, *options, mount]
             with (slow_network.inside(self.network.hosts[number]) if self.network
                   else contextlib.nullcontext()):
-                self.servers[number] = Server(argv, mount)
+                self.servers[number] = Server([*self.prefix(number), *argv], mount)
         for number in numbers:
             self.servers[number].wait_mounted(timeout_s)
 

@@ -14,6 +14,7 @@ TABLES = {
     "files": ("open, flock, close", "Targets"),
     "restart": ("Restarts under", "Targets"),
     "against": ("Three nodes beside", "Processor time"),
+    "workloads": ("Workloads beside", "Cycles a second"),
     "distance": ("Round trips of", "The same, while", "Whole commands", "A grant on the leader",
                  "Grants on the leader when", "Beside the older version"),
     "far": ("Round trips of a far learner", "Whole commands", "What a far learner costs",
