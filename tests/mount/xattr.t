@@ -111,10 +111,10 @@ def others(node):
     path = node.unlimited("others")
     fd = t.acquire(path)
     before = t.status(node)["last_index"]
-    for name in ("security.capability", "security.selinux", "user.lockfs", "user.lockfs.x",
-                 "user.other", "trusted.x"):
+    for name in ("security.capability", "user.lockfs", "user.lockfs.x", "user.other", "trusted.x"):
         t.fails("ENODATA", "reading " + name, os.getxattr, path, name)
-    t.fails(("ENODATA", "EOPNOTSUPP"), "reading an ACL", os.getxattr, path, "system.posix_acl_access")
+    for name in ("security.selinux", "system.posix_acl_access", "system.posix_acl_default"):
+        t.fails("EOPNOTSUPP", "reading " + name, os.getxattr, path, name)
     for _ in range(100):
         described(path)
         listed(path)
