@@ -6,6 +6,10 @@
  * Every mount counts, whoever has made it. The kernel offers no way to ask about one directory, so
  * the search reads the mount table of each process, and of each namespace that is bound to a file
  * in the daemon's own table. It cannot see outside of the daemon's PID namespace.
+ *
+ * Usually there is no such mount. If the kernel's own lists of namespaces and mounts prove that, no
+ * process is visited. No table is remembered, because it could be polled only through an
+ * open file, which would keep the mounts of a dead container alive.
  */
 #ifndef FS_MOUNT_SUBMOUNTS_H
 #define FS_MOUNT_SUBMOUNTS_H
@@ -22,6 +26,9 @@ struct submounts {
     size_t len;
     int error;         /* an errno if the search is incomplete */
     uint64_t began_ns; /* by uv_hrtime() */
+    /* A cache of the 64-bit ids of mounts of other filesystems. The kernel never reuses such an id.
+     * The cache belongs to the search while one runs. */
+    uint64_t *foreign_mounts;
     struct submount_search *running;
 };
 

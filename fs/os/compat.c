@@ -105,6 +105,27 @@ int sys_move_mount(int from, const char *from_path, int to, const char *to_path,
     return (int)syscall(__NR_move_mount, from, from_path, to, to_path, flags);
 }
 
+/* New system calls have the same distance from each other on all architectures. */
+enum { NR_STATMOUNT = __NR_open_tree + 29, NR_LISTMOUNT };
+
+struct mount_request {
+    uint32_t size, unused;
+    uint64_t mount, parameter, namespace;
+};
+
+int sys_statmount(uint64_t namespace, uint64_t mount, struct sys_statmount *ret_status)
+{
+    enum { SB_BASIC = 1, MNT_BASIC = 2 };
+    struct mount_request request = {sizeof request, 0, mount, SB_BASIC | MNT_BASIC, namespace};
+    return (int)syscall(NR_STATMOUNT, &request, ret_status, sizeof *ret_status, 0U);
+}
+
+int sys_listmount(uint64_t namespace, uint64_t mount, uint64_t *ret_mounts, size_t count)
+{
+    struct mount_request request = {sizeof request, 0, mount, 0, namespace};
+    return (int)syscall(NR_LISTMOUNT, &request, ret_mounts, count, 0U);
+}
+
 /* Files */
 
 int sys_statx(int directory, const char *path, int flags, unsigned mask,

@@ -53,6 +53,27 @@ int sys_fsmount(int context, unsigned flags, unsigned attributes);
 int sys_open_tree(int directory, const char *path, unsigned flags);
 int sys_move_mount(int from, const char *from_path, int to, const char *to_path, unsigned flags);
 
+/* The ioctls NS_MNT_GET_* of Linux 6.12, and their struct mnt_ns_info. */
+struct sys_mnt_ns_info {
+    uint32_t size, nr_mounts;
+    uint64_t mnt_ns_id;
+};
+#define SYS_NS_MNT_GET_INFO _IOR(0xb7, 10, struct sys_mnt_ns_info)
+#define SYS_NS_MNT_GET_NEXT _IOR(0xb7, 11, struct sys_mnt_ns_info)
+#define SYS_NS_MNT_GET_PREV _IOR(0xb7, 12, struct sys_mnt_ns_info)
+
+/* The beginning of the kernel's struct statmount. */
+struct sys_statmount {
+    uint64_t header[2];
+    uint32_t sb_dev_major, sb_dev_minor;
+    uint64_t unused[3], mnt_parent_id;
+};
+
+#define SYS_LSMT_ROOT UINT64_MAX
+
+int sys_statmount(uint64_t namespace, uint64_t mount, struct sys_statmount *ret_status);
+int sys_listmount(uint64_t namespace, uint64_t mount, uint64_t *ret_mounts, size_t count);
+
 /* Files */
 
 #ifndef STATX_TYPE

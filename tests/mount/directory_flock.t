@@ -216,6 +216,43 @@ def mounts_in_containers(node):
     t.same(service.communicate("\n")[0], "1\n", "the container's mount is still there")
 
 
+def later_mounts(node):
+    """Each step of one process follows a search that has seen its previous state."""
+    lock, spare = node.path("later"), t.base() + "/spare"
+    os.mkdir(lock)
+    os.mkdir(spare)
+    shell = subprocess.Popen(["sh", "-es", lock, spare], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+
+    def is_busy_after(command):
+        print(command, file=shell.stdin)
+        assert shell.stdout.readline()
+        return "busy" in t.run(["flock", "-n", lock, "true"]).stderr
+    unshare = '''exec unshare --mount sh -c 'echo; exec sh -es "$@"' - "$@" '''
+    t.ok(not is_busy_after(unshare) and not is_busy_after('mount -t tmpfs spare "$2"; echo'), "a mount elsewhere is no obstacle")
+    t.ok(is_busy_after('mount -n --move "$2" "$1"; echo'), "flock is refused after an old mount has moved onto the lock")
+    t.ok(is_busy_after(unshare), "flock is refused after the process has taken the mount to a new namespace")
+    t.ok(is_busy_after('mount -n -t tmpfs cover /; echo'), "flock is refused if the root of that namespace is covered")
+    shell.communicate()
+    t.same(tries(lock), 0, "flock works as soon as that namespace has ended")
+
+
+def many_processes(node):
+    """The kernel lists mount namespaces only for root of the whole machine."""
+    if not t.has_linux(6, 12) or os.readlink("/proc/self/ns/pid") != "pid:[4026531836]" or int(node.status("Seccomp")):
+        return
+    os.mkdir(node.path("crowded"))
+    crowd = [subprocess.Popen(["cat"], stdin=subprocess.PIPE) for _ in range(200)]
+
+    def reads():
+        return int(t.cat("/proc/%d/io" % node.server_pid()).split("syscr:")[1].split()[0])
+
+    def is_cheap():
+        before = reads()
+        return tries(node.path("crowded")) == 0 and reads() - before < len(crowd)
+    t.ok(t.comes_true(is_cheap), "the search for mounts does not read the table of each process")
+    end(*crowd)
+
+
 def unseen_mounts():
     """The daemon runs in a mount namespace of its own, which the test may change."""
     node = WithShells().start()
@@ -245,6 +282,8 @@ def on_one_node():
     refusals(node)
     mounts(node)
     mounts_in_containers(node)
+    later_mounts(node)
+    many_processes(node)
 
 
 def test():
