@@ -47,7 +47,7 @@ static bool propose(struct requests *requests, struct restarted_call *call,
     return true;
 }
 
-/* The kernel looks a name up twice in a row if the first answer contradicts its cache. Further
+/* The kernel looks a name up twice if the first answer contradicts its cache. Further
  * lookups belong to later system calls, and get the truth. */
 enum { LOOKUPS_PER_CALL = 2 };
 
@@ -155,7 +155,8 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
     if (call->state == RESTART_PREPARED && request->op == NODE_OP_GETATTR)
         return propose(requests, call, request);
     if (call->state == RESTART_DONE && request->op == NODE_OP_GETATTR) {
-        if (call->lookups)
+        /* unlink(2) checks the rights after both lookups, but open(2) between them. */
+        if (call->lookups && call->op == NODE_OP_UNLINK)
             call->lookups = LOOKUPS_PER_CALL;
         /* The change is made, so a loss of the quorum must not fail the call any more. */
         const struct node_reply reply = view__directory_for_call(call, request->slot);

@@ -83,9 +83,13 @@ def neighbours(path):
     """Several threads create and remove other lockfiles beside this one, which makes its directory busy."""
     def cycle(number):
         own = "%s-%s-%d.lock" % (path, os.uname().nodename, number)
-        os.close(t.acquire(own))
+        created = pool.submit(t.acquire, own)
+        while number == 0 and not created.done():  # a name in the kernel's cache changes the requests of open(2)
+            os.path.exists(own)
+            time.sleep(PAUSE_S / 10)
+        os.close(created.result())
         os.unlink(own)
-    with ThreadPoolExecutor(NEIGHBOURS) as pool:
+    with ThreadPoolExecutor(2 * NEIGHBOURS) as pool:
         list(pool.map(cycle, range(NEIGHBOURS)))
 
 

@@ -123,6 +123,16 @@ static void test_cycle(uint32_t at)
            "the GETATTR reports that a name is taken");
 }
 
+/* The kernel has cached the name if another process has looked at the new file. */
+static void test_cached_name(void)
+{
+    begin(B);
+    tap_ok(commit(NODE_OP_CREATE, "a.lock") &&
+               at_once(CALLER, NODE_OP_LOOKUP, "a.lock") == -ENOENT &&
+               finishes_at_once(NODE_OP_CREATE, "a.lock"),
+           "a create succeeds if the kernel checks its rights between two lookups");
+}
+
 static void test_not_restarted(void)
 {
     begin_idle(A);
@@ -290,6 +300,7 @@ int main(void)
     test_cycle(A);
     test_cycle(B);
     test_cycle(N);
+    test_cached_name();
     test_not_restarted();
     test_limit();
     test_abandoned_create();
