@@ -79,6 +79,7 @@ struct holders_world {
             uint64_t content; /* a hash; 0: it has no bytes */
             int64_t mtime_ns;
         } state;
+        bool is_symlink;
         size_t maker; /* a script; 0: the lock table need not know its holder */
         enum { HELD_ORDINARY, HELD_UNSIGNED, HELD_SIGNED, HELD_DATA_DIRECTORY } type;
     } names[HOLDERS_NAMES];

@@ -160,6 +160,7 @@ static void note_made(const struct applied *applied, struct held_name *name)
 {
     struct script *maker = &applied->world->scripts[applied->call.script];
 
+    name->is_symlink = maker->manner == MANNER_SYMLINK;
     if (maker->name >= HOLDERS_BARE && (maker->manner == MANNER_MKDIR || !maker->is_visible)) {
         applied->world->contents += name->state.content;
         return;
@@ -218,7 +219,7 @@ static void note_gone(const struct applied *applied, unsigned number)
     if (command->type == COMMAND_HOLDER_ENDED)
         check_container(applied, number);
     /* The maker of that link was told that it had failed. */
-    if (command->type == COMMAND_FILE_UNDO && maker->manner == MANNER_SYMLINK)
+    if (command->type == COMMAND_FILE_UNDO && name->is_symlink)
         applied->world->contents -= name->state.content;
     maker->has_lost = name->maker != 0 && !is_ordinary(applied->world, number) &&
                       (expires || command->node != maker->node);
