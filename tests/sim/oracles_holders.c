@@ -161,6 +161,7 @@ static void note_made(const struct applied *applied, struct held_name *name)
     struct script *maker = &applied->world->scripts[applied->call.script];
 
     name->is_symlink = maker->manner == MANNER_SYMLINK;
+    maker->has_lost = false; /* a restarted call makes the name again if it was taken away */
     if (maker->name >= HOLDERS_BARE && (maker->manner == MANNER_MKDIR || !maker->is_visible)) {
         applied->world->contents += name->state.content;
         return;

@@ -57,6 +57,7 @@ static void send_step(struct server *server, struct kernel_call *call)
                                   .inode = change->inode,
                                   .name = {call->name, looks_up ? change->name.len : 0}};
     call->resumes_us = 0;
+    call->last_incarnation = node_inspect_incarnation(node_of(server));
     trace_say(server->sim, server, "the kernel goes on: operation %llu, slot %llu",
               event.request.op, change->slot, 0);
     node_kind_step(server, &event);
@@ -72,6 +73,17 @@ void kernel_resume_calls(struct server *server)
     }
 }
 
+/* A command of an earlier call may be committed late, even after its session has lapsed. */
+static bool is_proposed_during(const struct server *server, const struct kernel_call *call,
+                               const struct command *command)
+{
+    if (command->incarnation == call->incarnation)
+        return command->seq > call->seq;
+    return command->incarnation == call->last_incarnation ||
+           (node_of(server) != NULL &&
+            command->incarnation == node_inspect_incarnation(node_of(server)));
+}
+
 void oracle_call_entry(struct server *server, uint32_t slot, const struct command *command)
 {
     struct kernel_call *call = &callers_of(server)->calls[slot];
@@ -81,8 +93,8 @@ void oracle_call_entry(struct server *server, uint32_t slot, const struct comman
         call->step != CALL_NONE && command->node == server->id &&
         command->type ==
             (request->op == NODE_OP_CREATE ? COMMAND_FILE_CREATE : COMMAND_FILE_UNLINK) &&
-        (command->incarnation != call->incarnation || command->seq > call->seq) &&
-        command->process.pid == request->process.pid && command->name.len == request->name.len &&
+        is_proposed_during(server, call, command) && command->process.pid == request->process.pid &&
+        command->name.len == request->name.len &&
         memcmp(command->name.data, call->name, command->name.len) == 0;
 }
 

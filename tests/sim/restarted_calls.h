@@ -25,8 +25,9 @@ struct kernel_call {
     struct process ancestors[LIMIT_ANCESTORS];
     uint64_t incarnation; /* this and `seq`: the node's last command before the call */
     uint64_t seq;
-    bool follows_deferred; /* the removal of an earlier call may still be proposed */
-    unsigned entries;      /* that are committed, and have succeeded */
+    uint64_t last_incarnation; /* at its latest request */
+    bool follows_deferred;     /* the removal of an earlier call may still be proposed */
+    unsigned entries;          /* that are committed, and have succeeded */
 };
 
 /* Call this before the node gets a caller's request. */
