@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -18,7 +19,7 @@
 
 enum {
     JOBS_MAX = 64,
-    RUN_SECONDS_MAX = SIM_LEARNERS_MAX ? 3600 : 120, /* of one run, in real time */
+    RUN_SECONDS_MAX = SIM_LEARNERS_MAX ? 3600 : 120, /* of one run, in CPU time */
 };
 
 struct job {
@@ -145,7 +146,7 @@ static void begin_run(struct program *program, struct job *job, uint64_t seed)
     fflush(stdout);
     job->pid = fork();
     if (job->pid == 0) {
-        alarm(RUN_SECONDS_MAX);
+        setrlimit(RLIMIT_CPU, &(struct rlimit){RUN_SECONDS_MAX, RUN_SECONDS_MAX + 1});
         sim_run(&options, job->shared);
         fflush(stdout);
         _exit(SIM_OK);

@@ -78,7 +78,6 @@ bool sim_branch(struct sim *sim)
     sim->stats->branches++;
     before = *sim->shared;
     fflush(stdout);
-    const unsigned seconds_left = alarm(0);
     const pid_t copy = fork();
     assert(copy >= 0);
     if (copy > 0) {
@@ -87,7 +86,6 @@ bool sim_branch(struct sim *sim)
             _Exit(WIFEXITED(status) ? WEXITSTATUS(status) : SIM_CRASH);
         *sim->shared = before;
     }
-    alarm(seconds_left);
     return copy == 0;
 }
 
