@@ -7,7 +7,7 @@
  */
 #include "view.h"
 
-bool view__has_unfinished_unlink(const struct requests *requests, uint64_t ino)
+static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
 {
     const struct recent_table *calls = &requests->restarts.calls;
     for (uint32_t at = calls->in_order.head; at;) {
@@ -24,8 +24,8 @@ bool view__has_unfinished_unlink(const struct requests *requests, uint64_t ino)
 bool view__is_busy_directory(const struct requests *requests, uint64_t ino)
 {
     const struct directory_use *use = recent_get(&requests->restarts.directories, ino);
-    return use && (requests->step->now_ms < use->busy_until_ms ||
-                   view__has_unfinished_unlink(requests, ino));
+    return use &&
+           (requests->step->now_ms < use->busy_until_ms || has_unfinished_unlink(requests, ino));
 }
 
 void view__note_directory_unlocked(struct requests *requests, uint64_t id)

@@ -59,6 +59,10 @@ bool view__restart_if_busy(struct requests *requests, const struct node_request 
 {
     if (!request->thread || !request->process.pid || !changes_lockfile(request, command))
         return false;
+    /* The mtime of a subdirectory is always exact. So each check of a caller's rights there waits
+     * for the commits in flight, and a restart would gain nothing. */
+    if (request->inode & TREE_ORDINARY)
+        return false;
     view__note_directory_use(requests, request->thread, command);
     if (!view__is_busy_directory(requests, ino_of_id(command->inode)) ||
         !can_restart(requests, request))

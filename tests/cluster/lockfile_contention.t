@@ -20,7 +20,7 @@ import fenced_test as f
 import supervised_test as s
 from cluster_test import t
 
-NAMES = ("job.lock", "files/shared/job.lock")
+NAMES = ("job.lock", "files/job.lock")
 NOBODY = 65534
 FUSE_UNLINK = 10
 NEIGHBOURS = 3
@@ -355,7 +355,7 @@ def test():
     cluster = s.cluster(*f.ON, "--ttl", "60", slow=True, environment=lambda number: dict(
         delay, LOCKFS_TEST_DELAY=local("delay", number), LOCKFS_TEST_NOTES=local("requests", number)))
     leader = cluster.leader()
-    agent_on(leader).mkdir(leader.path("files/shared"), 0o1777)
+    agent_on(leader).chmod(leader.path("files"), 0o1777)
     for part in (withheld_commits, handovers, contention):
         t.note(part.__name__)
         part(cluster)

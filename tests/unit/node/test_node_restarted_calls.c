@@ -286,13 +286,12 @@ static void test_subdirectory(void)
     await(send_in(top, OTHER, NODE_OP_MKDIR, "spool"));
     directory = reply.inode;
     make_busy();
-    call(OTHER, NODE_OP_UNLINK, "other.lock");
-    tap_ok(commit(NODE_OP_UNLINK, "held.lock") &&
-               await(send_in(top, OTHER, NODE_OP_RMDIR, "spool")) == -ENOTEMPTY,
-           "a directory cannot be removed under an unlink that has not returned");
-    tap_ok(finishes_at_once(NODE_OP_UNLINK, "held.lock") &&
-               !await(send_in(top, OTHER, NODE_OP_RMDIR, "spool")),
-           "the directory can be removed afterwards");
+    tap_equal(ask(CALLER, NODE_OP_CREATE, "a.lock"), 0,
+              "a call in a subdirectory is not restarted");
+    directory = top;
+    make_busy();
+    tap_ok(commit(NODE_OP_CREATE, "a.lock") && finishes_at_once(NODE_OP_CREATE, "a.lock"),
+           "a call in a directory for files is restarted");
 }
 
 int main(void)
