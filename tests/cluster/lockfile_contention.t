@@ -7,6 +7,7 @@ In a busy directory the kernel restarts these calls (rule C34), so `make check-k
 """
 
 import contextlib
+import errno
 import itertools
 import os
 import pathlib
@@ -120,9 +121,24 @@ def contend(path, name):
     return None if is_own else "the name does not lead to the holder's file"
 
 
+def cat(path):
+    """The empty file of a killed contender may be undone, which makes its descriptors stale (rule C19). A file with a PID
+    is never undone."""
+    fd = os.open(path, os.O_RDONLY)
+    has_pid = False
+    try:
+        has_pid = os.fstat(fd).st_size > 0
+        os.read(fd, 100)
+    except OSError as error:
+        if has_pid or error.errno != errno.ESTALE:
+            raise
+    finally:
+        os.close(fd)
+
+
 def read(path, _):
     with contextlib.suppress(FileNotFoundError):
-        random.choice((os.stat, t.cat))(path)
+        random.choice((os.stat, cat))(path)
     return "listed twice" if os.listdir(os.path.dirname(path)).count(os.path.basename(path)) > 1 else None
 
 
