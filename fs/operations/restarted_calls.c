@@ -71,8 +71,9 @@ static bool show_old_name(struct requests *requests, struct restarted_call *call
     return true;
 }
 
-/* If it is not certain that the UNLINK ends the restarted call, the answer is ESTALE. The kernel
- * then repeats a new call, but fails the old one, which must not remove the next holder's file. */
+/* The node answers ESTALE if it cannot tell whether the UNLINK belongs to the restarted call. If it
+ * does, the call fails, and cannot remove the next holder's file. If it belongs to a later call,
+ * the kernel repeats that one, which is then served as usual. */
 static void finish_unlink(struct requests *requests, const struct restarted_call *call,
                           const struct node_request *request, bool is_in_directory)
 {

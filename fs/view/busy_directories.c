@@ -2,8 +2,8 @@
  * Finds the directories in which callers queue up to create or remove lockfiles (rule C34).
  *
  * The daemon cannot see who waits for the kernel's lock on a directory. It takes a directory for
- * busy when different threads change different lockfiles there in close succession. A wrong guess
- * only costs time.
+ * busy when different threads change different lockfiles there in close succession. Mutual
+ * exclusion does not depend on this guess.
  */
 #include "view.h"
 
@@ -20,7 +20,8 @@ static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
     return false;
 }
 
-/* A create that kept the directory locked would overtake the unlink that has freed its name. */
+/* A directory stays busy until its restarted unlinks have returned. Otherwise another thread could
+ * lock the directory and create the name again, and inotify(7) would report that first. */
 bool view__is_busy_directory(const struct requests *requests, uint64_t ino)
 {
     const struct directory_use *use = recent_get(&requests->restarts.directories, ino);

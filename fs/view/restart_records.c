@@ -87,8 +87,9 @@ bool view__restart_if_busy(struct requests *requests, const struct node_request 
     return true;
 }
 
-/* The kernel checks the caller's rights again, so it gets the directory as it was. Otherwise a
- * chmod could fail a call that has taken effect. */
+/* The kernel checks the caller's rights again, so it gets the directory as it was. A chmod can then
+ * fail a committed call only if the kernel learns the new mode from another thread at that moment.
+ */
 struct node_reply view__directory_for_call(const struct restarted_call *call, uint32_t slot)
 {
     return (struct node_reply){.slot = slot, .type = NODE_REPLY_ATTR, .attr = call->directory_attr};
