@@ -82,13 +82,11 @@ static const char *run(struct member *members)
     return "the changes have no end";
 }
 
-static void set(struct member *member, uint32_t number)
+/* Returns a member in one of its CASES_OF_ONE states. Its other fields are zero. */
+static struct member member_in_case(uint64_t id, uint32_t number)
 {
-    member->succeeds = member->leads = false;
-    member->zone = 0;
-    member->wanted = number % 3;
-    member->role = number / 3 % 3;
-    member->ready = number / 9 % 2;
+    return (struct member){
+        .id = id, .wanted = number % 3, .role = number / 3 % 3, .ready = number / 9 % 2};
 }
 
 static void test_all(void)
@@ -101,10 +99,8 @@ static void test_all(void)
     for (uint32_t number = 0; number < cases; number++) {
         struct member members[MEMBERS];
         uint32_t rest = number;
-        for (size_t i = 0; i < MEMBERS; i++, rest /= CASES_OF_ONE) {
-            members[i].id = i + 1;
-            set(&members[i], rest % CASES_OF_ONE);
-        }
+        for (size_t i = 0; i < MEMBERS; i++, rest /= CASES_OF_ONE)
+            members[i] = member_in_case(i + 1, rest % CASES_OF_ONE);
         if (!has_majority(members))
             continue; /* nobody would lead */
         tried++;
