@@ -189,8 +189,10 @@ def checks(node):
     starting = checked("starting", "false")
     flaky = checked("flaky", "[ $(($(wc -l <$NOTES) % 2)) = 0 ]", "--start-up", "0")
     ending = checked("ending", "sleep 1000", "--wait-all", service="until [ -s $NOTES ]; do sleep 0.01; done; exit 3")
+    # The child reports the start. If it were forked just as SIGTERM arrives, it would survive and keep the lock.
     stopping = checked("stopping", "[ ! -e $NOTES.stops ]", "--start-up", "0",
-                       service="trap ': >$NOTES.stops; sleep %d; exit 0' TERM; echo start >>$NOTES; sleep 1000 & wait" % (2 * t.SLOW))
+                       service="trap ': >$NOTES.stops; sleep %d; exit 0' TERM; "
+                               "sh -c 'echo start >>$NOTES; exec sleep 1000' & wait" % (2 * t.SLOW))
     stopping.has_noted("start")
     stopping.process.terminate()
 
