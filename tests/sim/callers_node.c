@@ -395,7 +395,8 @@ void callers_wind_down(struct server *server)
             callers_close(server, file);
     }
     for (uint32_t pid = 2; pid <= CALLERS_PIDS; pid++)
-        callers->lives[pid - 1]++;
+        if (!kernel_is_in_call(server, pid))
+            callers->lives[pid - 1]++;
     callers_tell_of_dead(server);
     if (server->sim->plan.profile == PROFILE_HOLDERS)
         callers_holders_wind_down(server);

@@ -73,6 +73,17 @@ void kernel_resume_calls(struct server *server)
     }
 }
 
+bool kernel_is_in_call(const struct server *server, uint32_t pid)
+{
+    const struct node_callers *callers = callers_of(server);
+
+    for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++)
+        if (callers->asks[slot].used && callers->calls[slot].step != CALL_NONE &&
+            callers->calls[slot].request.process.pid == pid)
+            return true;
+    return false;
+}
+
 /* A command of an earlier call may be committed late, even after its session has lapsed. */
 static bool is_proposed_during(const struct server *server, const struct kernel_call *call,
                                const struct command *command)

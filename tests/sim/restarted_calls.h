@@ -35,6 +35,9 @@ void kernel_begin_call(struct server *server, const struct node_request *request
 /* Returns true if the call goes on. Otherwise `reply` is changed to what the caller is told. */
 bool kernel_continues_call(struct server *server, struct node_reply *reply);
 void kernel_resume_calls(struct server *server);
+/* Whether the process is inside a system call that the kernel restarts, or may still restart. It
+ * cannot end before that call returns. */
+bool kernel_is_in_call(const struct server *server, uint32_t pid);
 /* A committed command has succeeded while the call in this slot runs. */
 void oracle_call_entry(struct server *server, uint32_t slot, const struct command *command);
 
