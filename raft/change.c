@@ -51,11 +51,22 @@ static enum raft_error check_change(struct raft *raft, const struct raft_change 
     return RAFT_ERR_MEMBER;
 }
 
+/* Two voters may need the consent of a former third for an election, unless they know that its vote
+ * was taken away by a committed change (lost_tail.c). A restart makes them forget the commit index,
+ * and a removed server may be gone for good. So one of three voters is demoted first. Its removal
+ * is logged only once the demotion is committed, and is therefore a durable proof of that commit.
+ */
+static struct raft_change first_step_of(struct raft *raft, const struct raft_change *change)
+{
+    if (change->type == RAFT_CHANGE_REMOVE && raft->voters_count == 3 &&
+        raft__peer(raft, change->id)->member.voter)
+        return (struct raft_change){RAFT_CHANGE_DEMOTE, change->id};
+    return *change;
+}
+
 enum raft_error raft__propose_change(struct raft *raft, const struct raft_change *change,
                                      struct raft_actions *actions)
 {
-    const struct raft_entry entry = {
-        .term = raft->term, .type = RAFT_ENTRY_CHANGE, .change = *change};
     enum raft_error error;
 
     if (raft->role != RAFT_LEADER)
@@ -67,9 +78,11 @@ enum raft_error raft__propose_change(struct raft *raft, const struct raft_change
         return error;
     if (raft__writes_full(raft) || !raft__members_have_room(raft, 1))
         return RAFT_ERR_FULL;
-    if (change->type == RAFT_CHANGE_REMOVE)
+    const struct raft_entry entry = {
+        .term = raft->term, .type = RAFT_ENTRY_CHANGE, .change = first_step_of(raft, change)};
+    if (entry.change.type == RAFT_CHANGE_REMOVE)
         raft__remove_borrower(raft, raft__peer(raft, change->id));
-    raft__members_append(raft, raft->log.last + 1, change);
+    raft__members_append(raft, raft->log.last + 1, &entry.change);
     raft__append(raft, 1, &entry, actions);
     if (raft->heartbeat_deadline_ms == UINT64_MAX)
         raft->heartbeat_deadline_ms = raft->now_ms;

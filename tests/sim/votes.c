@@ -315,7 +315,8 @@ void oracle_votes_entry(const struct server *server, const struct raft_entry *en
     if (entry->change.type == RAFT_CHANGE_PROMOTE && moves_back_early(server, record.id))
         sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 " gets its vote back too soon",
                  record.id);
-    if (entry->change.type == RAFT_CHANGE_DEMOTE)
+    /* For a member that leaves, a demotion is the first step of the requested removal. */
+    if (entry->change.type == RAFT_CHANGE_DEMOTE && !record.leaves)
         fault = judge_demotion(server, &record);
     if (fault != NULL)
         sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 " loses its vote %s", record.id, fault);
