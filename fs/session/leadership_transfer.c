@@ -62,7 +62,7 @@ static bool offer(struct session *session, uint64_t to, uint64_t *end_ms)
     return session->step->now_ms < *end_ms;
 }
 
-void session__offer_leadership(struct session *session)
+void session_offer_leadership(struct session *session)
 {
     uint64_t end_ms = 0;
     offer(session, next_transferee(session, false), &end_ms);

@@ -253,7 +253,7 @@ static bool advance(struct session *session, const struct member *members, size_
              session->step->now_ms < session->leader.members_known_ms))
             return false;
         if (change.type == RAFT_CHANGE_DEMOTE && change.id == session->step->config.id) {
-            session__offer_leadership(session);
+            session_offer_leadership(session);
             return false;
         }
         error = replica_change(session->replica, &change);

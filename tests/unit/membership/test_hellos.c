@@ -80,6 +80,27 @@ static void test_wrong_member(uint64_t liar, const char *what)
     site_close(site);
 }
 
+/* One member has stored the generation of a clone of the leader, and that clone has failed. */
+static void test_refused_leader(uint64_t id, bool transfers, const char *what)
+{
+    struct site *site = site_open_running(3, 1, 1);
+    struct machine **m = site->machines;
+    machine_stored(m[id], 1)->generation = 5;
+    machine_hear(m[1], &m[id]->file, of_nonvoter);
+    tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
+              "a leader that %s refuses as outdated %s leadership", what,
+              transfers ? "transfers" : "keeps");
+    m[1]->run.events = 0;
+    machine_hear(m[1], &m[id]->file, of_nonvoter);
+    tap_ok(!machine_stepped(m[1], NODE_EVENT_TRANSFER), "%s cannot cause a transfer at each hello",
+           what);
+    site_run(site, LIMIT_OUTDATED_TRANSFER_MS);
+    machine_hear(m[1], &m[id]->file, of_nonvoter);
+    tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
+              "a later refusal by %s has the same effect as the first", what);
+    site_close(site);
+}
+
 static void test_copy_replaces_original(void)
 {
     struct site *site = site_open_running(3, 0, 0);
@@ -301,6 +322,9 @@ int main(void)
     test_wrong_member(3, "one voter");
     test_wrong_member(4, "a spare");
     test_wrong_member(5, "a learner");
+    test_refused_leader(3, true, "a voter");
+    test_refused_leader(4, true, "a spare");
+    test_refused_leader(5, false, "a learner");
     test_copy_replaces_original();
     test_copy_beside_original(3, "a voter");
     test_copy_beside_original(4, "a learner");
