@@ -138,7 +138,8 @@ size_t cluster_encode_hello(struct cluster *scratch, const struct cluster *clust
 enum cluster_verdict {
     CLUSTER_FINE = 1,
     /* The other node belongs to another cluster, or one of the two has another data directory than
-     * the member whose id it uses, or both are copies. */
+     * the member whose id it uses, or both are copies. A learner also refuses a clone with a new
+     * generation. */
     CLUSTER_REFUSED,
     /* The other node's data directory is an older copy. That node must be told, because it may have
      * no other way to find out. */

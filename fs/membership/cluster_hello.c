@@ -98,5 +98,13 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
         snprintf(message, size, "node %s is still running, so its clone is refused", its.text);
         return CLUSTER_REFUSED_COPY;
     }
+    /* The clone may still fail. A learner that had stored its generation would then refuse the
+     * original for ever, and no leader yields to a learner. The clone needs only the voters. */
+    const struct cluster_member *known = cluster_member(cluster, from);
+    if (theirs->is_copy && self->learner && known && other->generation != known->generation) {
+        snprintf(message, size, "node %s is a clone that has not replaced its original yet",
+                 its.text);
+        return CLUSTER_REFUSED;
+    }
     return CLUSTER_FINE;
 }

@@ -101,6 +101,26 @@ static void test_refused_leader(uint64_t id, bool transfers, const char *what)
     site_close(site);
 }
 
+static void test_learner_meets_clone(void)
+{
+    struct site *site = site_open_running(3, 0, 1);
+    struct machine **m = site->machines;
+    struct machine *clone = site_copy(m[3]);
+    machine_stored(clone, 3)->generation = 5;
+    machine_start(clone);
+    machine_cut(m[3]);
+    machine_dial(m[4], clone);
+    tap_equal(machine_dial(m[4], m[3]), PEER_WELCOME,
+              "a learner that has met a failed clone still accepts the original");
+    clone->data.is_copy = false;
+    machine_start(clone);
+    machine_cut(m[3]);
+    machine_dial(m[4], clone);
+    tap_ok(machine_dial(m[4], clone) == PEER_WELCOME && machine_dial(m[4], m[3]) != PEER_WELCOME,
+           "a learner accepts only the clone once that has replaced the original");
+    site_close(site);
+}
+
 static void test_copy_replaces_original(void)
 {
     struct site *site = site_open_running(3, 0, 0);
@@ -325,6 +345,7 @@ int main(void)
     test_refused_leader(3, true, "a voter");
     test_refused_leader(4, true, "a spare");
     test_refused_leader(5, false, "a learner");
+    test_learner_meets_clone();
     test_copy_replaces_original();
     test_copy_beside_original(3, "a voter");
     test_copy_beside_original(4, "a learner");
