@@ -80,13 +80,41 @@ static void test_wrong_member(uint64_t liar, const char *what)
     site_close(site);
 }
 
+/* A member refuses node 1 for long enough that the other members' pings can answer a question. */
+static void refuse_leader(struct site *site, uint64_t id)
+{
+    machine_hear(site->machines[1], &site->machines[id]->file, of_nonvoter);
+    site_run(site, 3 * (uint64_t)LIMIT_PING_MS);
+    machine_hear(site->machines[1], &site->machines[id]->file, of_nonvoter);
+}
+
+/* The last voter calls the first `accused` voters outdated, so they all abstain from elections. */
+static void test_refused_voters(uint32_t voters, uint32_t accused, bool transfers)
+{
+    struct site *site = site_open_running(voters, 0, 0);
+    struct machine **m = site->machines;
+    machine_cut(m[voters]);
+    for (uint32_t id = 1; id <= accused; id++)
+        machine_stored(m[voters], id)->generation = 5;
+    machine_start(m[voters]);
+    site_connect(site);
+    refuse_leader(site, voters);
+    tap_equal(machine_sends(m[2], 1, RAFT_MESSAGE_PRE_VOTE), accused < 2,
+              "node 2 campaigns only if it is not among the %u refused of %u voters", accused,
+              voters);
+    tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
+              "a leader %s leadership if %u of %u voters abstain",
+              transfers ? "transfers" : "keeps", accused, voters);
+    site_close(site);
+}
+
 /* One member has stored the generation of a clone of the leader, and that clone has failed. */
 static void test_refused_leader(uint64_t id, bool transfers, const char *what)
 {
     struct site *site = site_open_running(3, 1, 1);
     struct machine **m = site->machines;
     machine_stored(m[id], 1)->generation = 5;
-    machine_hear(m[1], &m[id]->file, of_nonvoter);
+    refuse_leader(site, id);
     tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
               "a leader that %s refuses as outdated %s leadership", what,
               transfers ? "transfers" : "keeps");
@@ -95,7 +123,7 @@ static void test_refused_leader(uint64_t id, bool transfers, const char *what)
     tap_ok(!machine_stepped(m[1], NODE_EVENT_TRANSFER), "%s cannot cause a transfer at each hello",
            what);
     site_run(site, LIMIT_OUTDATED_TRANSFER_MS);
-    machine_hear(m[1], &m[id]->file, of_nonvoter);
+    refuse_leader(site, id);
     tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
               "a later refusal by %s has the same effect as the first", what);
     site_close(site);
@@ -345,6 +373,10 @@ int main(void)
     test_refused_leader(3, true, "a voter");
     test_refused_leader(4, true, "a spare");
     test_refused_leader(5, false, "a learner");
+    test_refused_voters(3, 1, true);
+    test_refused_voters(3, 2, false);
+    test_refused_voters(5, 2, true);
+    test_refused_voters(5, 3, false);
     test_learner_meets_clone();
     test_copy_replaces_original();
     test_copy_beside_original(3, "a voter");
