@@ -9,7 +9,7 @@
 
 #include "fs/control/control.h"
 
-/* A process that has a temporary file of liblockfile: operations/liblockfile.c. */
+/* A process that has a temporary file of liblockfile: lockfiles/liblockfile.c. */
 struct dotlocker {
     struct recent recent;
     uint64_t directory;
@@ -176,7 +176,7 @@ uint64_t operations__list_position(const struct requests *requests,
 int operations__reply_dirents(struct requests *requests, const struct node_request *request,
                               size_t count);
 
-/* operations/liblockfile.c */
+/* lockfiles/liblockfile.c */
 /* Is called for each request on the ordinary file or directory `id`. */
 void operations__watch_liblockfile(struct requests *requests, const struct node_request *request,
                                    uint64_t id);

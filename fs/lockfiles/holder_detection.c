@@ -4,7 +4,7 @@
  * A lockfile is *signed* if its first word is the number of the writer or of a close relative.
  * Otherwise its holders are *presumed*: its maker, and perhaps the script that has called it.
  */
-#include "view.h"
+#include "fs/view/view.h"
 
 /* The inode into which a request puts bytes or a name, and the name; 0: none. */
 static uint64_t destination_of(const struct requests *requests, const struct node_request *request,

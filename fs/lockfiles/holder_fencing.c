@@ -8,7 +8,7 @@
  */
 #include <assert.h>
 
-#include "pending.h"
+#include "fs/pending/pending.h"
 
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
 {

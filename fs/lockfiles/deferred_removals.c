@@ -11,7 +11,7 @@
 #include <errno.h>
 
 #include "fs/wire/format.h"
-#include "pending.h"
+#include "fs/pending/pending.h"
 
 static const size_t in_order = offsetof(struct removal, in_order);
 

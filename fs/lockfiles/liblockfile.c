@@ -8,7 +8,7 @@
  */
 #include <string.h>
 
-#include "operations.h"
+#include "fs/operations/operations.h"
 
 static uint64_t key_of(const struct process *process)
 {

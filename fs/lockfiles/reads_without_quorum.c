@@ -6,7 +6,7 @@
  * true attributes of a lockfile are shown only while it is protected and cannot have expired.
  * Otherwise the answers say no more than that the name is taken, which is enough for rm(1).
  */
-#include "requests_internal.h"
+#include "fs/requests/requests_internal.h"
 
 enum shown { SHOWN_NOTHING, SHOWN_NAME, SHOWN_ALL };
 

@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "pending.h"
+#include "fs/pending/pending.h"
 
 static const size_t in_list = offsetof(struct fence_note, in_list);
 

@@ -7,7 +7,7 @@
  */
 #include <assert.h>
 
-#include "view.h"
+#include "fs/view/view.h"
 
 static const size_t in_unused = offsetof(struct fence_record, in_unused);
 

@@ -8,7 +8,7 @@
  */
 #include <assert.h>
 
-#include "pending.h"
+#include "fs/pending/pending.h"
 
 static const size_t in_list = offsetof(struct holder_watch, in_list);
 
