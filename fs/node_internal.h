@@ -12,6 +12,7 @@ struct node {
     bool other_is_whole;            /* other_table is completely restored */
     struct replica *replica;
     struct session *session;
+    struct fencing *fencing;
     struct requests *requests;
     struct mirror *mirror;                /* NULL: no other server will take over */
     const struct mirror_image *inherited; /* while step.catches_up */

@@ -53,6 +53,12 @@ struct mirror_array *mirror_add_array(struct mirror *mirror, const char *name, v
                                       const struct mirror_member *members);
 void mirror_add_slab(struct mirror *mirror, const char *name, struct slab *slab,
                      const struct mirror_member *members);
+/* Calls mirror_add_slab() for items of `type`. LIST names their members, as for MIRROR_MEMBERS. */
+#define MIRROR_SLAB(mirror, name, slab, type, LIST)                                                \
+    do {                                                                                           \
+        MIRROR_MEMBERS(members, type, LIST);                                                       \
+        mirror_add_slab(mirror, name, slab, members);                                              \
+    } while (0)
 void mirror_add_index(struct mirror *mirror, const char *name, struct index *index);
 /* A number on which the meaning of the contents depends. An image that was written with another
  * one is refused. */

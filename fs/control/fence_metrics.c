@@ -53,12 +53,12 @@ static void add_recent_kills(const struct requests *requests, struct text *text)
 void control__add_fence_metrics(const struct requests *requests, struct text *text)
 {
     const struct fence_counts *counts = &requests->control->fenced;
-    const struct fence_notes *notes = &requests->pending->fence_notes;
+    const struct fencing_counts local = fencing_counts(requests->fencing);
     control__add_sample(text, "gauge", "lockfs_fence_mode",
                         "The setting fence; 0: off, 1: on, 2: all.", NULL,
                         session_settings(requests->session).fence);
     control__add_sample(text, "gauge", "lockfs_fence_paused",
-                        "Holders that are paused on this machine.", NULL, notes->paused_count);
+                        "Holders that are paused on this machine.", NULL, local.paused);
     control__add_sample(text, "counter", "lockfs_fence_resumes_total",
                         "Holders that resumed after a pause, in the whole cluster.", NULL,
                         counts->resumes);
@@ -74,6 +74,6 @@ void control__add_fence_metrics(const struct requests *requests, struct text *te
     }
     control__add_sample(text, "counter", "lockfs_fence_unrecorded_total",
                         "Reports of pauses and kills that this node had to drop.", NULL,
-                        notes->dropped);
+                        local.dropped);
     add_recent_kills(requests, text);
 }

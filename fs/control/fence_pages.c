@@ -31,7 +31,7 @@ static void add_processes(struct json *json, const struct process_id *ids, size_
 /* Adds the fence of a holder, or the reason why it has none. */
 static void add_fence(const struct page *page, struct json *json, uint32_t row, const char *reason)
 {
-    const struct fence *fence = row ? &view__fence_at(page->requests, row)->fence : NULL;
+    const struct fence *fence = row ? &fencing_at(page->requests->fencing, row)->fence : NULL;
     if (!fence || (page->reader && page->reader != fence->users[FENCE_HOLDER_AT])) {
         json_string(json, "why", fence ? "private" : reason);
         return;
@@ -87,7 +87,7 @@ static bool add_next_lockfile(struct page *page)
     const bool is_here = lockfile.node == requests->step->config.id;
     struct json json = control__begin_json(page->text, "holder");
     json_name(&json, "file", (struct span){lockfile.path, lockfile.path_len});
-    add_fence(page, &json, is_here ? view__lockfile_fence(requests, key) : 0,
+    add_fence(page, &json, is_here ? fencing_lockfile_row(requests->fencing, key) : 0,
               lockfile.has_ended                              ? "ended"
               : key && !is_here                               ? "elsewhere"
               : mode == FENCE_OFF                             ? "off"

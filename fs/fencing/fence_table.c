@@ -7,7 +7,7 @@
  */
 #include <assert.h>
 
-#include "fs/view/view.h"
+#include "fencing_internal.h"
 
 static const size_t in_unused = offsetof(struct fence_record, in_unused);
 
@@ -29,11 +29,16 @@ static uint64_t key_of(const struct fence *fence)
     return hash_number(hash_number(fence->handle + fence->kind) ^ locker_of(fence).pid);
 }
 
-static void publish(struct requests *requests, uint32_t row)
+const struct fence_record *fencing_at(const struct fencing *fencing, uint32_t row)
+{
+    return row && row <= fencing->records.touched ? fencing__at(fencing, row) : NULL;
+}
+
+static void publish(struct fencing *fencing, uint32_t row)
 {
     const struct node_action action = {.type = NODE_ACTION_FENCE,
-                                       .fence = {row, &view__fence_at(requests, row)->fence}};
-    step_emit(requests->step, &action);
+                                       .fence = {row, &fencing__at(fencing, row)->fence}};
+    step_emit(fencing->step, &action);
 }
 
 static bool is_unused(const struct fence_record *record)
@@ -41,23 +46,23 @@ static bool is_unused(const struct fence_record *record)
     return !record->uses && record->job != JOB_BEING_KILLED;
 }
 
-static void list_if_unused(struct requests *requests, uint32_t row)
+static void list_if_unused(struct fencing *fencing, uint32_t row)
 {
-    if (is_unused(view__fence_at(requests, row)))
-        list_append(&requests->fences.records, in_unused, &requests->fences.unused, row);
+    if (is_unused(fencing__at(fencing, row)))
+        list_append(&fencing->records, in_unused, &fencing->unused, row);
 }
 
-static void unlist_if_unused(struct requests *requests, uint32_t row)
+static void unlist_if_unused(struct fencing *fencing, uint32_t row)
 {
-    if (is_unused(view__fence_at(requests, row)))
-        list_remove(&requests->fences.records, in_unused, &requests->fences.unused, row);
+    if (is_unused(fencing__at(fencing, row)))
+        list_remove(&fencing->records, in_unused, &fencing->unused, row);
 }
 
-uint32_t view__find_fence(const struct requests *requests, const struct fence *like)
+uint32_t fencing__find(const struct fencing *fencing, const struct fence *like)
 {
-    uint32_t row = index_first(&requests->fences.by_key, key_of(like));
-    for (; row; row = index_next(&requests->fences.by_key, row)) {
-        const struct fence *fence = &view__fence_at(requests, row)->fence;
+    uint32_t row = index_first(&fencing->by_key, key_of(like));
+    for (; row; row = index_next(&fencing->by_key, row)) {
+        const struct fence *fence = &fencing__at(fencing, row)->fence;
         if (fence->handle == like->handle && fence->kind == like->kind &&
             is_same_process(locker_of(fence), locker_of(like)))
             return row;
@@ -65,82 +70,82 @@ uint32_t view__find_fence(const struct requests *requests, const struct fence *l
     return 0;
 }
 
-static uint32_t add(struct requests *requests, const struct fence *fence)
+static uint32_t add(struct fencing *fencing, const struct fence *fence)
 {
-    const uint32_t row = slab_take(&requests->fences.records);
+    const uint32_t row = slab_take(&fencing->records);
     if (!row)
         return 0;
-    view__fence_at(requests, row)->fence = *fence;
-    view__fence_at(requests, row)->uses = 1;
-    index_add(&requests->fences.by_key, key_of(fence), row);
+    fencing__at(fencing, row)->fence = *fence;
+    fencing__at(fencing, row)->uses = 1;
+    index_add(&fencing->by_key, key_of(fence), row);
     return row;
 }
 
-static void publish_as_new(struct requests *requests, uint32_t row)
+static void publish_as_new(struct fencing *fencing, uint32_t row)
 {
-    struct fence *fence = &view__fence_at(requests, row)->fence;
+    struct fence *fence = &fencing__at(fencing, row)->fence;
     while (!fence->id)
-        fence->id = requests->step->config.incarnation + ++requests->fences.made;
-    publish(requests, row);
+        fence->id = fencing->step->config.incarnation + ++fencing->made;
+    publish(fencing, row);
 }
 
-uint32_t view__use_fence(struct requests *requests, const struct fence *wanted)
+uint32_t fencing_use(struct fencing *fencing, const struct fence *wanted)
 {
-    uint32_t row = view__find_fence(requests, wanted);
+    uint32_t row = fencing__find(fencing, wanted);
     if (row) {
-        unlist_if_unused(requests, row);
-        view__fence_at(requests, row)->uses++;
-        view__shorten_fence(requests, row, wanted->lease_ms, wanted->margin_ms);
+        unlist_if_unused(fencing, row);
+        fencing__at(fencing, row)->uses++;
+        fencing_shorten(fencing, row, wanted->lease_ms, wanted->margin_ms);
         return row;
     }
-    row = add(requests, wanted);
+    row = add(fencing, wanted);
     if (row)
-        publish_as_new(requests, row);
+        publish_as_new(fencing, row);
     return row;
 }
 
-static void note_closer(struct requests *requests, enum fence_kind kind, uint64_t handle,
+static void note_closer(struct fencing *fencing, enum fence_kind kind, uint64_t handle,
                         uint32_t pid)
 {
     const struct fence like = {
         .kind = kind, .handle = handle, .processes[FENCE_LOCKER_AT].pid = pid};
-    uint32_t row = index_first(&requests->fences.by_key, key_of(&like));
-    for (; row; row = index_next(&requests->fences.by_key, row)) {
-        struct fence_record *record = view__fence_at(requests, row);
+    uint32_t row = index_first(&fencing->by_key, key_of(&like));
+    for (; row; row = index_next(&fencing->by_key, row)) {
+        struct fence_record *record = fencing__at(fencing, row);
         struct fence *fence = &record->fence;
         if (fence->handle != handle || fence->kind != kind || locker_of(fence).pid != pid ||
             !record->uses || fence->cause)
             continue;
         fence->processes[FENCE_CLOSER_AT] = locker_of(fence);
-        publish(requests, row);
+        publish(fencing, row);
     }
 }
 
-void view__note_closer(struct requests *requests, uint64_t handle, uint32_t pid)
+void fencing_note_closer(struct fencing *fencing, uint64_t handle, uint32_t pid)
 {
-    note_closer(requests, FENCE_OPEN_FILE, handle, pid);
-    note_closer(requests, FENCE_LOCKER, handle, pid);
+    note_closer(fencing, FENCE_OPEN_FILE, handle, pid);
+    note_closer(fencing, FENCE_LOCKER, handle, pid);
 }
 
-uint32_t view__lockfile_fence(const struct requests *requests, uint64_t key)
+uint32_t fencing_lockfile_row(const struct fencing *fencing, uint64_t key)
 {
     const uint32_t row =
-        view__find_fence(requests, &(struct fence){.kind = FENCE_LOCKFILE, .handle = key});
-    return row && view__fence_at(requests, row)->uses ? row : 0;
+        fencing__find(fencing, &(struct fence){.kind = FENCE_LOCKFILE, .handle = key});
+    return row && fencing__at(fencing, row)->uses ? row : 0;
 }
 
-void requests_add_fence(struct requests *requests, const struct fence *fence)
+void fencing_inherit(struct fencing *fencing, const struct fence *fence)
 {
-    if (!fence->id || fence->kind != FENCE_LOCKFILE || view__find_fence(requests, fence))
+    if (!fence->id || fence->kind != FENCE_LOCKFILE || fencing__find(fencing, fence))
         return;
-    const uint32_t row = add(requests, fence);
+    const uint32_t row = add(fencing, fence);
     if (row && fence->cause)
-        view__set_job_state(requests, row, JOB_BEING_KILLED);
+        fencing__set_job_state(fencing, row, JOB_BEING_KILLED);
 }
 
-void view__pass_fence_on(struct requests *requests, uint32_t row, const struct fence *wanted)
+void fencing_pass_on(struct fencing *fencing, uint32_t row, const struct fence *wanted)
 {
-    struct fence_record *record = view__fence_at(requests, row);
+    struct fence_record *record = fencing__at(fencing, row);
     assert(record->uses && key_of(wanted) == key_of(&record->fence));
     size_t same = 0;
     for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
@@ -149,91 +154,102 @@ void view__pass_fence_on(struct requests *requests, uint32_t row, const struct f
         return;
     record->fence = *wanted;
     record->job = JOB_RUNS;
-    publish_as_new(requests, row);
+    publish_as_new(fencing, row);
 }
 
-void view__give_up_fence(struct requests *requests, uint64_t key)
+void fencing_shorten(struct fencing *fencing, uint32_t row, uint32_t lease_ms, uint32_t margin_ms)
 {
-    uint32_t row = view__lockfile_fence(requests, key);
-    if (key)
-        recent_put(&requests->fences.given_up, key);
-    view__leave_fence(requests, &row);
-}
-
-void view__shorten_fence(struct requests *requests, uint32_t row, uint32_t lease_ms,
-                         uint32_t margin_ms)
-{
-    struct fence *fence = &view__fence_at(requests, row)->fence;
+    struct fence *fence = &fencing__at(fencing, row)->fence;
     if (lease_ms >= fence->lease_ms)
         return;
     fence->lease_ms = lease_ms;
     fence->margin_ms = margin_ms;
-    publish(requests, row);
+    publish(fencing, row);
 }
 
-void view__leave_fence(struct requests *requests, uint32_t *row)
+void fencing_leave(struct fencing *fencing, uint32_t *row)
 {
     if (!*row)
         return;
-    assert(*row <= requests->fences.records.touched);
-    struct fence_record *record = view__fence_at(requests, *row);
+    assert(*row <= fencing->records.touched);
+    struct fence_record *record = fencing__at(fencing, *row);
     assert(record->uses);
     record->uses--;
-    list_if_unused(requests, *row);
+    list_if_unused(fencing, *row);
     *row = 0;
-    session_review_claims(requests->session);
+    session_review_claims(fencing->session);
 }
 
-void view__set_job_state(struct requests *requests, uint32_t row, enum job_state state)
+void fencing__set_job_state(struct fencing *fencing, uint32_t row, enum job_state state)
 {
-    struct fence_record *record = view__fence_at(requests, row);
+    struct fence_record *record = fencing__at(fencing, row);
     assert(record->fence.id); /* the row is in use */
     assert(record->job < JOB_BEING_KILLED || (state == JOB_KILLED && record->job != JOB_KILLED));
-    assert(record->job != JOB_BEING_KILLED || requests->fences.killing);
-    unlist_if_unused(requests, row);
-    requests->fences.killing -= record->job == JOB_BEING_KILLED;
+    assert(record->job != JOB_BEING_KILLED || fencing->killing);
+    unlist_if_unused(fencing, row);
+    fencing->killing -= record->job == JOB_BEING_KILLED;
     record->job = state;
-    record->heard_ms = session_heard_ms(requests->session);
-    requests->fences.killing += state == JOB_BEING_KILLED;
-    list_if_unused(requests, row);
+    record->heard_ms = session_heard_ms(fencing->session);
+    fencing->killing += state == JOB_BEING_KILLED;
+    list_if_unused(fencing, row);
 }
 
-void view__kill_job(struct requests *requests, uint32_t row, enum fence_cause cause)
+void fencing_set_breaker(struct fencing *fencing, uint32_t row, uint32_t uid)
 {
-    struct fence_record *record = view__fence_at(requests, row);
+    struct fence_record *record = fencing__at(fencing, row);
+    assert(record->uses && record->fence.kind == FENCE_LOCKFILE);
+    if (record->job < JOB_BEING_KILLED)
+        record->fence.users[FENCE_FILE_OWNER_AT] = uid;
+}
+
+void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause)
+{
+    struct fence_record *record = fencing__at(fencing, row);
     struct lock_view lock;
     if (record->job >= JOB_BEING_KILLED)
         return;
     /* The lock may have got another owner, who can have caused this. */
-    if (lock_table_get_lock(requests->table, record->fence.lock, &lock) && lock.uid)
+    if (lock_table_get_lock(fencing->table, record->fence.lock, &lock) && lock.uid)
         record->fence.users[FENCE_LOCK_OWNER_AT] = lock.uid;
     record->fence.cause = cause;
-    view__set_job_state(requests, row, JOB_BEING_KILLED);
-    publish(requests, row);
+    fencing__set_job_state(fencing, row, JOB_BEING_KILLED);
+    publish(fencing, row);
 }
 
-void view__publish_fences(struct requests *requests, int64_t heard_ms)
+void fencing_publish(struct fencing *fencing, int64_t heard_ms)
 {
-    struct fences *fences = &requests->fences;
-    for (uint32_t row; (row = fences->unused.head);) {
-        struct fence_record *record = view__fence_at(requests, row);
+    for (uint32_t row; (row = fencing->unused.head);) {
+        struct fence_record *record = fencing__at(fencing, row);
         assert(is_unused(record));
-        list_remove(&fences->records, in_unused, &fences->unused, row);
-        index_remove(&fences->by_key, key_of(&record->fence), row);
+        list_remove(&fencing->records, in_unused, &fencing->unused, row);
+        index_remove(&fencing->by_key, key_of(&record->fence), row);
         record->fence.id = 0;
-        publish(requests, row);
-        slab_give(&fences->records, row);
+        publish(fencing, row);
+        slab_give(&fencing->records, row);
     }
-    if (!heard_ms || heard_ms == fences->published_ms)
+    if (!heard_ms || heard_ms == fencing->published_ms)
         return;
-    fences->published_ms = heard_ms;
-    step_emit(requests->step,
+    fencing->published_ms = heard_ms;
+    step_emit(fencing->step,
               &(struct node_action){.type = NODE_ACTION_FENCE_LEASE, .heard_ms = heard_ms});
 }
 
-void view__repeat_fences(struct requests *requests)
+void fencing_republish(struct fencing *fencing)
 {
-    for (uint32_t row = 1; row <= requests->fences.records.touched; row++)
-        if (view__fence_at(requests, row)->fence.id)
-            publish(requests, row);
+    for (uint32_t row = 1; row <= fencing->records.touched; row++)
+        if (fencing__at(fencing, row)->fence.id)
+            publish(fencing, row);
+}
+
+void fencing_add_killed(struct fencing *fencing, struct process_id process)
+{
+    recent_put(&fencing->killed_processes, process_id_hash(process));
+}
+
+bool fencing_was_killed(const struct fencing *fencing, const struct process_id *holders)
+{
+    for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
+        if (recent_has(&fencing->killed_processes, process_id_hash(holders[i])))
+            return true;
+    return false;
 }

@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/pending/pending.h"
+#include "fencing_internal.h"
 
 static const size_t in_list = offsetof(struct fence_note, in_list);
 
@@ -59,9 +59,9 @@ static uint32_t find(const struct fence_notes *notes, uint64_t id)
 }
 
 /* Returns 0 if the user has no share left. */
-static uint32_t make(struct requests *requests, const struct fence *fence)
+static uint32_t make(struct fencing *fencing, const struct fence *fence)
 {
-    struct fence_notes *notes = &requests->pending->fence_notes;
+    struct fence_notes *notes = &fencing->notes;
     if (!quota_allows(&notes->shares, fence->account, 1)) {
         notes->dropped++;
         return 0;
@@ -71,7 +71,7 @@ static uint32_t make(struct requests *requests, const struct fence *fence)
     const uint32_t slot = slab_take(&notes->slots);
     assert(slot); /* only logged notes are outside the shares */
     note_at(notes, slot)->fence = *fence;
-    note_at(notes, slot)->first_ms = requests->step->now_ms;
+    note_at(notes, slot)->first_ms = fencing->step->now_ms;
     index_add(&notes->by_fence, hash_number(fence->id), slot);
     return slot;
 }
@@ -99,20 +99,20 @@ static void name_processes(struct fence_note *note, const struct fence_report *r
 }
 
 /* A holder that has locked its own lockfile is killed for the lock, and then for the lockfile. */
-static bool was_killed_before(const struct requests *requests, const struct fence_report *report)
+static bool was_killed_before(const struct fencing *fencing, const struct fence_report *report)
 {
     return report->why_spared == SPARED_NOT_FOUND && report->fence.kind == FENCE_LOCKFILE &&
-           pending__was_killed(requests, report->fence.processes);
+           fencing_was_killed(fencing, report->fence.processes);
 }
 
-void requests_note_fenced(struct requests *requests, const struct fence_report *report)
+void fencing__note_report(struct fencing *fencing, const struct fence_report *report)
 {
-    struct fence_notes *notes = &requests->pending->fence_notes;
+    struct fence_notes *notes = &fencing->notes;
     uint32_t slot = find(notes, report->fence.id);
     const bool spares = report->outcome == FENCE_KILLED && report->why_spared &&
-                        !was_killed_before(requests, report);
+                        !was_killed_before(fencing, report);
     if (!slot && (report->count || spares) && report->outcome != FENCE_RESUMED)
-        slot = make(requests, &report->fence);
+        slot = make(fencing, &report->fence);
     if (!slot || note_at(notes, slot)->outcome == FENCE_KILLED)
         return;
     if (!report->count && !spares && report->outcome != FENCE_RESUMED) {
@@ -122,7 +122,7 @@ void requests_note_fenced(struct requests *requests, const struct fence_report *
     struct fence_note *note = note_at(notes, slot);
     note->outcome = report->outcome;
     note->fence.cause = report->fence.cause;
-    note->last_ms = requests->step->now_ms;
+    note->last_ms = fencing->step->now_ms;
     if (report->outcome != FENCE_RESUMED)
         name_processes(note, report);
     if (spares) {
@@ -135,7 +135,7 @@ void requests_note_fenced(struct requests *requests, const struct fence_report *
 /* Proposing */
 
 /* A fence has only the beginning of a long path, but the table may still know the rest. */
-static void complete_path(const struct requests *requests, const struct fence *fence,
+static void complete_path(const struct fencing *fencing, const struct fence *fence,
                           struct text *path)
 {
     const struct span known = {fence->path, sizeof fence->path - 1};
@@ -143,10 +143,10 @@ static void complete_path(const struct requests *requests, const struct fence *f
     char name[INODE_LOCK_NAME_BYTES];
     char shown[LIMIT_PATH_BYTES];
     struct inode_view file;
-    view__path_add(requests, fence->lock, path);
-    if (lock_table_get_inode(requests->table, lock_table_id_of_ino(requests->table, fence->inode),
+    lock_table_add_lock_path(fencing->table, fence->lock, path);
+    if (lock_table_get_inode(fencing->table, lock_table_id_of_ino(fencing->table, fence->inode),
                              &file))
-        text_add(path, lock_table_shown_name(requests->table,
+        text_add(path, lock_table_shown_name(fencing->table,
                                              inode_lock_name(file.lock_number, name), shown));
     if (path->len >= begin + known.len && memcmp(path->data + begin, known.data, known.len) == 0)
         return;
@@ -156,7 +156,7 @@ static void complete_path(const struct requests *requests, const struct fence *f
 }
 
 /* As in other events, the name of a claim in a lock is no part of the path. */
-static void add_place(const struct requests *requests, const struct fence *fence, struct text *path,
+static void add_place(const struct fencing *fencing, const struct fence *fence, struct text *path,
                       struct command *command)
 {
     struct lock_view lock;
@@ -164,21 +164,21 @@ static void add_place(const struct requests *requests, const struct fence *fence
     if (strlen(fence->path) < sizeof fence->path - 1)
         text_string(path, fence->path);
     else
-        complete_path(requests, fence, path);
+        complete_path(fencing, fence, path);
     size_t slash = path->len - 1;
     while (path->data[slash] != '/')
         slash--;
     command->fenced.path = (struct span){path->data, path->len};
-    if (!lock_table_get_lock(requests->table, fence->lock, &lock) || lock.release == RELEASE_NEVER)
+    if (!lock_table_get_lock(fencing->table, fence->lock, &lock) || lock.release == RELEASE_NEVER)
         return;
     command->fenced.path.len = slash ? slash : 1;
     command->name = (struct span){path->data + slash + 1, path->len - slash - 1};
 }
 
-static int propose(struct requests *requests, struct fence_note *note)
+static int propose(struct fencing *fencing, struct fence_note *note)
 {
     char path[LIMIT_HISTORY_PATH_BYTES] = "";
-    const struct step *step = requests->step;
+    const struct step *step = fencing->step;
     struct command command = {
         .type = COMMAND_FENCED,
         .account = note->fence.account,
@@ -194,8 +194,8 @@ static int propose(struct requests *requests, struct fence_note *note)
                    .paused_ms = (uint32_t)(note->last_ms - note->first_ms),
                    .time_ms = step->wall_ms - (int64_t)(step->now_ms - note->last_ms),
                    .processes = {note->processes.text, strlen(note->processes.text)}}};
-    add_place(requests, &note->fence, &(struct text){.data = path, .size = sizeof path}, &command);
-    const int error = pending__propose(requests, &command, false);
+    add_place(fencing, &note->fence, &(struct text){.data = path, .size = sizeof path}, &command);
+    const int error = session_propose(fencing->session, &command, false, true);
     if (!error) {
         note->incarnation = command.incarnation;
         note->seq = command.seq;
@@ -205,53 +205,58 @@ static int propose(struct requests *requests, struct fence_note *note)
 
 /* A pause can last for any time, but not longer than its fence. The report of its end is lost if
  * the fence has left the table and the fencer has used its row again. */
-static void forget_old_pauses(struct requests *requests)
+static void forget_old_pauses(struct fencing *fencing)
 {
-    struct fence_notes *notes = &requests->pending->fence_notes;
+    struct fence_notes *notes = &fencing->notes;
     while (notes->paused.head) {
         struct fence_note *note = note_at(notes, notes->paused.head);
-        if (requests->step->now_ms < note->last_ms + LIMIT_FENCE_NOTE_CHECK_MS)
+        if (fencing->step->now_ms < note->last_ms + LIMIT_FENCE_NOTE_CHECK_MS)
             return;
-        const uint32_t row = view__find_fence(requests, &note->fence);
-        const bool has_fence = row && view__fence_at(requests, row)->fence.id == note->fence.id;
-        note->last_ms = requests->step->now_ms;
+        const uint32_t row = fencing__find(fencing, &note->fence);
+        const bool has_fence = row && fencing__at(fencing, row)->fence.id == note->fence.id;
+        note->last_ms = fencing->step->now_ms;
         set_state(notes, notes->paused.head, has_fence ? NOTE_PAUSED : NOTE_FREE);
     }
 }
 
-static bool is_under_way(const struct requests *requests, const struct fence_note *note)
+static bool is_under_way(const struct fencing *fencing, const struct fence_note *note)
 {
-    return note->incarnation == session_incarnation(requests->session) &&
-           note->seq > session_applied_seq(requests->session);
+    return note->incarnation == session_incarnation(fencing->session) &&
+           note->seq > session_applied_seq(fencing->session);
 }
 
-void pending__fence_notes_tick(struct requests *requests)
+bool fencing_tick(struct fencing *fencing)
 {
-    struct fence_notes *notes = &requests->pending->fence_notes;
-    uint32_t slot = notes->due.head;
-    forget_old_pauses(requests);
-    if (!slot || !view__may_show_table(requests) || is_under_way(requests, note_at(notes, slot)))
-        return;
-    if (notes->retry_ms <= requests->step->now_ms) {
-        notes->retry_ms = requests->step->now_ms + LIMIT_FENCE_NOTE_RETRY_MS;
-        requests_serve_for(requests, 0);
-        for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {
-            struct fence_note *note = note_at(notes, slot);
-            if (!is_under_way(requests, note) && propose(requests, note))
-                break;
-            slot = note->in_list.next;
-        }
+    struct fence_notes *notes = &fencing->notes;
+    forget_old_pauses(fencing);
+    if (!notes->due.head || !session_has_begun(fencing->session) ||
+        session_state_is_wrong(fencing->session) ||
+        is_under_way(fencing, note_at(notes, notes->due.head)))
+        return false;
+    const bool is_due = notes->retry_ms <= fencing->step->now_ms;
+    if (is_due)
+        notes->retry_ms = fencing->step->now_ms + LIMIT_FENCE_NOTE_RETRY_MS;
+    step_arm_timer(fencing->step, notes->retry_ms);
+    return is_due;
+}
+
+void fencing_propose_reports(struct fencing *fencing)
+{
+    uint32_t slot = fencing->notes.due.head;
+    for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {
+        struct fence_note *note = note_at(&fencing->notes, slot);
+        if (!is_under_way(fencing, note) && propose(fencing, note))
+            break;
+        slot = note->in_list.next;
     }
-    step_arm_timer(requests->step, notes->retry_ms);
 }
 
-void pending__fence_note_applied(struct requests *requests, const struct command *command,
-                                 int error)
+void fencing_report_applied(struct fencing *fencing, const struct command *command, int error)
 {
-    struct fence_notes *notes = &requests->pending->fence_notes;
+    struct fence_notes *notes = &fencing->notes;
     uint32_t slot = notes->due.head;
     /* What a learner may not report now, it never may. */
-    if (command->node != requests->step->config.id || (error && error != -EPERM))
+    if (command->node != fencing->step->config.id || (error && error != -EPERM))
         return;
     for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {
         const struct fence_note *note = note_at(notes, slot);
@@ -264,14 +269,14 @@ void pending__fence_note_applied(struct requests *requests, const struct command
     }
 }
 
-bool pending__wait_for_fence_notes(struct requests *requests)
+bool fencing_delays_drain(struct fencing *fencing)
 {
-    const struct fence_notes *notes = &requests->pending->fence_notes;
+    const struct fence_notes *notes = &fencing->notes;
     if (!notes->due.tail)
         return false;
     const uint64_t end_ms = note_at(notes, notes->due.tail)->last_ms + LIMIT_FENCE_NOTE_DRAIN_MS;
-    if (end_ms <= requests->step->now_ms)
+    if (end_ms <= fencing->step->now_ms)
         return false;
-    step_arm_timer(requests->step, end_ms);
-    return session_wait_for_log(requests->session);
+    step_arm_timer(fencing->step, end_ms);
+    return session_wait_for_log(fencing->session);
 }

@@ -10,19 +10,18 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "fs/wire/format.h"
-#include "fs/pending/pending.h"
+#include "lockfiles_internal.h"
 
 static const size_t in_order = offsetof(struct removal, in_order);
 
 static struct removal *removal_at(const struct requests *requests, uint32_t slot)
 {
-    return slab_at(&requests->pending->removals, slot);
+    return slab_at(&requests->lockfiles->removals, slot);
 }
 
 static uint32_t find(const struct requests *requests, uint64_t name_id)
 {
-    const struct index *index = &requests->pending->removals_by_name;
+    const struct index *index = &requests->lockfiles->removals_by_name;
     uint32_t slot = index_first(index, hash_number(name_id));
     while (slot && removal_at(requests, slot)->what.name_id != name_id)
         slot = index_next(index, slot);
@@ -32,79 +31,92 @@ static uint32_t find(const struct requests *requests, uint64_t name_id)
 /* The deferred removal of the name in a command; 0: none. */
 static uint32_t find_name(const struct requests *requests, const struct command *command)
 {
-    if (!requests->pending->removals.used || !command->name.len)
+    if (!requests->lockfiles->removals.used || !command->name.len)
         return 0;
     return find(requests, lock_table_name_id(requests->table, command->inode, command->name));
 }
 
-bool pending__is_removed(const struct requests *requests, uint64_t name_id)
+bool lockfiles_is_removed(const struct requests *requests, uint64_t name_id)
 {
-    const uint32_t slot = requests->pending->removals.used ? find(requests, name_id) : 0;
+    const uint32_t slot = requests->lockfiles->removals.used ? find(requests, name_id) : 0;
     struct dentry_view name;
     /* A name keeps its id when a rename gives it to another inode. */
     return slot && lock_table_get_dentry(requests->table, name_id, &name) &&
            name.inode == removal_at(requests, slot)->what.inode;
 }
 
-bool pending__get_own_lockfile(const struct requests *requests, uint64_t id,
-                               struct own_lockfile *ret_lockfile)
+bool lockfiles_get_own(const struct requests *requests, uint64_t id,
+                       struct own_lockfile *ret_lockfile)
 {
     return !session_state_is_wrong(requests->session) &&
            lock_table_get_own_lockfile(requests->table, requests->step->config.id, id,
                                        ret_lockfile);
 }
 
-bool pending__may_have_changed(const struct requests *requests, uint64_t id)
+bool lockfiles_is_inode_removed(const struct requests *requests, uint64_t id)
 {
-    return recent_has(&requests->pending->changed_lockfiles, id);
+    struct own_lockfile lockfile;
+    return requests->lockfiles->removals.used && lockfiles_get_own(requests, id, &lockfile) &&
+           lockfiles_is_removed(requests, lockfile.name_id);
 }
 
-void pending__pin_unlink(struct requests *requests, struct command *command)
+bool lockfiles__may_have_changed(const struct requests *requests, uint64_t id)
+{
+    return recent_has(&requests->lockfiles->changed_lockfiles, id);
+}
+
+void lockfiles_pin_unlink(struct requests *requests, struct command *command)
 {
     const uint64_t id = lock_table_look_up(requests->table, command->inode, command->name);
     struct own_lockfile lockfile;
-    if (command->handle || !pending__get_own_lockfile(requests, id, &lockfile) ||
+    if (command->handle || !lockfiles_get_own(requests, id, &lockfile) ||
         (command->file.expected_inode && command->file.expected_inode != id))
         return;
     command->node = requests->step->config.id;
     command->stamp_ms = requests->step->wall_ms;
     command->file.expected_inode = id;
     command->file.name_id = lock_table_name_id(requests->table, command->inode, command->name);
-    command->file.content_hash =
-        pending__may_have_changed(requests, id) ? 0 : lock_table_content_hash(requests->table, id);
+    command->file.content_hash = lockfiles__may_have_changed(requests, id)
+                                     ? 0
+                                     : lock_table_content_hash(requests->table, id);
 }
 
 /* Records */
 
 static bool remember(struct requests *requests, const struct node_removal *what)
 {
-    struct pending_part *pending = requests->pending;
+    struct lockfiles *lockfiles = requests->lockfiles;
     assert(!find(requests, what->name_id));
-    const uint32_t slot = slab_take(&pending->removals);
+    const uint32_t slot = slab_take(&lockfiles->removals);
     if (!slot)
         return false;
     *removal_at(requests, slot) = (struct removal){.what = *what};
-    index_add(&pending->removals_by_name, hash_number(what->name_id), slot);
-    list_append(&pending->removals, in_order, &pending->removals_in_order, slot);
-    quota_take(&pending->removal_shares, what->account, 1);
-    view__give_up_fence(requests, lock_table_fence_of_name(requests->table, what->name_id));
+    index_add(&lockfiles->removals_by_name, hash_number(what->name_id), slot);
+    list_append(&lockfiles->removals, in_order, &lockfiles->removals_in_order, slot);
+    quota_take(&lockfiles->removal_shares, what->account, 1);
+    /* The program believes that it has unlocked, so it must no longer be paused or killed. */
+    const uint64_t key = lock_table_fence_of_name(requests->table, what->name_id);
+    uint32_t row = fencing_lockfile_row(requests->fencing, key);
+    if (key)
+        recent_put(&lockfiles->given_up, key);
+    fencing_leave(requests->fencing, &row);
     return true;
 }
 
 static void forget_notes_if_done(struct requests *requests)
 {
-    if (!requests->pending->removals.used)
+    if (!requests->lockfiles->removals.used)
         step_emit(requests->step, &(struct node_action){.type = NODE_ACTION_FORGET_REMOVALS});
 }
 
 static void forget(struct requests *requests, uint32_t slot)
 {
-    struct pending_part *pending = requests->pending;
+    struct lockfiles *lockfiles = requests->lockfiles;
     const struct node_removal *what = &removal_at(requests, slot)->what;
-    quota_give(&pending->removal_shares, what->account, 1);
-    index_remove(&pending->removals_by_name, hash_number(what->name_id), slot);
-    list_remove(&pending->removals, in_order, &pending->removals_in_order, slot);
-    slab_give(&pending->removals, slot);
+    quota_give(&lockfiles->removal_shares, what->account, 1);
+    index_remove(&lockfiles->removals_by_name, hash_number(what->name_id), slot);
+    list_remove(&lockfiles->removals, in_order, &lockfiles->removals_in_order, slot);
+    slab_give(&lockfiles->removals, slot);
     forget_notes_if_done(requests);
 }
 
@@ -112,8 +124,8 @@ static void forget(struct requests *requests, uint32_t slot)
 
 static void retry_later(struct requests *requests)
 {
-    if (!requests->pending->removals_due_ms)
-        requests->pending->removals_due_ms =
+    if (!requests->lockfiles->removals_due_ms)
+        requests->lockfiles->removals_due_ms =
             requests->step->now_ms + step_election_ms(requests->step);
 }
 
@@ -145,17 +157,17 @@ static void propose(struct requests *requests, uint32_t slot)
         removal_at(requests, slot)->seq = command.seq;
 }
 
-void pending__repeat_removal_of(struct requests *requests, const struct command *command)
+void lockfiles_repeat_removal_of(struct requests *requests, const struct command *command)
 {
     const uint32_t slot = find_name(requests, command);
     if (slot && !removal_at(requests, slot)->seq)
         propose(requests, slot);
 }
 
-void pending__repeat_removals(struct requests *requests, bool is_new_session)
+void lockfiles_repeat_removals(struct requests *requests, bool is_new_session)
 {
-    requests->pending->removals_due_ms = 0;
-    for (uint32_t slot = requests->pending->removals_in_order.head, next; slot; slot = next) {
+    requests->lockfiles->removals_due_ms = 0;
+    for (uint32_t slot = requests->lockfiles->removals_in_order.head, next; slot; slot = next) {
         struct removal *removal = removal_at(requests, slot);
         next = removal->in_order.next;
         if (is_new_session)
@@ -177,7 +189,7 @@ static void unlink_applied(struct requests *requests, const struct command *comm
         return;
     /* A directory waits for earlier removals, which may empty it. */
     if (lacks_room(error) ||
-        (error == -ENOTEMPTY && slot != requests->pending->removals_in_order.head)) {
+        (error == -ENOTEMPTY && slot != requests->lockfiles->removals_in_order.head)) {
         removal_at(requests, slot)->seq = 0;
         retry_later(requests);
     } else {
@@ -185,9 +197,9 @@ static void unlink_applied(struct requests *requests, const struct command *comm
     }
 }
 
-void pending__removals_applied(struct requests *requests, const struct command *command, int error)
+void lockfiles_removals_applied(struct requests *requests, const struct command *command, int error)
 {
-    if (!requests->pending->removals.used)
+    if (!requests->lockfiles->removals.used)
         return;
     if (command->type == COMMAND_FILE_UNLINK)
         unlink_applied(requests, command, error);
@@ -205,24 +217,24 @@ static void inherit(struct requests *requests)
 {
     const struct node_config *config = &requests->step->config;
     struct own_lockfile lockfile;
-    requests->pending->has_inherited_removals = true;
+    requests->lockfiles->has_inherited_removals = true;
     for (size_t i = 0; i < config->removals_count; i++)
         if (!find(requests, config->removals[i].name_id) &&
-            pending__get_own_lockfile(requests, config->removals[i].inode, &lockfile))
+            lockfiles_get_own(requests, config->removals[i].inode, &lockfile))
             remember(requests, &config->removals[i]);
     forget_notes_if_done(requests);
-    pending__repeat_removals(requests, false);
+    lockfiles_repeat_removals(requests, false);
 }
 
-void pending__removals_tick(struct requests *requests)
+void lockfiles_removals_tick(struct requests *requests)
 {
-    const struct pending_part *pending = requests->pending;
-    if (requests->step->config.removals_count && !pending->has_inherited_removals &&
+    const struct lockfiles *lockfiles = requests->lockfiles;
+    if (requests->step->config.removals_count && !lockfiles->has_inherited_removals &&
         session_has_begun(requests->session))
         inherit(requests);
-    if (pending->removals_due_ms && pending->removals_due_ms <= requests->step->now_ms)
-        pending__repeat_removals(requests, false);
-    step_arm_timer(requests->step, pending->removals_due_ms);
+    if (lockfiles->removals_due_ms && lockfiles->removals_due_ms <= requests->step->now_ms)
+        lockfiles_repeat_removals(requests, false);
+    step_arm_timer(requests->step, lockfiles->removals_due_ms);
 }
 
 /* Deferring */
@@ -231,7 +243,7 @@ static bool is_emptied(const struct requests *requests, uint64_t directory)
 {
     struct dentry_view name = {.id = 0};
     while (lock_table_next_dentry(requests->table, directory, name.id, &name))
-        if (!pending__is_removed(requests, name.id))
+        if (!lockfiles_is_removed(requests, name.id))
             return false;
     return true;
 }
@@ -255,19 +267,19 @@ static bool defer(struct requests *requests, const struct command *command, uint
         return false;
     if (find(requests, what.name_id))
         return true;
-    if (!quota_allows(&requests->pending->removal_shares, what.account, 1) ||
+    if (!quota_allows(&requests->lockfiles->removal_shares, what.account, 1) ||
         !remember(requests, &what))
         return false;
     step_emit(requests->step,
               &(struct node_action){.type = NODE_ACTION_NOTE_REMOVAL, .removal = what});
-    const uint32_t slot = requests->pending->removals_in_order.tail;
+    const uint32_t slot = requests->lockfiles->removals_in_order.tail;
     removal_at(requests, slot)->seq = seq;
     if (!seq)
         propose(requests, slot);
     return true;
 }
 
-bool pending__defer_removal(struct requests *requests, const struct command *command, int error)
+bool lockfiles_defer_removal(struct requests *requests, const struct command *command, int error)
 {
     return (error == -ETIMEDOUT || lacks_room(error)) && defer(requests, command, 0);
 }
@@ -290,7 +302,7 @@ static uint64_t inode_changed_by(const struct requests *requests, const struct c
     }
 }
 
-void pending__abandon_change(struct requests *requests, struct request *request)
+void lockfiles_abandon_change(struct requests *requests, struct request *request)
 {
     struct own_lockfile lockfile;
     struct command command;
@@ -301,6 +313,6 @@ void pending__abandon_change(struct requests *requests, struct request *request)
     const uint64_t id = inode_changed_by(requests, &command);
     if (defer(requests, &command, command.seq))
         request->kind = KIND_UNLOCK;
-    else if (pending__get_own_lockfile(requests, id, &lockfile))
-        recent_put(&requests->pending->changed_lockfiles, id);
+    else if (lockfiles_get_own(requests, id, &lockfile))
+        recent_put(&requests->lockfiles->changed_lockfiles, id);
 }

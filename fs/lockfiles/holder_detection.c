@@ -4,7 +4,7 @@
  * A lockfile is *signed* if its first word is the number of the writer or of a close relative.
  * Otherwise its holders are *presumed*: its maker, and perhaps the script that has called it.
  */
-#include "fs/view/view.h"
+#include "lockfiles_internal.h"
 
 /* The inode into which a request puts bytes or a name, and the name; 0: none. */
 static uint64_t destination_of(const struct requests *requests, const struct node_request *request,
@@ -49,8 +49,8 @@ static uint32_t number_after(const struct requests *requests, const struct node_
     return lockfile_first_number((struct span){text, sizeof text});
 }
 
-bool view__needs_lineage(const struct requests *requests, const struct node_request *request,
-                         uint32_t *ret_number)
+bool lockfiles_needs_lineage(const struct requests *requests, const struct node_request *request,
+                             uint32_t *ret_number)
 {
     struct holder_view holder = {.number = 0};
     struct pid_namespace makers;
@@ -77,7 +77,7 @@ static void presume(const struct node_request *request, struct process_id *ret_p
         if (i && relative->is_interactive)
             break;
         ret_processes[i < LIMIT_HOLDER_PROCESSES ? i : LIMIT_HOLDER_PROCESSES - 1] =
-            (struct process_id){relative->process.pid, relative->process.start};
+            process_id_of(&relative->process);
         if (!lineage_acts_for_parent(lineage, i, request->op))
             break;
     }
@@ -115,7 +115,7 @@ static struct process_id fenced_instead(const struct node_request *request)
         const struct process *process = &lineage->ancestors[i].process;
         if (process->pid == lineage->named.process.pid || process->pid == lineage->named.parent)
             return (struct process_id){.pid = 0};
-        worker = (struct process_id){process->pid, process->start};
+        worker = process_id_of(process);
     }
     return worker;
 }
@@ -144,8 +144,8 @@ static bool shows_copy(const struct requests *requests, const struct node_reques
            holder.processes[0].start == request->process.start;
 }
 
-struct holder_verdict view__judge_holder(const struct requests *requests,
-                                         const struct node_request *request)
+struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
+                                             const struct node_request *request)
 {
     const struct lineage *lineage = request->lineage;
     struct holder_verdict verdict = {.is_copy = shows_copy(requests, request)};
@@ -170,8 +170,7 @@ struct holder_verdict view__judge_holder(const struct requests *requests,
                                    .comm = {signer->comm, strlen(signer->comm)}};
 }
 
-unsigned view__find_lockfile_loss(const struct requests *requests,
-                                  const struct node_request *request)
+unsigned lockfiles_find_loss(const struct requests *requests, const struct node_request *request)
 {
     const struct file_changer caller = {requests->step->config.id, request->ancestors,
                                         request->ancestors_count};

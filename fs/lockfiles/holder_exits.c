@@ -8,18 +8,13 @@
  */
 #include <assert.h>
 
-#include "fs/pending/pending.h"
+#include "lockfiles_internal.h"
 
 static const size_t in_list = offsetof(struct holder_watch, in_list);
 
 static struct holder_watch *watch_at(const struct holder_watches *watches, uint32_t slot)
 {
     return slab_at(&watches->slots, slot);
-}
-
-static uint64_t process_hash(uint32_t pid, uint64_t start)
-{
-    return hash_number(hash_number(start) ^ pid);
 }
 
 static void stop(struct holder_watches *watches, uint32_t slot)
@@ -36,7 +31,7 @@ static void stop(struct holder_watches *watches, uint32_t slot)
 
 static void watch_next_process(struct requests *requests, const struct holder_view *holder)
 {
-    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_watches *watches = &requests->lockfiles->watches;
     struct holder_watch *watch = watch_at(watches, holder->slot);
     assert(watch->state == WATCH_FREE && watch->holder == holder->id);
     while (watch->left && !holder->processes[watch->left - 1].pid)
@@ -50,7 +45,7 @@ static void watch_next_process(struct requests *requests, const struct holder_vi
     watch->state = WATCH_RUNNING;
     watch->process = holder->processes[--watch->left];
     const struct process process = {.pid = watch->process.pid, .start = watch->process.start};
-    index_add(&watches->by_process, process_hash(process.pid, process.start), holder->slot);
+    index_add(&watches->by_process, process_id_hash(watch->process), holder->slot);
     step_emit(requests->step, &(struct node_action){.type = NODE_ACTION_WATCH, .watch = process});
 }
 
@@ -58,7 +53,7 @@ static void watch_next_process(struct requests *requests, const struct holder_vi
  * So the limit counts for a period, and not for a step (rule C28). */
 static bool has_steps_left(struct requests *requests)
 {
-    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_watches *watches = &requests->lockfiles->watches;
     if (watches->period_end_ms <= requests->step->now_ms) {
         watches->period_end_ms = requests->step->now_ms + LIMIT_HOLDER_PERIOD_MS;
         watches->steps = 0;
@@ -70,7 +65,7 @@ static bool has_steps_left(struct requests *requests)
 
 static void continue_due_watches(struct requests *requests)
 {
-    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_watches *watches = &requests->lockfiles->watches;
     struct holder_view holder;
     for (uint32_t slot; (slot = watches->due.head) && has_steps_left(requests); watches->steps++) {
         assert(watch_at(watches, slot)->state == WATCH_DUE);
@@ -84,7 +79,7 @@ static void continue_due_watches(struct requests *requests)
  * A daemon in another PID namespace than before cannot tell whether a container has ended. */
 static void watch_new_holders(struct requests *requests)
 {
-    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_watches *watches = &requests->lockfiles->watches;
     struct holder_view holder;
     for (uint64_t id; has_steps_left(requests) &&
                       (id = lock_table_next_holder(requests->table, watches->last_id));
@@ -107,10 +102,10 @@ static void watch_new_holders(struct requests *requests)
     }
 }
 
-void pending__holder_ended(struct requests *requests, const struct process *process)
+void lockfiles_holder_ended(struct requests *requests, const struct process *process)
 {
-    struct holder_watches *watches = &requests->pending->holder_watches;
-    const uint64_t hash = process_hash(process->pid, process->start);
+    struct holder_watches *watches = &requests->lockfiles->watches;
+    const uint64_t hash = process_id_hash(process_id_of(process));
     for (uint32_t slot = index_first(&watches->by_process, hash), next; slot; slot = next) {
         struct holder_watch *watch = watch_at(watches, slot);
         assert(watch->state == WATCH_RUNNING);
@@ -132,67 +127,37 @@ static bool is_kept_open(const struct requests *requests, const struct holder_vi
                                              inode_lock_name(holder->lock_number, name));
 }
 
-void requests_add_killed(struct requests *requests, struct process_id process)
+void lockfiles_note_killed(struct requests *requests, const struct fence_report *report)
 {
-    recent_put(&requests->pending->killed_processes, process_hash(process.pid, process.start));
-}
-
-void pending__note_killed(struct requests *requests, const struct fence_report *report)
-{
-    struct pending_part *pending = requests->pending;
-    for (uint32_t i = 0; i < report->named && i < LIMIT_FENCE_NAMED; i++)
-        requests_add_killed(
-            requests, (struct process_id){report->processes[i].pid, report->processes[i].start});
     if (report->count)
-        pending->exits_due_ms = requests->step->now_ms + LIMIT_FENCE_EXIT_MS;
-    pending->holder_watches.report_ms = 0;
-}
-
-bool pending__was_killed(const struct requests *requests, const struct process_id *holders)
-{
-    for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
-        if (recent_has(&requests->pending->killed_processes,
-                       process_hash(holders[i].pid, holders[i].start)))
-            return true;
-    return false;
+        requests->lockfiles->exits_due_ms = requests->step->now_ms + LIMIT_FENCE_EXIT_MS;
+    requests->lockfiles->watches.report_ms = 0;
 }
 
 static enum holder_ending ending_of(const struct requests *requests,
                                     const struct holder_view *holder)
 {
-    if (watch_at(&requests->pending->holder_watches, holder->slot)->confirms)
+    if (watch_at(&requests->lockfiles->watches, holder->slot)->confirms)
         return ENDING_STOPPED;
     if (holder->daemon_namespace)
         return ENDING_CONTAINER;
-    return pending__was_killed(requests, holder->processes) ? ENDING_KILLED : ENDING_EXITED;
-}
-
-/* The end of a process may be seen before the fencer reports that it has killed it. The fencer also
- * kills by itself, but only when a lease is nearly over. */
-static bool may_kill_be_unreported(const struct requests *requests)
-{
-    const uint64_t lease_ms = session_shortest_lease_ms(requests->session);
-    const uint32_t period_ms =
-        lease_ms < LIMIT_LOCKFILE_GRACE_MS ? (uint32_t)lease_ms : LIMIT_LOCKFILE_GRACE_MS;
-    return requests->fences.killing ||
-           (requests->fences.records.used &&
-            !session_was_heard_within(requests->session, period_ms / 4 * 3));
+    return fencing_was_killed(requests->fencing, holder->processes) ? ENDING_KILLED : ENDING_EXITED;
 }
 
 static bool may_report(const struct requests *requests, const struct holder_view *holder,
                        enum holder_ending how)
 {
-    const uint32_t row = view__lockfile_fence(requests, holder->fence_key);
+    const uint32_t row = fencing_lockfile_row(requests->fencing, holder->fence_key);
     if (how == ENDING_STOPPED)
-        return !row || view__fence_at(requests, row)->job == JOB_KILLED;
-    return !is_kept_open(requests, holder) &&
-           (how == ENDING_KILLED || !holder->has_lockfile || !may_kill_be_unreported(requests));
+        return !row || fencing_at(requests->fencing, row)->job == JOB_KILLED;
+    return !is_kept_open(requests, holder) && (how == ENDING_KILLED || !holder->has_lockfile ||
+                                               !fencing_may_kill_be_unreported(requests->fencing));
 }
 
 /* A watch stays listed until the table has dropped its holder, since a report may be refused. */
 static void report_ends(struct requests *requests)
 {
-    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_watches *watches = &requests->lockfiles->watches;
     const uint32_t last = watches->ended.tail;
     struct holder_view holder;
     requests_serve_for(requests, 0);
@@ -215,31 +180,31 @@ static void report_ends(struct requests *requests)
     }
 }
 
-bool pending__is_reporting_holders(const struct requests *requests)
+bool lockfiles_is_reporting_holders(const struct requests *requests)
 {
-    return requests->pending->holder_watches.report_seq > session_applied_seq(requests->session);
+    return requests->lockfiles->watches.report_seq > session_applied_seq(requests->session);
 }
 
-void pending__holders_tick(struct requests *requests)
+void lockfiles_holders_tick(struct requests *requests)
 {
-    const struct holder_watches *watches = &requests->pending->holder_watches;
+    const struct holder_watches *watches = &requests->lockfiles->watches;
     if (!view__may_show_table(requests))
         return;
     continue_due_watches(requests);
     watch_new_holders(requests);
     /* Reports wait for deferred removals. A report may make a lockfile ordinary, and a later daemon
      * continues only the removals of lockfiles. */
-    if (!watches->ended.head || pending__is_reporting_holders(requests) ||
-        requests->pending->removals.used || pending__are_fences_behind(requests))
+    if (!watches->ended.head || lockfiles_is_reporting_holders(requests) ||
+        requests->lockfiles->removals.used || lockfiles__are_fences_behind(requests))
         return;
     if (watches->report_ms <= requests->step->now_ms)
         report_ends(requests);
     step_arm_timer(requests->step, watches->report_ms);
 }
 
-void pending__watch_holders_anew(struct requests *requests)
+void lockfiles_watch_holders_anew(struct requests *requests)
 {
-    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_watches *watches = &requests->lockfiles->watches;
     for (uint32_t slot = 1; slot <= watches->slots.used; slot++)
         stop(watches, slot);
     watches->last_id = watches->report_seq = 0;

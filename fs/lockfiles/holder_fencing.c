@@ -6,14 +6,12 @@
  * list does not suffice, a *sweep* reviews all fences and all records, over several steps. A lease
  * resumes jobs, so it is published only when the changes that came before it have been reviewed.
  */
-#include <assert.h>
-
-#include "fs/pending/pending.h"
+#include "lockfiles_internal.h"
 
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
 {
-    return recent_has(&requests->fences.given_up, holder->fence.key) ||
-           pending__is_removed(requests, holder->name_id) ||
+    return recent_has(&requests->lockfiles->given_up, holder->fence.key) ||
+           lockfiles_is_removed(requests, holder->name_id) ||
            pending__undoes(requests, &holder->made_by);
 }
 
@@ -33,7 +31,7 @@ static struct fence fence_of(const struct requests *requests, const struct fence
         .users = {[FENCE_HOLDER_AT] = holder->fence.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
     memcpy(fence.processes, holder->processes, sizeof fence.processes);
-    view__path_add(requests, holder->lock, &path);
+    lock_table_add_lock_path(requests->table, holder->lock, &path);
     lock_table_add_name_path(requests->table, holder->name_id, &path);
     return fence;
 }
@@ -42,7 +40,7 @@ static struct fence fence_of(const struct requests *requests, const struct fence
  * would then pause its job at once, so it waits a moment for the renewal that is under way. */
 static bool awaits_renewal(struct requests *requests)
 {
-    struct lockfile_fences *fences = &requests->pending->lockfile_fences;
+    struct lockfile_fences *fences = &requests->lockfiles->fences;
     if (session_was_heard_within(requests->session, LIMIT_LOCKFILE_GRACE_MS / 2))
         return false;
     if (!fences->awaits_until_ms)
@@ -56,23 +54,20 @@ static bool awaits_renewal(struct requests *requests)
 static void kill_holder(struct requests *requests, uint32_t row, const struct fenced_holder *holder,
                         enum fence_cause cause)
 {
-    struct fence_record *record = view__fence_at(requests, row);
-    assert(record->uses && record->fence.kind == FENCE_LOCKFILE);
-    if (record->job < JOB_BEING_KILLED)
-        record->fence.users[FENCE_FILE_OWNER_AT] = holder->fence.breaker;
-    view__kill_job(requests, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause);
+    fencing_set_breaker(requests->fencing, row, holder->fence.breaker);
+    fencing_kill(requests->fencing, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause);
 }
 
 /* `row` is 0 if the holder uses no fence yet. */
 static void keep_fence(struct requests *requests, uint32_t row, const struct fenced_holder *holder)
 {
-    const bool must_end = holder->fence.is_broken || requests->pending->lockfile_fences.ends_all;
+    const bool must_end = holder->fence.is_broken || requests->lockfiles->fences.ends_all;
     if (!row && !must_end && awaits_renewal(requests))
         return;
     const struct fence wanted = fence_of(requests, holder);
-    if (!row && !(row = view__use_fence(requests, &wanted)))
+    if (!row && !(row = fencing_use(requests->fencing, &wanted)))
         return;
-    view__pass_fence_on(requests, row, &wanted);
+    fencing_pass_on(requests->fencing, row, &wanted);
     if (must_end)
         kill_holder(requests, row, holder, FENCE_DAEMON_STOPS);
 }
@@ -83,9 +78,9 @@ static void review(struct requests *requests, uint64_t key)
     struct fenced_holder holder = {.fence.key = key};
     enum holder_fate fate =
         lock_table_get_fenced(requests->table, requests->step->config.id, key, &holder);
-    uint32_t row = view__lockfile_fence(requests, key);
+    uint32_t row = fencing_lockfile_row(requests->fencing, key);
     if (fate == FATE_UNKNOWN)
-        fate = requests->pending->lockfile_fences.is_new_member ? FATE_LOST : FATE_FREE;
+        fate = requests->lockfiles->fences.is_new_member ? FATE_LOST : FATE_FREE;
     if (fate != FATE_FREE && is_given_up(requests, &holder))
         fate = FATE_FREE;
     if (fate == FATE_HOLDS) {
@@ -94,7 +89,7 @@ static void review(struct requests *requests, uint64_t key)
     }
     if (fate == FATE_LOST && row)
         kill_holder(requests, row, &holder, FENCE_LOCK_LOST);
-    view__leave_fence(requests, &row);
+    fencing_leave(requests->fencing, &row);
 }
 
 /* Sweeps */
@@ -102,10 +97,10 @@ static void review(struct requests *requests, uint64_t key)
 /* Returns false at the end of the sweep. */
 static bool sweep_one(struct requests *requests)
 {
-    struct lockfile_fences *fences = &requests->pending->lockfile_fences;
+    struct lockfile_fences *fences = &requests->lockfiles->fences;
     uint64_t key = 0;
-    if (fences->row < requests->fences.records.touched) {
-        const struct fence *fence = &view__fence_at(requests, ++fences->row)->fence;
+    if (fencing_at(requests->fencing, fences->row + 1)) {
+        const struct fence *fence = &fencing_at(requests->fencing, ++fences->row)->fence;
         key = fence->id && fence->kind == FENCE_LOCKFILE ? fence->handle : 0;
     } else {
         fences->is_new_member = false; /* all inherited fences are reviewed */
@@ -120,7 +115,7 @@ static bool sweep_one(struct requests *requests)
 /* A sweep is finished before the next begins, so that no load can hold the lease back for long. */
 static void sweep(struct requests *requests)
 {
-    struct lockfile_fences *fences = &requests->pending->lockfile_fences;
+    struct lockfile_fences *fences = &requests->lockfiles->fences;
     if (!fences->sweeps && !fences->follows_changes) {
         fences->sweeps = fences->follows_changes = true;
         fences->row = fences->cursor = 0;
@@ -135,20 +130,20 @@ static void sweep(struct requests *requests)
     }
 }
 
-void pending__sweep_lockfile_fences(struct requests *requests)
+void lockfiles_sweep_fences(struct requests *requests)
 {
-    requests->pending->lockfile_fences.follows_changes = false;
+    requests->lockfiles->fences.follows_changes = false;
 }
 
-bool pending__are_fences_behind(const struct requests *requests)
+bool lockfiles__are_fences_behind(const struct requests *requests)
 {
-    const struct lockfile_fences *fences = &requests->pending->lockfile_fences;
+    const struct lockfile_fences *fences = &requests->lockfiles->fences;
     return requests->step->config.has_fencer && (fences->sweeps || !fences->follows_changes);
 }
 
 static void check_postponed(struct requests *requests)
 {
-    struct lockfile_fences *fences = &requests->pending->lockfile_fences;
+    struct lockfile_fences *fences = &requests->lockfiles->fences;
     if (fences->awaits_until_ms &&
         session_was_heard_within(requests->session, LIMIT_LOCKFILE_GRACE_MS / 2))
         fences->awaits_until_ms = 0;
@@ -156,9 +151,9 @@ static void check_postponed(struct requests *requests)
         fences->has_postponed = fences->follows_changes = false;
 }
 
-int64_t pending__follow_lockfiles(struct requests *requests)
+int64_t lockfiles_update_fences(struct requests *requests)
 {
-    struct lockfile_fences *fences = &requests->pending->lockfile_fences;
+    struct lockfile_fences *fences = &requests->lockfiles->fences;
     const int64_t heard_ms = session_heard_ms(requests->session);
     const uint64_t changes = lock_table_fence_changes(requests->table);
     /* Before the first session of this daemon, the table is that of an old part of the log. */
@@ -172,7 +167,7 @@ int64_t pending__follow_lockfiles(struct requests *requests)
     sweep(requests);
     if (fences->has_postponed)
         step_arm_timer(requests->step, fences->awaits_until_ms);
-    if (pending__are_fences_behind(requests))
+    if (lockfiles__are_fences_behind(requests))
         step_arm_timer(requests->step, requests->step->now_ms + 1);
     else
         fences->reviewed_ms = heard_ms;
@@ -182,7 +177,8 @@ int64_t pending__follow_lockfiles(struct requests *requests)
 
 /* What the lock table does not know */
 
-void pending__note_signature(struct requests *requests, const struct command *command, bool is_told)
+void lockfiles_note_signature(struct requests *requests, const struct command *command,
+                              bool is_told)
 {
     struct holder_view holder;
     if (!command->file.holder.number ||
@@ -190,44 +186,59 @@ void pending__note_signature(struct requests *requests, const struct command *co
         holder.number != command->file.holder.number)
         return;
     if (is_told)
-        recent_forget(&requests->fences.given_up, holder.fence_key);
-    else if (!view__lockfile_fence(requests, holder.fence_key))
-        view__give_up_fence(requests, holder.fence_key);
+        recent_forget(&requests->lockfiles->given_up, holder.fence_key);
+    else if (!fencing_lockfile_row(requests->fencing, holder.fence_key))
+        recent_put(&requests->lockfiles->given_up, holder.fence_key);
 }
 
-void pending__lockfile_job_killed(struct requests *requests, uint64_t key)
+void lockfiles_holder_killed(struct requests *requests, uint64_t key)
 {
-    if (!pending__are_fences_behind(requests))
+    if (!lockfiles__are_fences_behind(requests))
         review(requests, key);
+}
+
+void lockfiles_note_incarnation(struct requests *requests, bool is_new_member)
+{
+    requests->lockfiles->fences.is_new_member = is_new_member;
 }
 
 /* Stopping */
 
 static bool is_of_running_job(const struct requests *requests, uint32_t row)
 {
-    const struct fence_record *record = view__fence_at(requests, row);
+    const struct fence_record *record = fencing_at(requests->fencing, row);
     return record->fence.id && record->uses && record->fence.kind == FENCE_LOCKFILE &&
            record->job != JOB_KILLED;
 }
 
-void requests_end_lockfile_jobs(struct requests *requests)
+void lockfiles_kill_holders(struct requests *requests)
 {
-    if (requests->pending->lockfile_fences.ends_all ||
-        raft_is_only_voter(replica_raft(requests->replica)))
+    if (requests->lockfiles->fences.ends_all || raft_is_only_voter(replica_raft(requests->replica)))
         return;
-    requests->pending->lockfile_fences.ends_all = true;
+    requests->lockfiles->fences.ends_all = true;
     /* The daemon may end with this step, so the fences that exist wait for no sweep. */
-    for (uint32_t row = 1; row <= requests->fences.records.touched; row++)
+    for (uint32_t row = 1; fencing_at(requests->fencing, row); row++)
         if (is_of_running_job(requests, row))
-            view__kill_job(requests, row, FENCE_DAEMON_STOPS);
+            fencing_kill(requests->fencing, row, FENCE_DAEMON_STOPS);
 }
 
-uint32_t requests_count_lockfile_jobs(const struct requests *requests, uint32_t most)
+uint32_t lockfiles_count_fenced(const struct requests *requests, uint32_t most)
 {
     uint32_t count = 0;
     if (raft_is_only_voter(replica_raft(requests->replica)))
         return 0;
-    for (uint32_t row = 1; row <= requests->fences.records.touched && count < most; row++)
+    for (uint32_t row = 1; fencing_at(requests->fencing, row) && count < most; row++)
         count += is_of_running_job(requests, row);
     return count;
+}
+
+bool lockfiles_delay_drain(struct requests *requests)
+{
+    if (requests->lockfiles->fences.has_postponed || lockfiles_count_fenced(requests, 1))
+        return true;
+    if (requests->lockfiles->exits_due_ms <= requests->step->now_ms ||
+        !lock_table_held_by(requests->table, requests->step->config.id).lockfiles)
+        return false;
+    step_arm_timer(requests->step, requests->lockfiles->exits_due_ms);
+    return true;
 }

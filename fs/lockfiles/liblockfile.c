@@ -8,23 +8,20 @@
  */
 #include <string.h>
 
-#include "fs/operations/operations.h"
-
-static uint64_t key_of(const struct process *process)
-{
-    return hash_number(hash_number(process->start) ^ process->pid);
-}
+#include "lockfiles_internal.h"
 
 /* Returns NULL if the process has no such temporary file. */
 static struct dotlocker *find(struct requests *requests, const struct process *process)
 {
-    return process->pid && recent_has(&requests->operations->dotlockers, key_of(process))
-               ? recent_put(&requests->operations->dotlockers, key_of(process))
+    return process->pid && recent_has(&requests->lockfiles->dotlockers,
+                                      process_id_hash(process_id_of(process)))
+               ? recent_put(&requests->lockfiles->dotlockers,
+                            process_id_hash(process_id_of(process)))
                : NULL;
 }
 
-void operations__watch_liblockfile(struct requests *requests, const struct node_request *request,
-                                   uint64_t id)
+void lockfiles_watch_liblockfile(struct requests *requests, const struct node_request *request,
+                                 uint64_t id)
 {
     static const char prefix[] = ".lk";
     const struct span name = request->name;
@@ -36,24 +33,26 @@ void operations__watch_liblockfile(struct requests *requests, const struct node_
         name.data[sizeof prefix - 1] > '9')
         return;
     if (dotlocker && request->op == NODE_OP_UNLINK)
-        recent_forget(&requests->operations->dotlockers, key_of(&request->process));
+        recent_forget(&requests->lockfiles->dotlockers,
+                      process_id_hash(process_id_of(&request->process)));
     if (request->op != NODE_OP_CREATE || !request->open.exclusive || !request->process.pid)
         return;
-    dotlocker = recent_put(&requests->operations->dotlockers, key_of(&request->process));
+    dotlocker = recent_put(&requests->lockfiles->dotlockers,
+                           process_id_hash(process_id_of(&request->process)));
     dotlocker->directory = id;
     dotlocker->opened = UINT64_MAX;
     dotlocker->name_len = name.len;
     memcpy(dotlocker->name, name.data, name.len);
 }
 
-uint64_t operations__only_inode_to_unlink(struct requests *requests, const struct process *process,
-                                          uint64_t directory)
+uint64_t lockfiles_only_inode_to_unlink(struct requests *requests, const struct process *process,
+                                        uint64_t directory)
 {
     const struct dotlocker *dotlocker = find(requests, process);
     return dotlocker && dotlocker->directory == directory ? dotlocker->opened : 0;
 }
 
-void operations__clean_up_for_liblockfile(struct requests *requests, const struct request *refused)
+void lockfiles_clean_up_for_liblockfile(struct requests *requests, const struct request *refused)
 {
     const struct dotlocker *dotlocker = find(requests, &refused->process);
     if (!dotlocker)

@@ -6,7 +6,9 @@
  * true attributes of a lockfile are shown only while it is protected and cannot have expired.
  * Otherwise the answers say no more than that the name is taken, which is enough for rm(1).
  */
-#include "fs/requests/requests_internal.h"
+#include <errno.h>
+
+#include "lockfiles_internal.h"
 
 enum shown { SHOWN_NOTHING, SHOWN_NAME, SHOWN_ALL };
 
@@ -20,7 +22,7 @@ static uint64_t subject_of(const struct requests *requests, const struct node_re
     if (request->op != NODE_OP_LOOKUP)
         return id;
     if (request->name.len > LIMIT_NAME_BYTES ||
-        pending__is_removed(requests, lock_table_name_id(requests->table, id, request->name)))
+        lockfiles_is_removed(requests, lock_table_name_id(requests->table, id, request->name)))
         return 0;
     const uint64_t lock = lock_table_find(requests->table, id, request->name);
     return lock ? lock : lock_table_look_up(requests->table, id, request->name);
@@ -31,11 +33,19 @@ static enum shown shown_of(const struct requests *requests, const struct own_loc
 {
     if (pending__undoes(requests, &lockfile->made_by))
         return SHOWN_NOTHING;
-    return lockfile->is_protected && !pending__is_removed(requests, lockfile->name_id) &&
-                   !pending__may_have_changed(requests, id) &&
+    return lockfile->is_protected && !lockfiles_is_removed(requests, lockfile->name_id) &&
+                   !lockfiles__may_have_changed(requests, id) &&
                    session_was_heard_within(requests->session, lockfile->lifetime_ms)
                ? SHOWN_ALL
                : SHOWN_NAME;
+}
+
+/* A fenced holder that has signed is paused in time, so it need not be told by an error. */
+uint32_t lockfiles_protected_fence(const struct requests *requests,
+                                   const struct own_lockfile *lockfile)
+{
+    const uint64_t key = lock_table_fence_of_name(requests->table, lockfile->name_id);
+    return lockfile->is_protected ? fencing_lockfile_row(requests->fencing, key) : 0;
 }
 
 /* Programs recognize their lockfile by its inode number, its mtime or its link count. The number of
@@ -46,7 +56,7 @@ static void reply_masked(struct requests *requests, const struct node_request *r
     struct node_attr *attr = &reply.attr;
     view__ordinary_attr(requests, id, attr);
     attr->ino = ino_within(INO_MASKED, INO_END,
-                           attr->type == NODE_DIRECTORY ? id : ++requests->reads->masked);
+                           attr->type == NODE_DIRECTORY ? id : ++requests->lockfiles->masked);
     attr->nlink = 1;
     attr->set_mtime_ns = 0;
     attr->mtime_ms = attr->ctime_ms = requests->step->own_wall_ms;
@@ -65,19 +75,18 @@ static bool is_on_path(const struct requests *requests, uint64_t id)
     return lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id, id);
 }
 
-bool requests__serve_own_lockfile(struct requests *requests, const struct target *target)
+bool lockfiles_screen_read(struct requests *requests, const struct node_request *request)
 {
-    const struct node_request *request = target->request;
     const enum node_op op = request->op;
     const uint64_t id = subject_of(requests, request);
     struct own_lockfile lockfile;
     bool is_served;
-    if (pending__get_own_lockfile(requests, id, &lockfile)) {
+    if (lockfiles_get_own(requests, id, &lockfile)) {
         const enum shown shown = shown_of(requests, &lockfile, id);
         /* A name within a directory may identify the holder, so stat(2) does not confirm it. */
         if (shown == SHOWN_NAME && op == NODE_OP_GETATTR && id == lockfile.inode) {
             reply_masked(requests, request, id);
-            return true;
+            return false;
         }
         is_served = op == NODE_OP_LOOKUP || op == NODE_OP_READDIR
                         ? shown != SHOWN_NOTHING
@@ -86,8 +95,8 @@ bool requests__serve_own_lockfile(struct requests *requests, const struct target
     } else {
         is_served = (op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id);
     }
-    if (is_served)
-        requests__serve(requests, target);
+    if (!is_served)
+        view__reply_error(requests, request->slot, -ETIMEDOUT);
     return is_served;
 }
 
@@ -107,7 +116,7 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     const enum node_op op = request->op;
     struct own_lockfile lockfile;
     bool waits;
-    if (pending__get_own_lockfile(requests, id, &lockfile)) {
+    if (lockfiles_get_own(requests, id, &lockfile)) {
         /* Others may break an unprotected lockfile by its age, so its holder must learn at once
          * that a renewal has failed. */
         waits = (op == NODE_OP_SETATTR && lockfile.is_protected) ||
@@ -118,16 +127,15 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
         return 0;
     } else {
         /* This may be the second lookup of a rename. */
-        waits = pending__get_own_lockfile(requests, view__last_looked_up(requests, request),
-                                          &lockfile) &&
+        waits = lockfiles_get_own(requests, view__last_looked_up(requests, request), &lockfile) &&
                 !is_on_path(requests, id);
     }
-    if (!waits || pending__is_removed(requests, lockfile.name_id))
+    if (!waits || lockfiles_is_removed(requests, lockfile.name_id))
         return 0;
     /* A fenced holder runs until shortly before the end of the lifetime. A request that it makes
      * just then may still wait for the full time. */
     return lockfile.lifetime_ms +
-           (requests__protected_fence(requests, &lockfile) ? LIMIT_LOCKFILE_WAIT_MS : 0);
+           (lockfiles_protected_fence(requests, &lockfile) ? LIMIT_LOCKFILE_WAIT_MS : 0);
 }
 
 /* Whether a request touches a lockfile whose holder is paused. If that failed, the holder would see
@@ -136,17 +144,17 @@ static bool touches_paused_lockfile(struct requests *requests, const struct node
 {
     struct own_lockfile lockfile;
     if (request->op != NODE_OP_SETATTR ||
-        !pending__get_own_lockfile(requests, subject_of(requests, request), &lockfile))
+        !lockfiles_get_own(requests, subject_of(requests, request), &lockfile))
         return false;
-    const uint32_t row = requests__protected_fence(requests, &lockfile);
-    return row && view__fence_at(requests, row)->job == JOB_PAUSED &&
-           view__fence_at(requests, row)->heard_ms == session_heard_ms(requests->session);
+    const uint32_t row = lockfiles_protected_fence(requests, &lockfile);
+    return row && fencing_at(requests->fencing, row)->job == JOB_PAUSED &&
+           fencing_at(requests->fencing, row)->heard_ms == session_heard_ms(requests->session);
 }
 
 /* Many programs compare, touch or rename their lockfile before they remove it. If that failed in a
  * short cut, the lockfile would stay for ever. */
-bool requests__waits_on(struct requests *requests, const struct node_request *request,
-                        uint64_t waited_ms)
+bool lockfiles_keep_waiting(struct requests *requests, const struct node_request *request,
+                            uint64_t waited_ms)
 {
     const uint64_t total_ms = waited_ms + requests->step->config.op_timeout_ms;
     const uint32_t kernel_ms = view__wait_max_ms(requests);

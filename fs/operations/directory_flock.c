@@ -65,7 +65,7 @@ static bool has_stand_in(const struct requests *requests, const struct lock_view
 static bool has_submount(struct requests *requests, uint64_t lock, struct span submounts)
 {
     struct text path = {.data = requests->data, .size = NODE_DATA_BYTES};
-    view__path_add(requests, lock, &path);
+    lock_table_add_lock_path(requests->table, lock, &path);
     for (size_t at = 0; at < submounts.len; at += strlen(submounts.data + at) + 1)
         if (submounts.len - at > path.len && memcmp(submounts.data + at, path.data, path.len) == 0)
             return true;

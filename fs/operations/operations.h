@@ -8,15 +8,7 @@
 #define FS_OPERATIONS_H
 
 #include "fs/control/control.h"
-
-/* A process that has a temporary file of liblockfile: lockfiles/liblockfile.c. */
-struct dotlocker {
-    struct recent recent;
-    uint64_t directory;
-    uint64_t opened; /* the inode that it has opened last; UINT64_MAX: none */
-    size_t name_len;
-    char name[48];
-};
+#include "fs/lockfiles/lockfiles.h"
 
 /* A swap goes through these states in their order. */
 enum swap_state {
@@ -37,7 +29,6 @@ struct swap {
 };
 
 struct operations_part {
-    struct recent_table dotlockers;
     struct recent_table swaps;
     uint64_t swaps_due_ms;       /* no swap ends earlier; 0: there is none */
     struct node_dirent *dirents; /* LIMIT_DIRENTS */
@@ -175,16 +166,5 @@ uint64_t operations__list_position(const struct requests *requests,
 /* Answers a READDIR with the first `count` entries that were added, or with some of them. */
 int operations__reply_dirents(struct requests *requests, const struct node_request *request,
                               size_t count);
-
-/* lockfiles/liblockfile.c */
-/* Is called for each request on the ordinary file or directory `id`. */
-void operations__watch_liblockfile(struct requests *requests, const struct node_request *request,
-                                   uint64_t id);
-/* The only inode that a process may unlink in a directory; 0: any. */
-uint64_t operations__only_inode_to_unlink(struct requests *requests, const struct process *process,
-                                          uint64_t directory);
-/* If a program that uses liblockfile cannot remove a lockfile that it takes for stale, it exits and
- * leaves its temporary file behind. This function removes the temporary file. */
-void operations__clean_up_for_liblockfile(struct requests *requests, const struct request *refused);
 
 #endif

@@ -32,8 +32,7 @@ static uint32_t remember(struct requests *requests, uint64_t incarnation, uint64
     return slot;
 }
 
-/* Returns 0 if there is nothing to undo, or no room. */
-static uint32_t remember_undo(struct requests *requests, struct request *request)
+uint32_t pending__remember_undo(struct requests *requests, struct request *request)
 {
     if (!request->can_be_undone)
         return 0;
@@ -67,7 +66,7 @@ void pending__end_restarts_of(struct requests *requests, const struct process *p
 
 void pending__undo(struct requests *requests, struct request *request)
 {
-    const uint32_t undo = remember_undo(requests, request);
+    const uint32_t undo = pending__remember_undo(requests, request);
     if (undo)
         propose_undo(requests, undo);
 }
@@ -92,16 +91,6 @@ bool pending__undoes(const struct requests *requests, const struct undo_command 
         slot = undo->links.next;
     }
     return false;
-}
-
-void pending__remember_undos(struct requests *requests)
-{
-    for (uint32_t at = requests->pending->deadlines.head; at;) {
-        struct request *request = view__linked(requests, at);
-        remember_undo(requests, request);
-        pending__abandon_change(requests, request);
-        at = request->in_deadlines.next;
-    }
 }
 
 void pending__repeat_undos(struct requests *requests)

@@ -78,7 +78,7 @@ static void leave_fences_of_upgraded(struct requests *requests)
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = view__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && is_skipped(requests, handle->give_back_seq))
-            view__leave_fence(requests, &handle->flock_fence);
+            fencing_leave(requests->fencing, &handle->flock_fence);
     }
 }
 
@@ -323,9 +323,9 @@ static void check_waits(struct requests *requests)
 bool requests_reconcile(struct requests *requests)
 {
     struct session_view session = {0};
-    pending__watch_holders_anew(requests);
+    lockfiles_watch_holders_anew(requests);
     view__check_all_watchable(requests);
-    pending__sweep_lockfile_fences(requests);
+    lockfiles_sweep_fences(requests);
     lock_table_get_session(requests->table, requests->step->config.id, &session);
     if (requests->step->failed || !requests->step->started)
         return true;

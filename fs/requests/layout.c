@@ -7,18 +7,6 @@ uint32_t requests_handle_slots(const struct node_limits *limits)
     return limits->handles + limits->pending_entries;
 }
 
-/* Each handle has a claim by creating and one by flock, and there are as many fcntl records. */
-uint32_t requests_fence_rows(const struct node_limits *limits)
-{
-    return 3 * limits->handles + lockfile_holders_max(&limits->table);
-}
-
-static uint32_t fence_memories(const struct node_limits *limits)
-{
-    const uint32_t rows = requests_fence_rows(limits);
-    return rows < LIMIT_FENCE_MEMORIES ? rows : LIMIT_FENCE_MEMORIES;
-}
-
 static void lay_out_view(struct requests *requests, struct arena *arena,
                          const struct node_limits *limits)
 {
@@ -51,11 +39,6 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
                         offsetof(struct handle, by_path));
     recent_layout(&requests->lookup_rows, arena, sizeof(struct lookup_row), LIMIT_LOOKUP_ROWS);
     recent_layout(&requests->closed_claims, arena, sizeof(struct recent), LIMIT_CLOSED_CLAIMS);
-    slab_layout(&requests->fences.records, arena, sizeof(struct fence_record),
-                requests_fence_rows(limits));
-    index_layout(&requests->fences.by_key, arena, &requests->fences.records,
-                 offsetof(struct fence_record, by_key));
-    recent_layout(&requests->fences.given_up, arena, sizeof(struct recent), fence_memories(limits));
     requests->data = arena_take(arena, LIMIT_FILE_BYTES);
 }
 
@@ -85,36 +68,8 @@ static void lay_out_pending(struct requests *requests, struct arena *arena,
                         offsetof(struct request, by_token));
     chunks_layout(&requests->pending->saved_chunks, arena, CHUNK_DATA_BYTES,
                   limits->pending_bytes / CHUNK_DATA_BYTES);
-    recent_layout(&requests->pending->killed_processes, arena, sizeof(struct recent),
-                  fence_memories(limits));
-    struct holder_watches *watches = &requests->pending->holder_watches;
-    slab_layout(&watches->slots, arena, sizeof(struct holder_watch),
-                lockfile_holders_max(&limits->table));
-    index_layout_shared(&watches->by_process, arena, &watches->slots,
-                        offsetof(struct holder_watch, by_process));
     requests->pending->run_ends =
         arena_take(arena, sizeof *requests->pending->run_ends * limits->pending_entries);
-}
-
-static void lay_out_removals(struct pending_part *pending, struct arena *arena,
-                             const struct node_limits *limits)
-{
-    const uint32_t most =
-        limits->handles < LIMIT_DEFERRED_REMOVALS ? limits->handles : LIMIT_DEFERRED_REMOVALS;
-    slab_layout(&pending->removals, arena, sizeof(struct removal), most);
-    index_layout(&pending->removals_by_name, arena, &pending->removals,
-                 offsetof(struct removal, by_name));
-    quota_layout(&pending->removal_shares, arena, most);
-    recent_layout(&pending->changed_lockfiles, arena, sizeof(struct recent), most);
-}
-
-static void lay_out_fence_notes(struct fence_notes *notes, struct arena *arena,
-                                const struct node_limits *limits)
-{
-    const uint32_t most = limits->handles < LIMIT_FENCE_NOTES ? limits->handles : LIMIT_FENCE_NOTES;
-    slab_layout(&notes->slots, arena, sizeof(struct fence_note), most);
-    index_layout(&notes->by_fence, arena, &notes->slots, offsetof(struct fence_note, by_fence));
-    quota_layout(&notes->shares, arena, most);
 }
 
 static void lay_out_control(struct requests *requests, struct arena *arena)
@@ -128,19 +83,12 @@ static void lay_out_control(struct requests *requests, struct arena *arena)
 static void lay_out_operations(struct requests *requests, struct arena *arena,
                                const struct node_limits *limits)
 {
-    recent_layout(&requests->operations->dotlockers, arena, sizeof(struct dotlocker),
-                  LIMIT_DOTLOCKERS);
     recent_layout(&requests->operations->swaps, arena, sizeof(struct swap),
                   limits->requests < LIMIT_SWAPS ? limits->requests : LIMIT_SWAPS);
     requests->operations->dirents =
         arena_take(arena, sizeof *requests->operations->dirents * LIMIT_DIRENTS);
     requests->operations->dirent_names =
         arena_take(arena, sizeof *requests->operations->dirent_names * LIMIT_DIRENTS);
-}
-
-static void lay_out_reads(struct requests *requests, struct arena *arena)
-{
-    requests->reads->saved = arena_take(arena, NODE_SAVED_BYTES);
 }
 
 struct requests *requests_layout(struct arena *arena, const struct node_limits *limits)
@@ -165,21 +113,21 @@ struct requests *requests_layout(struct arena *arena, const struct node_limits *
     lay_out_view(requests, arena, limits);
     lay_out_restarts(&requests->restarts, arena, limits);
     lay_out_pending(requests, arena, limits);
-    lay_out_removals(requests->pending, arena, limits);
-    lay_out_fence_notes(&requests->pending->fence_notes, arena, limits);
+    requests->lockfiles = lockfiles_layout(arena, limits);
     lay_out_control(requests, arena);
     lay_out_operations(requests, arena, limits);
-    lay_out_reads(requests, arena);
+    requests->reads->saved = arena_take(arena, NODE_SAVED_BYTES);
     return taken ? &taken->view : NULL;
 }
 
 void requests_init(struct requests *requests, struct step *step, struct lock_table *table,
-                   struct replica *replica, struct session *session)
+                   struct replica *replica, struct session *session, struct fencing *fencing)
 {
     requests->step = step;
     requests->table = table;
     requests->replica = replica;
     requests->session = session;
+    requests->fencing = fencing;
     requests->reads->next_round = NODE_NUMBERS_BEGIN;
     requests->generation = NODE_GENERATIONS - 64;
     requests->handles.visits = requests->fcntl_records.visits = &requests->visits;

@@ -2,11 +2,6 @@
  * has its fence from the moment at which it is told until its caller asks to give it back. */
 #include "view.h"
 
-static struct process_id id_of(const struct process *process)
-{
-    return (struct process_id){process->pid, process->start};
-}
-
 static uint64_t ino_of(const struct requests *requests, const struct handle *handle,
                        struct span name)
 {
@@ -20,7 +15,7 @@ struct fence_open_file view__describe_open_file(const struct requests *requests,
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     const struct copied_name copy = tree_name(&requests->tree, inode);
     return (struct fence_open_file){handle->number, ino_of(requests, handle, span_of_name(&copy)),
-                                    id_of(&handle->opener), id_of(&handle->locker)};
+                                    process_id_of(&handle->opener), process_id_of(&handle->locker)};
 }
 
 void view__publish_open_file(struct requests *requests, const struct handle *handle)
@@ -72,14 +67,14 @@ uint32_t view__fence_claim(struct requests *requests, const struct handle *handl
         .handle = handle->number,
         .token = token,
         .account = handle->account,
-        .processes =
-            {[FENCE_OPENER_AT] = id_of(&handle->opener), [FENCE_LOCKER_AT] = id_of(&claim.process)},
+        .processes = {[FENCE_OPENER_AT] = process_id_of(&handle->opener),
+                      [FENCE_LOCKER_AT] = process_id_of(&claim.process)},
         .users = {[FENCE_HOLDER_AT] = claim.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
     fence.margin_ms = fence.lease_ms / LIMIT_FENCE_MARGIN_PARTS;
-    view__path_add(requests, claim.lock, &path);
+    lock_table_add_lock_path(requests->table, claim.lock, &path);
     text_add(&path, lock_table_shown_name(requests->table, name, shown));
-    return view__use_fence(requests, &fence);
+    return fencing_use(requests->fencing, &fence);
 }
 
 uint32_t *view__next_fence_of(const struct requests *requests, struct handle *handle,
@@ -107,14 +102,14 @@ void view__shorten_fences_of(struct requests *requests, struct handle *handle)
     const uint32_t lease_ms = lease_ms_of(requests, handle);
     struct fence_walk walk = {0};
     for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));)
-        view__shorten_fence(requests, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
+        fencing_shorten(requests->fencing, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
 }
 
 void view__leave_fences_of(struct requests *requests, struct handle *handle)
 {
     struct fence_walk walk = {0};
     for (uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));)
-        view__leave_fence(requests, row);
+        fencing_leave(requests->fencing, row);
 }
 
 void view__fence_anew(struct requests *requests, struct handle *handle)
@@ -136,8 +131,8 @@ bool view__kill_jobs_of(struct requests *requests, struct handle *handle, enum f
     struct fence_walk walk = {0};
     bool is_killing = false;
     for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));) {
-        view__kill_job(requests, *row, cause);
-        is_killing |= view__fence_at(requests, *row)->job == JOB_BEING_KILLED;
+        fencing_kill(requests->fencing, *row, cause);
+        is_killing |= fencing_at(requests->fencing, *row)->job == JOB_BEING_KILLED;
     }
     return is_killing;
 }

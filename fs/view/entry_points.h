@@ -12,7 +12,4 @@ void requests_serve_for(struct requests *requests, uint32_t account);
 void requests_refused(struct requests *requests, enum node_resource what, uint32_t account,
                       uint32_t used, const struct process *process);
 
-/* See node_add_fence(). */
-void requests_add_fence(struct requests *requests, const struct fence *fence);
-
 #endif

@@ -39,7 +39,7 @@ static void add_opener(struct node_needs *needs, const struct handle *handle)
     if (needs->openers_count == LIMIT_LOST_OPENERS)
         needs->has_more_openers = true;
     else
-        needs->openers[needs->openers_count++] = (struct process_id){opener->pid, opener->start};
+        needs->openers[needs->openers_count++] = process_id_of(opener);
 }
 
 static void consider(size_t *nearest, const struct node_request *request,

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "fs/lockfiles/lockfiles_internal.h"
 #include "fs/node_internal.h"
 #include "fs/replica/replica_internal.h"
 #include "fs/requests/requests_internal.h"
@@ -131,7 +132,7 @@ uint64_t node_inspect_seq(const struct node *node)
 
 bool node_inspect_has_deferred_removals(const struct node *node)
 {
-    return node->requests->pending->removals.used != 0;
+    return node->requests->lockfiles->removals.used != 0;
 }
 
 void node_inspect_make_busy(struct node *node, uint64_t inode)

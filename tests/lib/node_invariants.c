@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/fencing/fencing_internal.h"
+#include "fs/lockfiles/lockfiles_internal.h"
 #include "fs/node_internal.h"
 #include "fs/requests/requests_internal.h"
 #include "fs/session/session_internal.h"
@@ -128,7 +130,7 @@ static uint32_t handle_slot(const struct audit *audit, uint64_t number)
 
 static void use_fence(struct audit *audit, const struct handle *handle, uint32_t row)
 {
-    const struct slab *records = &audit->requests->fences.records;
+    const struct slab *records = &audit->requests->fencing->records;
     REQUIRE(row <= records->touched);
     if (!row || audit->broken)
         return;
@@ -435,7 +437,7 @@ static void check_inodes(struct audit *audit)
 
 static void check_fences(struct audit *audit)
 {
-    const struct fences *fences = &audit->requests->fences;
+    const struct fencing *fences = audit->requests->fencing;
     bool *is_used = find_used(audit, &fences->records);
     uint32_t killing = 0;
     uint32_t unused = 0;
@@ -463,7 +465,8 @@ static void check_other_records(struct audit *audit)
 {
     const struct requests *requests = audit->requests;
     const struct pending_part *pending = requests->pending;
-    const struct fence_notes *notes = &pending->fence_notes;
+    const struct lockfiles *lockfiles = requests->lockfiles;
+    const struct fence_notes *notes = &requests->fencing->notes;
     const struct announcements *all = &requests->announcements;
     const uint32_t paused = LENGTH(&notes->slots, struct fence_note, in_list, notes->paused);
     const uint32_t due = LENGTH(&notes->slots, struct fence_note, in_list, notes->due);
@@ -473,10 +476,10 @@ static void check_other_records(struct audit *audit)
     REQUIRE(notes->by_fence.count == notes->slots.used);
     REQUIRE(LENGTH(&pending->undos, struct undo, links, pending->undos_in_order) ==
             pending->undos.used);
-    REQUIRE(LENGTH(&pending->removals, struct removal, in_order, pending->removals_in_order) ==
-            pending->removals.used);
-    REQUIRE(pending->removals_by_name.count == pending->removals.used);
-    REQUIRE(pending->removal_shares.used == pending->removals.used);
+    REQUIRE(LENGTH(&lockfiles->removals, struct removal, in_order, lockfiles->removals_in_order) ==
+            lockfiles->removals.used);
+    REQUIRE(lockfiles->removals_by_name.count == lockfiles->removals.used);
+    REQUIRE(lockfiles->removal_shares.used == lockfiles->removals.used);
     REQUIRE(LENGTH(&all->files, struct watchable, in_list, all->sent) == all->sent_count);
     REQUIRE(all->by_number.count == all->files.used);
     REQUIRE(!requests->applying);
@@ -493,7 +496,8 @@ static bool is_due(const struct requests *requests)
 {
     const uint64_t records = (uint64_t)requests->slots.capacity + requests->handles.touched +
                              requests->tree.inodes.touched + requests->fcntl_records.used +
-                             requests->fences.records.touched + requests->pending->removals.used +
+                             requests->fencing->records.touched +
+                             requests->lockfiles->removals.used +
                              (requests->session->seq - requests->session->own.applied);
     credit += RECORDS_PER_CALL;
     if (credit < records)
@@ -512,7 +516,7 @@ const char *node_broken_invariant(const struct node *node)
     audit.is_inode = find_used(&audit, &requests->tree.inodes);
     audit.handles = zeros_for(&requests->handles, sizeof *audit.handles);
     audit.inodes = zeros_for(&requests->tree.inodes, sizeof *audit.inodes);
-    audit.fence_uses = zeros_for(&requests->fences.records, sizeof *audit.fence_uses);
+    audit.fence_uses = zeros_for(&requests->fencing->records, sizeof *audit.fence_uses);
     /* Each part counts for those that follow it. */
     check_commands(&audit);
     check_requests(&audit);

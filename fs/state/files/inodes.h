@@ -151,5 +151,7 @@ uint64_t inode_owner_mask(uint64_t heir);
 /* The name of a claim as it is shown to users. For a lock on an inode that is a path from the lock
  * on, or `#ID` if the inode has no name. `buffer` has LIMIT_PATH_BYTES. */
 struct span lock_table_shown_name(const struct lock_table *table, struct span name, char *buffer);
+/* Adds the path of a lock, relative to the mount point, with a slash after each name. */
+void lock_table_add_lock_path(const struct lock_table *table, uint64_t lock, struct text *path);
 
 #endif

@@ -1,0 +1,84 @@
+/*
+ * Tracks whether the fencer has paused or killed the process tree behind each fence, and decides
+ * how long the node waits for the fencer to report that (rule C30).
+ */
+#include "fencing_internal.h"
+
+/* The deadline of a claim whose job is paused. It is never reached. Unlike UINT64_MAX, it keeps the
+ * claim under review, so that the session does not lapse and a renewal is noticed. */
+#define WHILE_PAUSED_MS ((uint64_t)INT64_MAX)
+
+/* The node waits for the report of a pause in steps of this length, and counts the steps. So a
+ * stall of the node itself, during which it cannot read the report, uses up only one of them. */
+enum { REPORT_STEP_MS = LIMIT_FENCE_REPORT_MS / 3 };
+
+/* The fencer examines each fence separately, so it gets one more step for each thousand of them. */
+static uint32_t report_steps(const struct fencing *fencing)
+{
+    return LIMIT_FENCE_REPORT_MS / REPORT_STEP_MS + fencing->records.used / 1000;
+}
+
+/* A report counts only for the lease on which it was based: a later one may have resumed the job.
+ * The fencer is late if it could not run either, as when the machine has slept. */
+uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row)
+{
+    struct fence_record *record = fencing__at(fencing, row);
+    if (record->job >= JOB_BEING_KILLED)
+        return 0;
+    if (record->job == JOB_RUNS || record->heard_ms != session_heard_ms(fencing->session)) {
+        fencing__set_job_state(fencing, row, JOB_BEING_PAUSED);
+        record->report_steps = report_steps(fencing);
+        record->report_due_ms = 0;
+    }
+    if (record->job != JOB_BEING_PAUSED)
+        return record->job == JOB_PAUSED ? WHILE_PAUSED_MS : 0;
+    if (record->report_steps && record->report_due_ms <= fencing->step->now_ms) {
+        record->report_steps--;
+        record->report_due_ms = fencing->step->now_ms + REPORT_STEP_MS;
+    }
+    return record->report_due_ms;
+}
+
+static void job_paused(struct fencing *fencing, const struct fence_report *report)
+{
+    const struct fence_record *record = fencing__at(fencing, report->row);
+    if (record->job >= JOB_BEING_KILLED || report->heard_ms != session_heard_ms(fencing->session))
+        return;
+    fencing__set_job_state(fencing, report->row, report->count ? JOB_PAUSED : JOB_NOT_FOUND);
+    if (!report->count)
+        session_review_claims(fencing->session);
+}
+
+bool fencing_take_report(struct fencing *fencing, const struct fence_report *report)
+{
+    const bool is_killed = report->outcome == FENCE_KILLED;
+    fencing__note_report(fencing, report);
+    for (uint32_t i = 0; is_killed && i < report->named && i < LIMIT_FENCE_NAMED; i++)
+        fencing_add_killed(fencing, process_id_of(&report->processes[i]));
+    const struct fence_record *record = fencing_at(fencing, report->row);
+    if (!record || !record->fence.id || record->fence.id != report->fence.id ||
+        record->job == JOB_KILLED)
+        return false;
+    if (report->outcome == FENCE_PAUSED)
+        job_paused(fencing, report);
+    else if (is_killed)
+        fencing__set_job_state(fencing, report->row, JOB_KILLED);
+    return is_killed && record->uses;
+}
+
+/* The end of a process may be seen before the fencer reports that it has killed it. The fencer also
+ * kills by itself, but only when a lease is nearly over. */
+bool fencing_may_kill_be_unreported(const struct fencing *fencing)
+{
+    const uint64_t lease_ms = session_shortest_lease_ms(fencing->session);
+    const uint32_t period_ms =
+        lease_ms < LIMIT_LOCKFILE_GRACE_MS ? (uint32_t)lease_ms : LIMIT_LOCKFILE_GRACE_MS;
+    return fencing->killing || (fencing->records.used &&
+                                !session_was_heard_within(fencing->session, period_ms / 4 * 3));
+}
+
+struct fencing_counts fencing_counts(const struct fencing *fencing)
+{
+    return (struct fencing_counts){fencing->killing, fencing->notes.paused_count,
+                                   fencing->notes.dropped};
+}
