@@ -67,8 +67,8 @@ static bool add_next_claim(struct page *page)
     json_number(&json, "token", claim.token);
     add_fence(page, &json,
               record                                ? record->fence
-              : claim.token == handle->create_token ? handle->create_fence
-              : claim.token == handle->flock_token  ? handle->flock_fence
+              : claim.token == handle->create.token ? handle->create.fence
+              : claim.token == handle->flock.token  ? handle->flock.fence
                                                     : 0,
               reasons[view__fence_exemption(requests, handle)]);
     control__end_json(&json, page->text);

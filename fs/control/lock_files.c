@@ -199,7 +199,7 @@ int control__write_setting(struct requests *requests, const struct node_request 
     struct lock_view lock;
     int error = -ESTALE;
     if (lock_table_get_lock(requests->table, inode->lock, &lock))
-        error = parse_setting(requests, handle->control, &lock, request->write.data, &command);
+        error = parse_setting(requests, handle->control.file, &lock, request->write.data, &command);
     if (error)
         return error;
     return pending__submit(requests, request, &command, 0, false);

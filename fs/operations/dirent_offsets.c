@@ -38,9 +38,9 @@ uint64_t operations__list_position(const struct requests *requests,
     const struct handle *handle = view__handle(requests, request->handle);
     if (offset > INT32_MAX)
         return offset;
-    const uint64_t era = offset & LATER_ERA
-                             ? find_era(requests, directory, offset, handle ? handle->list_era : 0)
-                             : 0;
+    const uint64_t era =
+        offset & LATER_ERA ? find_era(requests, directory, offset, handle ? handle->listing.era : 0)
+                           : 0;
     return offset >> OFFSET_KIND_SHIFT << DIRENT_KIND_SHIFT | id_in(era, offset);
 }
 
@@ -56,7 +56,7 @@ static size_t shorten(struct node_dirent *dirents, size_t count, struct handle *
         if (era)
             reply_era = era;
         if (era && handle)
-            handle->list_era = era;
+            handle->listing.era = era;
         dirents[i].next =
             position >> DIRENT_KIND_SHIFT << OFFSET_KIND_SHIFT | id_in(era != 0, position);
     }

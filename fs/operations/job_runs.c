@@ -52,7 +52,7 @@ int operations__begin_run(struct requests *requests, const struct node_request *
         return -EINVAL;
     if (!view__handle_holds(handle))
         return -ENODATA;
-    if (handle->run == handle->token)
+    if (handle->run.token == handle->token)
         return -EBUSY;
     if (!session_date_allows(requests->session, &command.begin))
         return -ETIME;
@@ -62,7 +62,7 @@ int operations__begin_run(struct requests *requests, const struct node_request *
     if (error)
         return error;
     pending__set_run(requests, handle, command.token);
-    handle->run_seq = command.seq;
+    handle->run.seq = command.seq;
     return 0;
 }
 
@@ -74,7 +74,7 @@ int operations__end_run(struct requests *requests, const struct node_request *re
     int error = operations__take_structure(requests, request, &how, sizeof how, &handle);
     if (error)
         return error;
-    if (how & ~known || !handle->run)
+    if (how & ~known || !handle->run.token)
         return how & ~known ? -EINVAL : -ENODATA;
     struct run_outcome outcome = {.end = RUN_LOCK_LOST, .stop_ms = requests->step->wall_ms};
     if (!(how & LOCKFS_END_LOST)) {

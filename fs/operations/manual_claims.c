@@ -48,10 +48,10 @@ static void give_up_flock(struct requests *requests, const struct node_request *
     const struct effect ended = {.type = EFFECT_ENDED,
                                  .cause = CAUSE_RELEASED,
                                  .kind = CLAIM_FLOCK,
-                                 .token = handle->flock_token};
+                                 .token = handle->flock.token};
     unlock.slot = NODE_NO_SLOT;
     pending__claim_ended(requests, handle, &ended);
-    assert(!handle->flock_token && !handle->flock_fence);
+    assert(!handle->flock.token && !handle->flock.fence);
     pending__lock_file(
         requests, &unlock, handle,
         &(struct lock_request){.kind = CLAIM_FLOCK, .how = NODE_FLOCK_UNLOCK, .end = UINT64_MAX});
@@ -86,8 +86,8 @@ int operations__manual(struct requests *requests, const struct node_request *req
         .type = keeps ? COMMAND_KEEP : COMMAND_GIVE_BACK,
         .lock = inode->lock,
         .name = span_of_name(&copy),
-        .handle = keeps && handle->flock_token ? handle->number : 0,
-        .token = keeps && handle->flock_token ? handle->flock_token : asked.token,
+        .handle = keeps && handle->flock.token ? handle->number : 0,
+        .token = keeps && handle->flock.token ? handle->flock.token : asked.token,
         .uid = request->uid,
         .process = request->process,
     };
@@ -109,7 +109,7 @@ int operations__manual(struct requests *requests, const struct node_request *req
     } else {
         view__reply_error(requests, request->slot, error);
     }
-    if (keeps && handle->flock_token)
+    if (keeps && handle->flock.token)
         give_up_flock(requests, request, handle);
     return 0;
 }

@@ -41,7 +41,7 @@ int operations__nesting(struct requests *requests, const struct node_request *re
     if (!handle || !handle_is_open(handle))
         return -ESTALE;
     if (handle->type != HANDLE_FILE &&
-        (handle->type != HANDLE_CONTROL || !names_is_holders(handle->control)))
+        (handle->type != HANDLE_CONTROL || !names_is_holders(handle->control.file)))
         return -EOPNOTSUPP;
     if (request->structure.len != sizeof asked)
         return -EINVAL;
@@ -51,8 +51,8 @@ int operations__nesting(struct requests *requests, const struct node_request *re
     const size_t count = asked.generations < request->ancestors_count ? asked.generations + 1
                                                                       : request->ancestors_count;
     if (asked.flags & LOCKFS_NESTING_DECLARE) {
-        handle->yields = true;
-        handle->outer_token = lock_table_token_of_nearest(
+        handle->options.yields = true;
+        handle->options.outer_token = lock_table_token_of_nearest(
             requests->table, requests->step->config.id, request->ancestors, count);
     }
     return is_kept_out(requests, handle, request->ancestors, count, asked.flags)

@@ -7,18 +7,20 @@
 void pending__set_run(struct requests *requests, struct handle *handle, uint64_t token)
 {
     assert(!token || handle_is_open(handle)); /* only a close or a loss is sure to end a run */
-    session_count_requests(requests->session, handle->account, (token != 0) - (handle->run != 0));
-    handle->run = token;
+    session_count_requests(requests->session, handle->account,
+                           (token != 0) - (handle->run.token != 0));
+    handle->run.token = token;
 }
 
 /* An end is not urgent, since it travels with the unlock that follows it. */
 void pending__propose_run_end(struct requests *requests, struct handle *handle,
                               struct run_outcome outcome)
 {
-    struct command command = {.type = COMMAND_END_RUN, .token = handle->run, .outcome = outcome};
-    if (!handle->run)
+    struct command command = {
+        .type = COMMAND_END_RUN, .token = handle->run.token, .outcome = outcome};
+    if (!handle->run.token)
         return;
-    command.outcome.begin_seq = handle->run_seq;
+    command.outcome.begin_seq = handle->run.seq;
     pending__set_run(requests, handle, 0);
     if (pending__propose_when(requests, &command, true, false))
         step_fail(requests->step, "no room in the log for the end of a run");

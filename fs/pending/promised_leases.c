@@ -15,7 +15,7 @@
 static int check_written(const struct requests *requests, const struct handle *handle)
 {
     const struct node_edge_counts *edge = requests->step->config.edge_counts;
-    return edge && handle->promise_number > edge->promises_written ? -ERESTART : 0;
+    return edge && handle->promise.number > edge->promises_written ? -ERESTART : 0;
 }
 
 /* Only the first process that asks is recorded by name. After a second one, the next daemon assumes
@@ -24,13 +24,13 @@ static void note(struct requests *requests, struct handle *handle, const struct 
                  uint64_t until_ms)
 {
     const bool is_only_asker =
-        asker->pid && (!handle->promised_to || handle->promised_to == asker->pid);
+        asker->pid && (!handle->promise.pid || handle->promise.pid == asker->pid);
     const uint32_t promised_to = is_only_asker ? asker->pid : PROMISED_TO_MANY;
-    if (until_ms > handle->promised_until_ms)
-        handle->promised_until_ms = until_ms;
-    if (promised_to == handle->promised_to)
+    if (until_ms > handle->promise.until_ms)
+        handle->promise.until_ms = until_ms;
+    if (promised_to == handle->promise.pid)
         return;
-    handle->promised_to = promised_to;
+    handle->promise.pid = promised_to;
     const struct node_action action = {.type = NODE_ACTION_PROMISE,
                                        .promise = {view__handle_slot(requests, handle),
                                                    {handle->number,
@@ -38,7 +38,7 @@ static void note(struct requests *requests, struct handle *handle, const struct 
                                                      {handle->opener.pid, handle->opener.start}}}}};
     step_emit(requests->step, &action);
     if (requests->step->config.edge_counts)
-        handle->promise_number = requests->step->config.edge_counts->promises_queued;
+        handle->promise.number = requests->step->config.edge_counts->promises_queued;
 }
 
 static void note_for_requests_of(struct requests *requests, struct handle *holder, uint64_t owner)
@@ -48,9 +48,9 @@ static void note_for_requests_of(struct requests *requests, struct handle *holde
         if (!pending__may_become_claim(request))
             continue;
         struct handle *handle = view__handle(requests, request->handle);
-        note(requests, handle, &request->process, holder->promised_until_ms);
-        if (handle->promise_number > holder->promise_number)
-            holder->promise_number = handle->promise_number;
+        note(requests, handle, &request->process, holder->promise.until_ms);
+        if (handle->promise.number > holder->promise.number)
+            holder->promise.number = handle->promise.number;
     }
 }
 
@@ -73,7 +73,7 @@ int pending__promise_lease(struct requests *requests, struct handle *handle,
          requests->step->now_ms + session_lease_left_ms(requests->session, handle->ttl_ms));
     if (!tree_at(&requests->tree, handle->inode)->fcntl_requests)
         return check_written(requests, handle);
-    for (uint32_t slot = handle->fcntl.head; slot;) {
+    for (uint32_t slot = handle->fcntl.records.head; slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (is_last_of_owner(requests, slot))
             note_for_requests_of(requests, handle, record->owner);
@@ -92,8 +92,8 @@ int pending__pass_promise_on(struct requests *requests, struct handle *handle,
              acquire->name, start, acquire->claim.range_end, &claim, &last);
          start = last + 1) {
         const struct handle *holder = view__handle(requests, claim.handle);
-        if (holder && holder != handle && holder->promised_to)
-            note(requests, handle, &acquire->process, holder->promised_until_ms);
+        if (holder && holder != handle && holder->promise.pid)
+            note(requests, handle, &acquire->process, holder->promise.until_ms);
         if (last >= acquire->claim.range_end)
             break;
     }
@@ -103,5 +103,5 @@ int pending__pass_promise_on(struct requests *requests, struct handle *handle,
 uint64_t pending__promised_ms(const struct requests *requests, const struct handle *handle)
 {
     const uint64_t now_ms = requests->step->now_ms;
-    return handle->promised_until_ms > now_ms ? handle->promised_until_ms - now_ms : 0;
+    return handle->promise.until_ms > now_ms ? handle->promise.until_ms - now_ms : 0;
 }

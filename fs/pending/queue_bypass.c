@@ -46,13 +46,13 @@ static bool allows_bypass(const struct requests *requests, const struct command 
                           const struct handle *handle)
 {
     const struct fcntl_record *record;
-    for (uint32_t at = handle->fcntl.head; at; at = record->in_handle.next) {
+    for (uint32_t at = handle->fcntl.records.head; at; at = record->in_handle.next) {
         record = slab_at(&requests->fcntl_records, at);
         /* The lock table itself takes the claims of the request's own owner into account. */
         if (record->owner != acquire->claim.owner && fits_beside(requests, acquire, record->token))
             return true;
     }
-    return fits_beside(requests, acquire, handle->flock_token);
+    return fits_beside(requests, acquire, handle->flock.token);
 }
 
 bool pending__bypasses_queue(const struct requests *requests, const struct node_request *request,

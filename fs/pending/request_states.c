@@ -111,7 +111,7 @@ struct handle *pending__count_command(struct requests *requests, const struct co
         add(&tree_at(&requests->tree, name->parent)->waits_proposed, change);
     }
     if (handle && type == COMMAND_UNLOCK && command->claim.kind == CLAIM_FLOCK)
-        add(&handle->unlocks_pending, change);
+        add(&handle->flock.unlocks_pending, change);
     if (type == COMMAND_FORCE || type == COMMAND_DECLARE_DEAD || type == COMMAND_GIVE_BACK)
         add(&requests->pending->forces, change);
     return handle;

@@ -45,15 +45,15 @@ static bool has_kept(const struct requests *requests, const struct fcntl_record 
 static bool has_lost_claim(const struct requests *requests, const struct handle *handle)
 {
     const struct fcntl_record *record;
-    for (uint32_t at = handle->fcntl.head; at; at = record->in_handle.next) {
+    for (uint32_t at = handle->fcntl.records.head; at; at = record->in_handle.next) {
         record = slab_at(&requests->fcntl_records, at);
         const bool is_unlocked = !record->fence && is_skipped(requests, record->unlock_seq);
         if (is_missing(requests, record->token) && !is_unlocked && !has_kept(requests, record))
             return true;
     }
-    return is_missing(requests, handle->create_token) ||
-           (is_missing(requests, handle->flock_token) &&
-            !is_skipped(requests, handle->give_back_seq));
+    return is_missing(requests, handle->create.token) ||
+           (is_missing(requests, handle->flock.token) &&
+            !is_skipped(requests, handle->flock.give_back_seq));
 }
 
 /* A claim in doubt may have expired before a command of this node locked the same bytes again. That
@@ -67,7 +67,7 @@ static bool lose_missing_in_doubt(struct requests *requests)
         if (view__losses_of(requests, handle).ended && view__is_in_doubt(requests, handle) &&
             has_lost_claim(requests, handle))
             pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
-        is_any_left |= handle->fcntl.head && view__is_in_doubt(requests, handle);
+        is_any_left |= handle->fcntl.records.head && view__is_in_doubt(requests, handle);
     }
     return is_any_left;
 }
@@ -77,8 +77,8 @@ static void leave_fences_of_upgraded(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = view__handle_at(requests, slot);
-        if (handle->type == HANDLE_FILE && is_skipped(requests, handle->give_back_seq))
-            fencing_leave(requests->fencing, &handle->flock_fence);
+        if (handle->type == HANDLE_FILE && is_skipped(requests, handle->flock.give_back_seq))
+            fencing_leave(requests->fencing, &handle->flock.fence);
     }
 }
 
@@ -166,7 +166,7 @@ static void end_unlinked(struct requests *requests, uint64_t token)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = view__handle_at(requests, slot);
-        if (handle->type == HANDLE_FILE && handle->create_token == token) {
+        if (handle->type == HANDLE_FILE && handle->create.token == token) {
             end(requests, handle, CLAIM_CREATE, token, 0, CAUSE_UNLINKED);
             return;
         }
@@ -191,7 +191,7 @@ static void end_by(struct requests *requests, const struct command *command,
     if (!handle || !(unlocks || command->type == COMMAND_ACQUIRE))
         return;
     if (command->claim.kind == CLAIM_FLOCK && (unlocks || command->claim.mode == CLAIM_EXCLUSIVE))
-        end(requests, handle, CLAIM_FLOCK, handle->flock_token, 0, cause);
+        end(requests, handle, CLAIM_FLOCK, handle->flock.token, 0, cause);
     if (command->claim.kind == CLAIM_FCNTL)
         end_ranges(requests, handle->inode, command->claim.owner, command->claim.range_start,
                    command->claim.range_end, 0, cause);

@@ -37,7 +37,7 @@ enum fence_exemption view__fence_exemption(const struct requests *requests,
     if (lock_table_fence_of(requests->table, tree_at(&requests->tree, handle->inode)->lock) ==
         FENCE_OFF)
         return EXEMPT_SETTING;
-    if (handle->on_loss_signal && !handle->guards_command)
+    if (handle->on_loss.signal && !handle->on_loss.guards_command)
         return EXEMPT_ON_LOSS;
     return handle->opener.pid || handle->locker.pid ? EXEMPT_NOT : EXEMPT_INVISIBLE;
 }
@@ -58,9 +58,9 @@ uint32_t view__fence_claim(struct requests *requests, const struct handle *handl
         return 0;
     const struct span name = {claim.name, claim.name_len};
     struct fence fence = {
-        .kind = handle->guards_command      ? FENCE_COMMAND
-                : claim.kind == CLAIM_FCNTL ? FENCE_LOCKER
-                                            : FENCE_OPEN_FILE,
+        .kind = handle->on_loss.guards_command ? FENCE_COMMAND
+                : claim.kind == CLAIM_FCNTL    ? FENCE_LOCKER
+                                               : FENCE_OPEN_FILE,
         .lease_ms = lease_ms_of(requests, handle),
         .lock = claim.lock,
         .inode = ino_of(requests, handle, name),
@@ -83,8 +83,8 @@ uint32_t *view__next_fence_of(const struct requests *requests, struct handle *ha
     for (;;) {
         uint32_t *row;
         if (walk->steps++ < 2) {
-            row = walk->steps == 1 ? &handle->create_fence : &handle->flock_fence;
-            walk->record = handle->fcntl.head;
+            row = walk->steps == 1 ? &handle->create.fence : &handle->flock.fence;
+            walk->record = handle->fcntl.records.head;
         } else if (walk->record) {
             struct fcntl_record *record = slab_at(&requests->fcntl_records, walk->record);
             walk->record = record->in_handle.next;
@@ -115,10 +115,10 @@ void view__leave_fences_of(struct requests *requests, struct handle *handle)
 void view__fence_anew(struct requests *requests, struct handle *handle)
 {
     view__leave_fences_of(requests, handle);
-    handle->create_fence = view__fence_claim(requests, handle, handle->create_token);
-    if (!handle->unlocks_pending)
-        handle->flock_fence = view__fence_claim(requests, handle, handle->flock_token);
-    for (uint32_t slot = handle->fcntl.head; slot;) {
+    handle->create.fence = view__fence_claim(requests, handle, handle->create.token);
+    if (!handle->flock.unlocks_pending)
+        handle->flock.fence = view__fence_claim(requests, handle, handle->flock.token);
+    for (uint32_t slot = handle->fcntl.records.head; slot;) {
         struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (record->unlock_seq <= session_applied_seq(requests->session))
             record->fence = view__fence_claim(requests, handle, record->token);

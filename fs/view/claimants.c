@@ -165,7 +165,7 @@ void view__handle_changed(struct requests *requests, struct handle *handle)
         handle->token = 0;
     const struct handle_role before = handle->listed;
     const struct handle_role after = {handle->token, holds, handle_is_lost(handle)};
-    assert(holds || (!handle->create_fence && !handle->flock_fence));
+    assert(holds || (!handle->create.fence && !handle->flock.fence));
     assert(!before.lost || after.lost || !after.token); /* only a close ends a loss */
     update_claimant(requests, handle, USER_OPENER, before, after, released);
     update_claimant(requests, handle, USER_LOCKER, before, after, released);
@@ -183,7 +183,7 @@ void view__handle_changed(struct requests *requests, struct handle *handle)
         index_remove(&requests->lost_handles, handle->by_name.chain.hash, slot);
         index_remove(&requests->lost_by_path, handle->by_path.chain.hash, slot);
     }
-    if (handle->on_loss_signal)
+    if (handle->on_loss.signal)
         view__emit_on_loss(requests, handle);
     if (!holds)
         handle->withheld_until_ms = 0;
@@ -194,8 +194,8 @@ void view__emit_on_loss(struct requests *requests, const struct handle *handle)
     const bool may_lose = view__handle_holds(handle) && !handle_is_lost(handle);
     const struct node_action action = {
         .type = NODE_ACTION_ON_LOSS,
-        .signal = {handle->on_loss, may_lose ? handle->on_loss_signal : 0,
+        .signal = {handle->on_loss.process, may_lose ? handle->on_loss.signal : 0,
                    view__handle_slot(requests, handle),
-                   session_lease_ms(requests->session, handle->ttl_ms), handle->on_loss_sender}};
+                   session_lease_ms(requests->session, handle->ttl_ms), handle->on_loss.sender}};
     step_emit(requests->step, &action);
 }

@@ -19,7 +19,7 @@ static uint64_t key_of(uint64_t lock, struct span name, const struct process *pr
 void view__note_closed_claim(struct requests *requests, const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
-    if (handle->path || !(handle->create_token || handle_is_lost(handle)) || !handle->opener.pid)
+    if (handle->path || !(handle->create.token || handle_is_lost(handle)) || !handle->opener.pid)
         return;
     const struct copied_name copy = tree_name(&requests->tree, inode);
     recent_put(&requests->closed_claims, key_of(inode->lock, span_of_name(&copy), &handle->opener));

@@ -76,7 +76,7 @@ static size_t nearest_loser(const struct requests *requests, const struct node_r
     const uint32_t inode = tree_find_name(&requests->tree, lock, name);
     for (uint32_t slot = 0; inode && (slot = next_lost_on(requests, inode, slot));) {
         const struct handle *handle = view__handle_at(requests, slot);
-        if (!handle->created) /* see view__acts_on_lost_claim() */
+        if (!handle->create.was_granted) /* see view__acts_on_lost_claim() */
             consider(&nearest, request, handle, needs);
     }
     const uint64_t path = view__path_hash(requests, lock, name);

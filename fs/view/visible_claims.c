@@ -101,7 +101,7 @@ bool view__has_claim(const struct requests *requests, const struct claim_view *v
         return false;
     if (view->kind == CLAIM_FCNTL)
         return view__find_fcntl(requests, handle->inode, view->owner, view->token) != NULL;
-    return handle->create_token == view->token || handle->flock_token == view->token;
+    return handle->create.token == view->token || handle->flock.token == view->token;
 }
 
 bool view__visible_claim(const struct requests *requests, const struct claim_view *view)
@@ -131,7 +131,7 @@ bool view__visible_file(const struct requests *requests, uint64_t lock, struct s
         return false;
     if (ret_view->create_token && ret_view->create_node == requests->step->config.id) {
         const struct handle *handle = view__handle(requests, ret_view->create_handle);
-        if (!handle || handle->create_token != ret_view->create_token)
+        if (!handle || handle->create.token != ret_view->create_token)
             ret_view->create_token = 0;
     }
     return true;
@@ -152,9 +152,9 @@ bool view__may_be_releasing(const struct requests *requests, const struct handle
     const uint64_t applied = session_applied_seq(requests->session);
     if (handle->unlink_seq > applied)
         return true;
-    if (handle->create_token || (handle->flock_token && handle->unlock_seq <= applied))
+    if (handle->create.token || (handle->flock.token && handle->flock.unlock_seq <= applied))
         return false;
-    for (uint32_t slot = handle->fcntl.head; slot;) {
+    for (uint32_t slot = handle->fcntl.records.head; slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (record->unlock_seq <= applied)
             return false;

@@ -143,36 +143,36 @@ static void use_fence(struct audit *audit, const struct handle *handle, uint32_t
 static uint32_t check_claims(struct audit *audit, const struct handle *handle)
 {
     const struct slab *records = &audit->requests->fcntl_records;
-    const uint32_t count = LENGTH(records, struct fcntl_record, in_handle, handle->fcntl);
-    const bool holds = handle->create_token || handle->flock_token || count;
+    const uint32_t count = LENGTH(records, struct fcntl_record, in_handle, handle->fcntl.records);
+    const bool holds = handle->create.token || handle->flock.token || count;
     REQUIRE(!(holds || handle_is_stale(handle)) ||
             (handle_is_open(handle) && handle->type == HANDLE_FILE));
     REQUIRE((holds || handle_is_stale(handle)) == (handle->token != 0));
-    REQUIRE(!handle->create_token || handle->created);
-    REQUIRE(!handle->create_fence || handle->create_token);
-    REQUIRE(!handle->flock_fence || handle->flock_token);
+    REQUIRE(!handle->create.token || handle->create.was_granted);
+    REQUIRE(!handle->create.fence || handle->create.token);
+    REQUIRE(!handle->flock.fence || handle->flock.token);
     REQUIRE(!handle->withheld_until_ms || (holds && handle_is_lost(handle)));
-    REQUIRE(!handle->run || handle_is_open(handle));
-    use_fence(audit, handle, handle->create_fence);
-    use_fence(audit, handle, handle->flock_fence);
-    for (uint32_t slot = handle->fcntl.head; slot && !audit->broken;) {
+    REQUIRE(!handle->run.token || handle_is_open(handle));
+    use_fence(audit, handle, handle->create.fence);
+    use_fence(audit, handle, handle->flock.fence);
+    for (uint32_t slot = handle->fcntl.records.head; slot && !audit->broken;) {
         const struct fcntl_record *record = peek(records, slot);
         REQUIRE(record->token && record->handle == handle->number);
         REQUIRE(record->inode == handle->inode);
         use_fence(audit, handle, record->fence);
         slot = record->in_handle.next;
     }
-    audit->claims_told += (handle->create_token != 0) + (handle->flock_token != 0) + count;
-    audit->acquires += handle->run != 0;
+    audit->claims_told += (handle->create.token != 0) + (handle->flock.token != 0) + count;
+    audit->acquires += handle->run.token != 0;
     return count;
 }
 
 static void check_handle(struct audit *audit, uint32_t slot, const struct handle *handle)
 {
     REQUIRE((uint32_t)handle->number == slot && handle->state != HANDLE_FREE);
-    REQUIRE((handle->type == HANDLE_CONTROL) == (handle->reader != 0));
+    REQUIRE((handle->type == HANDLE_CONTROL) == (handle->control.reader != 0));
     REQUIRE(handle->commands == audit->handles[slot].commands);
-    REQUIRE(handle->unlocks_pending == audit->handles[slot].unlocks_pending);
+    REQUIRE(handle->flock.unlocks_pending == audit->handles[slot].unlocks_pending);
     audit->inodes[inode_slot(audit, handle->inode)].pins++;
     if (handle->type == HANDLE_DIRECTORY)
         audit->inodes[inode_slot(audit, handle->inode)].opens += handle_is_open(handle);
@@ -209,7 +209,8 @@ static void check_claimants(struct audit *audit, uint32_t processes)
                 const struct handle *handle = peek(&requests->handles, at);
                 REQUIRE(handle->token && handle->token >= token && handles < processes);
                 token = handle->token;
-                holding += handle->create_token || handle->flock_token || handle->fcntl.head;
+                holding +=
+                    handle->create.token || handle->flock.token || handle->fcntl.records.head;
                 at = handle->in_claimant.as[user].next;
             }
         }
@@ -237,8 +238,8 @@ static void check_handles(struct audit *audit)
         check_handle(audit, slot, handle);
         count.fcntl += check_claims(audit, handle);
         count.open += handle_is_open(handle);
-        count.readers += handle->reader != 0;
-        count.labels += handle->label != 0;
+        count.readers += handle->control.reader != 0;
+        count.labels += handle->options.label != 0;
         count.claimants += handle->token != 0;
         count.lost += handle_is_lost(handle);
         count.processes += processes_of(handle);

@@ -254,7 +254,7 @@ static void ask_by_handle(struct inquiry *inquiry, const char *question,
 
     *handle = like;
     handle->state = HANDLE_OPEN;
-    handle->reader = requests->readers.touched;
+    handle->control.reader = requests->readers.touched;
     request.handle = handle->number = requests->handles.touched;
     if (request.op == NODE_OP_READ)
         request.read.size = NODE_DATA_BYTES;
@@ -313,8 +313,9 @@ static void ask_about_contents(struct inquiry *inquiry, uint32_t lock)
         if (control == CONTROL_HOLDERS) /* its size is that of its text */
             ask(inquiry, "stat of holders",
                 (struct node_request){.op = NODE_OP_GETATTR, .inode = inode});
-        ask_by_handle(inquiry, name, (struct node_request){.op = NODE_OP_READ, .inode = inode},
-                      (struct handle){.type = HANDLE_CONTROL, .inode = lock, .control = control});
+        ask_by_handle(
+            inquiry, name, (struct node_request){.op = NODE_OP_READ, .inode = inode},
+            (struct handle){.type = HANDLE_CONTROL, .inode = lock, .control.file = control});
     }
 }
 

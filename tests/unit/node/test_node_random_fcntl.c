@@ -154,7 +154,7 @@ static void check_counts(void)
         if (!handle->type)
             continue;
         open += handle_is_open(handle);
-        claims += (handle->create_token != 0) + (handle->flock_token != 0);
+        claims += (handle->create.token != 0) + (handle->flock.token != 0);
     }
     claims += node->requests->fcntl_records.used;
     if (node->session->claims_told != claims || open != node->requests->open_files.used)
