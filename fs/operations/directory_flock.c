@@ -164,9 +164,8 @@ void operations__swaps_tick(struct requests *requests)
     struct operations_part *part = requests->operations;
     if (part->swaps_due_ms && part->swaps_due_ms <= requests->step->now_ms) {
         part->swaps_due_ms = 0;
-        for (uint32_t at = part->swaps.in_order.head; at;) {
-            const struct swap *swap = slab_at(&part->swaps.items, at);
-            at = swap->recent.in_order.next;
+        EACH_IN_LIST (struct swap, swap, &part->swaps.items, part->swaps.in_order,
+                      recent.in_order) {
             if (swap->until_ms <= requests->step->now_ms)
                 give_up(requests, swap);
             else
@@ -179,9 +178,6 @@ void operations__swaps_tick(struct requests *requests)
 void operations__resume_swaps(struct requests *requests)
 {
     struct recent_table *swaps = &requests->operations->swaps;
-    for (uint32_t at = swaps->in_order.head; at;) {
-        struct swap *swap = slab_at(&swaps->items, at);
+    EACH_IN_LIST (struct swap, swap, &swaps->items, swaps->in_order, recent.in_order)
         renew(requests, swap);
-        at = swap->recent.in_order.next;
-    }
 }

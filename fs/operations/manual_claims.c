@@ -81,11 +81,10 @@ int operations__manual(struct requests *requests, const struct node_request *req
         return error;
     const bool keeps = request->op == NODE_OP_IOC_KEEP;
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
-    const struct copied_name copy = tree_name(&requests->tree, inode);
     struct command command = {
         .type = keeps ? COMMAND_KEEP : COMMAND_GIVE_BACK,
         .lock = inode->lock,
-        .name = span_of_name(&copy),
+        .name = TREE_NAME(&requests->tree, inode),
         .handle = keeps && handle->flock.token ? handle->number : 0,
         .token = keeps && handle->flock.token ? handle->flock.token : asked.token,
         .uid = request->uid,

@@ -24,12 +24,11 @@ bool pending__may_bypass_queue(const struct requests *requests, const struct nod
     if (!may_fit || !handle || handle->type != HANDLE_FILE || !requests->handles_by_token.count)
         return false;
     const struct kernel_inode *file = tree_at(&requests->tree, handle->inode);
-    const struct copied_name copy = tree_name(&requests->tree, file);
     struct claim_view claim;
     return shares_resource(requests, file)
                ? lock_table_next_claim(requests->table, file->lock, 0, &claim)
-               : lock_table_prev_claim_on(requests->table, file->lock, span_of_name(&copy), 0,
-                                          &claim);
+               : lock_table_prev_claim_on(requests->table, file->lock,
+                                          TREE_NAME(&requests->tree, file), 0, &claim);
 }
 
 static bool fits_beside(const struct requests *requests, const struct command *acquire,
@@ -45,9 +44,7 @@ static bool fits_beside(const struct requests *requests, const struct command *a
 static bool allows_bypass(const struct requests *requests, const struct command *acquire,
                           const struct handle *handle)
 {
-    const struct fcntl_record *record;
-    for (uint32_t at = handle->fcntl.records.head; at; at = record->in_handle.next) {
-        record = slab_at(&requests->fcntl_records, at);
+    EACH_FCNTL_RECORD (record, requests, handle) {
         /* The lock table itself takes the claims of the request's own owner into account. */
         if (record->owner != acquire->claim.owner && fits_beside(requests, acquire, record->token))
             return true;
@@ -79,8 +76,7 @@ static bool has_waits_proposed(const struct requests *requests, const struct ker
 
 static bool has_waiters(const struct requests *requests, const struct kernel_inode *file)
 {
-    const struct copied_name copy = tree_name(&requests->tree, file);
-    return lock_table_count_waiters(requests->table, file->lock, span_of_name(&copy));
+    return lock_table_count_waiters(requests->table, file->lock, TREE_NAME(&requests->tree, file));
 }
 
 bool pending__is_awaited(const struct requests *requests, uint32_t slot)

@@ -16,11 +16,6 @@ bool pending__may_become_claim(const struct request *request)
            request->kind == KIND_FCNTL || request->kind == KIND_MKDIR;
 }
 
-uint64_t pending__owner_hash(uint32_t inode, uint64_t owner)
-{
-    return hash_number(owner ^ (uint64_t)inode << 32);
-}
-
 void pending__set_owner(struct requests *requests, struct request *request, uint64_t owner,
                         uint64_t start, uint64_t end)
 {
@@ -30,8 +25,7 @@ void pending__set_owner(struct requests *requests, struct request *request, uint
     request->range_end = end;
     request->is_of_owner = true;
     index_add(&requests->pending->requests_by_owner,
-              pending__owner_hash(tree_slot(request->inode), owner),
-              view__link_of(requests, request));
+              view__owner_hash(tree_slot(request->inode), owner), view__link_of(requests, request));
 }
 
 struct request *pending__next_of_owner(const struct requests *requests, uint32_t inode,
@@ -39,7 +33,7 @@ struct request *pending__next_of_owner(const struct requests *requests, uint32_t
 {
     const struct index *by_owner = &requests->pending->requests_by_owner;
     uint32_t at = after ? index_next(by_owner, view__link_of(requests, after))
-                        : index_first(by_owner, pending__owner_hash(inode, owner));
+                        : index_first(by_owner, view__owner_hash(inode, owner));
     for (; at; at = index_next(by_owner, at)) {
         struct request *request = view__linked(requests, at);
         if (tree_slot(request->inode) == inode && request->owner == owner)

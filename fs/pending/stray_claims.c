@@ -35,8 +35,7 @@ static struct request *request_for(const struct requests *requests, uint32_t ino
 void pending__end_strays(struct requests *requests, uint32_t file, uint64_t owner)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, file);
-    const struct copied_name copy = tree_name(&requests->tree, inode);
-    struct span name = span_of_name(&copy);
+    struct span name = TREE_NAME(&requests->tree, inode);
     struct claim_view claim = {.token = 0};
     if (!session_has_begun(requests->session) || !view__may_hide(requests, inode->lock, name))
         return;

@@ -54,9 +54,7 @@ void pending__undo_restarted(struct requests *requests, const struct restarted_c
 void pending__end_restarts_of(struct requests *requests, const struct process *process)
 {
     struct recent_table *calls = &requests->restarts.calls;
-    for (uint32_t at = calls->in_order.head; at;) {
-        const struct restarted_call *call = slab_at(&calls->items, at);
-        at = call->recent.in_order.next;
+    EACH_IN_LIST (struct restarted_call, call, &calls->items, calls->in_order, recent.in_order) {
         if (call->state == RESTART_PROPOSED || !view__same_process(&call->process, process))
             continue;
         pending__undo_restarted(requests, call);
@@ -73,23 +71,19 @@ void pending__undo(struct requests *requests, struct request *request)
 
 bool pending__undoes_link_to(const struct requests *requests, uint64_t id)
 {
-    for (uint32_t slot = requests->pending->undos_in_order.head; slot;) {
-        const struct undo *undo = slab_at(&requests->pending->undos, slot);
+    EACH_IN_LIST (struct undo, undo, &requests->pending->undos, requests->pending->undos_in_order,
+                  links)
         if (undo->linked == id)
             return true;
-        slot = undo->links.next;
-    }
     return false;
 }
 
 bool pending__undoes(const struct requests *requests, const struct undo_command *made_by)
 {
-    for (uint32_t slot = requests->pending->undos_in_order.head; slot;) {
-        const struct undo *undo = slab_at(&requests->pending->undos, slot);
+    EACH_IN_LIST (struct undo, undo, &requests->pending->undos, requests->pending->undos_in_order,
+                  links)
         if (undo->incarnation == made_by->incarnation && undo->seq == made_by->seq)
             return true;
-        slot = undo->links.next;
-    }
     return false;
 }
 

@@ -35,18 +35,15 @@ static bool is_skipped(const struct requests *requests, uint64_t seq)
 static bool has_kept(const struct requests *requests, const struct fcntl_record *record)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, record->inode);
-    const struct copied_name copy = tree_name(&requests->tree, inode);
     return lock_table_has_kept(requests->table, requests->step->config.id, record->owner,
-                               inode->lock, span_of_name(&copy), record->token);
+                               inode->lock, TREE_NAME(&requests->tree, inode), record->token);
 }
 
 /* Whether a claim of the handle is gone, although its caller has neither converted it nor given it
  * back. */
 static bool has_lost_claim(const struct requests *requests, const struct handle *handle)
 {
-    const struct fcntl_record *record;
-    for (uint32_t at = handle->fcntl.records.head; at; at = record->in_handle.next) {
-        record = slab_at(&requests->fcntl_records, at);
+    EACH_FCNTL_RECORD (record, requests, handle) {
         const bool is_unlocked = !record->fence && is_skipped(requests, record->unlock_seq);
         if (is_missing(requests, record->token) && !is_unlocked && !has_kept(requests, record))
             return true;

@@ -86,10 +86,9 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
         return add_lock_attributes(requests, keys, &lock);
     add(keys, lock_table_key_of(requests->table, lock.id));
     if (inode->parent) {
-        const struct copied_name copy = tree_name(&requests->tree, inode);
         /* A handle on an ordinary file names its claims, for which no key stands. */
         return lock.release != RELEASE_NEVER &&
-               add_claimed_name(requests, keys, lock.id, span_of_name(&copy));
+               add_claimed_name(requests, keys, lock.id, TREE_NAME(&requests->tree, inode));
     }
     if (request->op == NODE_OP_READDIR)
         return add_entries(keys, &lock);

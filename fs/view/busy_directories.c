@@ -10,13 +10,10 @@
 static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
 {
     const struct recent_table *calls = &requests->restarts.calls;
-    for (uint32_t at = calls->in_order.head; at;) {
-        const struct restarted_call *call = slab_at(&calls->items, at);
+    EACH_IN_LIST (struct restarted_call, call, &calls->items, calls->in_order, recent.in_order)
         if (ino_of_id(call->directory) == ino && call->op == NODE_OP_UNLINK &&
             (call->state == RESTART_PROPOSED || call->state == RESTART_DONE))
             return true;
-        at = call->recent.in_order.next;
-    }
     return false;
 }
 

@@ -13,8 +13,8 @@ struct fence_open_file view__describe_open_file(const struct requests *requests,
                                                 const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
-    const struct copied_name copy = tree_name(&requests->tree, inode);
-    return (struct fence_open_file){handle->number, ino_of(requests, handle, span_of_name(&copy)),
+    return (struct fence_open_file){handle->number,
+                                    ino_of(requests, handle, TREE_NAME(&requests->tree, inode)),
                                     process_id_of(&handle->opener), process_id_of(&handle->locker)};
 }
 
@@ -118,12 +118,9 @@ void view__fence_anew(struct requests *requests, struct handle *handle)
     handle->create.fence = view__fence_claim(requests, handle, handle->create.token);
     if (!handle->flock.unlocks_pending)
         handle->flock.fence = view__fence_claim(requests, handle, handle->flock.token);
-    for (uint32_t slot = handle->fcntl.records.head; slot;) {
-        struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
+    EACH_FCNTL_RECORD (record, requests, handle)
         if (record->unlock_seq <= session_applied_seq(requests->session))
             record->fence = view__fence_claim(requests, handle, record->token);
-        slot = record->in_handle.next;
-    }
 }
 
 bool view__kill_jobs_of(struct requests *requests, struct handle *handle, enum fence_cause cause)

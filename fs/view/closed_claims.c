@@ -21,8 +21,8 @@ void view__note_closed_claim(struct requests *requests, const struct handle *han
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     if (handle->path || !(handle->create.token || handle_is_lost(handle)) || !handle->opener.pid)
         return;
-    const struct copied_name copy = tree_name(&requests->tree, inode);
-    recent_put(&requests->closed_claims, key_of(inode->lock, span_of_name(&copy), &handle->opener));
+    recent_put(&requests->closed_claims,
+               key_of(inode->lock, TREE_NAME(&requests->tree, inode), &handle->opener));
 }
 
 bool view__unlinks_closed_claim(const struct requests *requests, const struct node_request *request,

@@ -127,8 +127,7 @@ bool view__has_lost_lock_of(const struct requests *requests, const struct node_r
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     if (!requests->lost_handles.count || handle->type != HANDLE_FILE)
         return false;
-    const struct copied_name copy = tree_name(&requests->tree, inode);
-    return view__has_lost_lock(requests, request, inode->lock, span_of_name(&copy));
+    return view__has_lost_lock(requests, request, inode->lock, TREE_NAME(&requests->tree, inode));
 }
 
 bool view__shares_loss(const struct requests *requests, const struct handle *handle)

@@ -223,10 +223,9 @@ void tree_drop_unused(struct tree *tree, uint32_t slot)
         return;
     assert(slot != TREE_ROOT);
     assert(!inode->waits_proposed && !inode->opens);
-    const struct copied_name copy = tree_name(tree, inode);
     index_remove(&tree->by_key,
                  inode->is_file ? file_hash(inode->parent, inode->claim)
-                                : key_hash(tree, inode->lock, span_of_name(&copy)),
+                                : key_hash(tree, inode->lock, TREE_NAME(tree, inode)),
                  slot);
     if (inode->ino)
         index_remove(&tree->by_ino, ino_hash(tree, inode->ino), slot);
@@ -240,10 +239,10 @@ void tree_drop_unused(struct tree *tree, uint32_t slot)
         tree_unpin(tree, pinned);
 }
 
-struct copied_name tree_name(const struct tree *tree, const struct kernel_inode *inode)
+struct span tree_copy_name(const struct tree *tree, const struct kernel_inode *inode,
+                           struct copied_name *ret_copy)
 {
-    struct copied_name name;
-    name.len = inode->name_len;
-    chunks_read(&tree->chunks, inode->name, 0, name.bytes, name.len);
-    return name;
+    ret_copy->len = inode->name_len;
+    chunks_read(&tree->chunks, inode->name, 0, ret_copy->bytes, ret_copy->len);
+    return span_of_name(ret_copy);
 }

@@ -142,7 +142,11 @@ struct copied_name {
     char bytes[LIMIT_NAME_BYTES];
 };
 
-struct copied_name tree_name(const struct tree *tree, const struct kernel_inode *inode);
+/* Copies the name of an inode into `ret_copy`, and returns a span that points into that copy. */
+struct span tree_copy_name(const struct tree *tree, const struct kernel_inode *inode,
+                           struct copied_name *ret_copy);
+/* The name of an inode, in a temporary copy that lasts until the end of the enclosing block. */
+#define TREE_NAME(tree, inode) tree_copy_name(tree, inode, &(struct copied_name){.len = 0})
 
 /* The span is valid as long as the copy. */
 static inline struct span span_of_name(const struct copied_name *name)

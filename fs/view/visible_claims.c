@@ -140,8 +140,7 @@ bool view__visible_file(const struct requests *requests, uint64_t lock, struct s
 bool view__find_file(const struct requests *requests, uint32_t name, struct file_view *ret_file)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, name);
-    const struct copied_name copy = tree_name(&requests->tree, inode);
-    if (view__visible_file(requests, inode->lock, span_of_name(&copy), ret_file))
+    if (view__visible_file(requests, inode->lock, TREE_NAME(&requests->tree, inode), ret_file))
         return true;
     ret_file->create_token = 0;
     return false;
@@ -154,11 +153,8 @@ bool view__may_be_releasing(const struct requests *requests, const struct handle
         return true;
     if (handle->create.token || (handle->flock.token && handle->flock.unlock_seq <= applied))
         return false;
-    for (uint32_t slot = handle->fcntl.records.head; slot;) {
-        const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
+    EACH_FCNTL_RECORD (record, requests, handle)
         if (record->unlock_seq <= applied)
             return false;
-        slot = record->in_handle.next;
-    }
     return view__handle_holds(handle);
 }

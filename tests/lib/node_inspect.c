@@ -67,7 +67,14 @@ uint32_t node_inspect_files(const struct node *node)
 
 bool node_inspect_adds_up(const struct node *node)
 {
-    return view__quotas_are_sound(node->requests);
+    const struct requests *requests = node->requests;
+    uint64_t commands = 0;
+    EACH_REQUEST (request, requests, requests->reading, in_list)
+        commands += session_command_cost(requests->session, request->saved_len);
+    return session_room_is_sound(requests->session, commands) &&
+           quota_is_sound(&requests->open_files) && quota_is_sound(&requests->control_files) &&
+           requests->control_files.used == requests->readers.used &&
+           quota_is_sound(&requests->tree.quota);
 }
 
 bool node_inspect_was_paused(const struct node *node)
@@ -163,8 +170,8 @@ uint64_t node_inspect_file_of(const struct node *node, uint64_t handle, char *bu
     const struct tree *tree = &node->requests->tree;
     const struct kernel_inode *inode = tree_at(tree, view__handle(node->requests, handle)->inode);
 
-    const struct copied_name copy = tree_name(tree, inode);
-    *ret_name = (struct span){memcpy(buffer, copy.bytes, copy.len), copy.len};
+    const struct span copy = TREE_NAME(tree, inode);
+    *ret_name = (struct span){memcpy(buffer, copy.data, copy.len), copy.len};
     return inode->lock;
 }
 

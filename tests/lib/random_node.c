@@ -11,6 +11,7 @@
 #include "fs/replica/replica_internal.h"
 #include "fs/requests/requests_internal.h"
 #include "fs/session/session_internal.h"
+#include "node_inspect.h"
 #include "tap.h"
 
 enum { USERS = 4 };
@@ -69,7 +70,7 @@ void random_node_step(struct random_node *run, struct node_event event)
     if (event.type == NODE_EVENT_REQUEST)
         event.request.account = event.request.process.pid % USERS; /* 0 is root */
     fixture_step(run->fixture, &event);
-    if (!view__quotas_are_sound(run->fixture->node->requests))
+    if (!node_inspect_adds_up(run->fixture->node))
         random_node_fail(run, "what users have does not add up to what there is");
     run->stepped();
 }

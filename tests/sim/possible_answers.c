@@ -106,9 +106,8 @@ static void test_lock(struct requests *requests, const struct node_request *requ
 {
     const struct kernel_inode *inode =
         tree_at(&requests->tree, view__handle(requests, request->handle)->inode);
-    const struct copied_name name = tree_name(&requests->tree, inode);
     const struct command test = {.lock = inode->lock,
-                                 .name = span_of_name(&name),
+                                 .name = TREE_NAME(&requests->tree, inode),
                                  .handle = request->handle,
                                  .claim.mode = CLAIM_EXCLUSIVE,
                                  .claim.range_end = UINT64_MAX};

@@ -137,8 +137,8 @@ static void check_inode(uint32_t slot)
     const struct node *node = run.fixture->node;
     const struct kernel_inode *inode = tree_at(&node->requests->tree, slot);
     char buffer[LIMIT_NAME_BYTES + 1] = "";
-    const struct copied_name copy = tree_name(&node->requests->tree, inode);
-    memcpy(buffer, copy.bytes, copy.len);
+    const struct span copy = TREE_NAME(&node->requests->tree, inode);
+    memcpy(buffer, copy.data, copy.len);
     uint32_t unseen = unseen_claims(inode->lock, inode->parent ? buffer : NULL);
     if (unseen &&
         !view__may_hide(node->requests, inode->lock, (struct span){buffer, strlen(buffer)}))
