@@ -7,7 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/saving/snapshot.h"
+#include "fs/state/sessions.h"
 #include "fs/wire/command_codec.h"
 #include "fuzz.h"
 

@@ -6,6 +6,7 @@
 
 #include "fs/base/hash.h"
 #include "fs/state/files/inodes.h"
+#include "fs/state/locks/conflict_queries.h"
 
 enum { RECORDS_MAX = 40, FACTS_MAX = 8 * RECORDS_MAX };
 

@@ -6,6 +6,7 @@
 #include "fs/state/files/inodes.h"
 #include "fs/state/files/lockfile_holders.h"
 #include "fs/state/jobs/jobs.h"
+#include "fs/state/sessions.h"
 #include "fs/wire/command_codec.h"
 #include "fs/wire/format.h"
 #include "fs/wire/peer_codec.h"

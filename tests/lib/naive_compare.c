@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/state/sessions.h"
 #include "naive_internal.h"
 #include "span_of.h"
 

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/state/locks/conflict_queries.h"
+
 enum { MOST = 256, PATH_BYTES = 128 };
 
 struct body {

@@ -8,7 +8,7 @@
 #ifndef TESTS_NAIVE_MODEL_H
 #define TESTS_NAIVE_MODEL_H
 
-#include "fs/state/lock_table.h"
+#include "fs/state/locks/conflict_queries.h"
 
 /* A list of pointers, in order of insertion. */
 struct naive_list {

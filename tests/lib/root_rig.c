@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "fs/state/saving/backup.h"
+#include "fs/state/saving/snapshot.h"
 #include "span_of.h"
 
 struct root_rig root;

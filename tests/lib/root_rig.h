@@ -8,6 +8,7 @@
 #define TESTS_ROOT_RIG_H
 
 #include "fs/state/files/inodes.h"
+#include "fs/state/queries.h"
 #include "table_fixture.h"
 
 enum { ROOT_TTL_MS = 10000, ROOT_NODES = 3 };

@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "footprint_check.h"
+#include "fs/state/saving/snapshot.h"
+#include "fs/state/sessions.h"
 #include "span_of.h"
 
 const struct lock_table_limits table_fixture_limits = {

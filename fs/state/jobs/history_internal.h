@@ -3,6 +3,7 @@
 #define FS_STATE_JOBS_HISTORY_INTERNAL_H
 
 #include "fs/base/memory.h"
+#include "fs/state/members.h"
 #include "history.h"
 
 enum { HISTORY_LANES = 16, HISTORY_TEXT_HEAD_BYTES = 3 };

@@ -3,7 +3,7 @@
 #ifndef FS_STATE_LOCKS_OVERDUE_H
 #define FS_STATE_LOCKS_OVERDUE_H
 
-#include "fs/state/lock_table.h"
+#include "fs/state/queries.h"
 
 /* Whether the holder of a claim could go on, and nothing waits for the end of that claim. */
 bool lock_table_may_be_overdue(const struct lock_table *table, const struct claim_view *claim);

@@ -6,7 +6,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/locks/conflict_queries.h"
+#include "fs/state/saving/snapshot.h"
 #include "fs/wire/command_codec.h"
 #include "tests/lib/tap.h"
 

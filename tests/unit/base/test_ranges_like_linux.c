@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/locks/conflict_queries.h"
 #include "tests/lib/tap.h"
 
 enum { PROCESSES = 4, BYTES = 40 };

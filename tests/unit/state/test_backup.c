@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fs/state/files/inodes.h"
+#include "fs/state/queries.h"
 #include "fs/state/saving/backup.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"

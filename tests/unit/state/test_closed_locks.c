@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "fs/state/queries.h"
 #include "fs/state/saving/backup.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"

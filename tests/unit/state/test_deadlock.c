@@ -4,7 +4,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/locks/conflict_queries.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/tap.h"
 
 #define END UINT64_MAX

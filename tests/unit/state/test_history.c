@@ -3,7 +3,9 @@
 
 #include "fs/state/files/inodes.h"
 #include "fs/state/jobs/history.h"
+#include "fs/state/queries.h"
 #include "fs/state/saving/backup.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"

@@ -5,7 +5,10 @@
 #include <time.h>
 
 #include "fs/base/memory.h"
+#include "fs/state/queries.h"
+#include "fs/state/quotas.h"
 #include "fs/state/saving/backup.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/naive_files.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/span_of.h"

@@ -2,6 +2,9 @@
 #include <string.h>
 
 #include "fs/base/text.h"
+#include "fs/state/queries.h"
+#include "fs/state/quotas.h"
+#include "fs/state/saving/snapshot.h"
 #include "fs/wire/command_codec.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "fs/state/quotas.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "fs/state/files/lockfile_holders.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/state/sessions.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 

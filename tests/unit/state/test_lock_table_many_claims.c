@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/locks/conflict_queries.h"
 #include "tests/lib/tap.h"
 
 enum { FILES = 200, MANY = 10000 };

@@ -11,7 +11,7 @@
 #include <time.h>
 
 #include "fs/base/memory.h"
-#include "fs/state/lock_table.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/footprint_check.h"
 #include "tests/lib/naive_compare.h"
 #include "tests/lib/naive_model.h"

@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/saving/snapshot.h"
+#include "fs/state/sessions.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "fs/state/files/lockfile_holders.h"
+#include "fs/state/quotas.h"
+#include "fs/state/sessions.h"
 #include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/state/sessions.h"
 #include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"

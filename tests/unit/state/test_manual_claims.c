@@ -7,6 +7,7 @@
 
 #include "fs/state/locks/manual_claims.h"
 #include "fs/state/saving/backup.h"
+#include "fs/state/sessions.h"
 #include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"

@@ -5,7 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/members.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/tap.h"
 
 static const struct lock_table_limits limits = {.locks = 8,

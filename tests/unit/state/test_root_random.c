@@ -5,6 +5,8 @@
 
 #include "fs/base/hash.h"
 #include "fs/state/files/lockfile_holders.h"
+#include "fs/state/quotas.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/state/queries.h"
+#include "fs/state/quotas.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 

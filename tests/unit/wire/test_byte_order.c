@@ -13,6 +13,7 @@
 #include "fs/net/peer_frame.h"
 #include "fs/state/footprint.h"
 #include "fs/state/jobs/history.h"
+#include "fs/state/saving/snapshot.h"
 #include "fs/store/cluster_file.h"
 #include "fs/store/wal_internal.h"
 #include "fs/wire/command_codec.h"
