@@ -206,10 +206,8 @@ int main(int argc, char *argv[])
         return command->main(argc - 1, argv + 1);
     const char *obstacle =
         kernel_obstacle(KERNEL_FOR_TOOL | (needs_ioctls(command) ? KERNEL_FOR_IOCTLS : 0));
-    if (obstacle != NULL) {
-        print_message("%s", obstacle);
-        return EXIT_SYSTEM;
-    }
+    if (obstacle != NULL)
+        return print_fatal(EXIT_SYSTEM, "%s", obstacle);
     /* These three have deadlines of their own. */
     if (command->main != run_main && command->main != lock_main && command->main != doctor_main)
         expect_answers();

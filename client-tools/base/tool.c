@@ -47,26 +47,40 @@ int fail_by_errno(struct failure *ret_failure, const char *path, int error)
 
 int print_errno(const char *path, int error)
 {
-    print_message("%s: %s", path, explain(error));
-    return exit_code_of(error);
+    return print_fatal(exit_code_of(error), "%s: %s", path, explain(error));
 }
 
 int failure_print(const struct failure *failure)
 {
-    print_message("%s", failure->text);
-    return failure->code;
+    return print_fatal(failure->code, "%s", failure->text);
+}
+
+__attribute__((format(printf, 1, 0))) static void print_line(const char *format, va_list args)
+{
+    char text[MESSAGE_BYTES];
+
+    vsnprintf(text, sizeof text, format, args);
+    /* The line is printed in one call, because the command of `run` writes to stderr too. */
+    fprintf(stderr, "lockfs: %s\n", text);
 }
 
 void print_message(const char *format, ...)
 {
-    char text[MESSAGE_BYTES];
     va_list args;
 
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    print_line(format, args);
     va_end(args);
-    /* The line is printed in one call, because the command of `run` writes to stderr too. */
-    fprintf(stderr, "lockfs: %s\n", text);
+}
+
+int print_fatal(int code, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    print_line(format, args);
+    va_end(args);
+    return code;
 }
 
 int64_t now_ms(void)
@@ -212,13 +226,11 @@ int usage_error(const char *command)
 
 int refuse_usage(const char *command, const char *format, ...)
 {
-    char text[MESSAGE_BYTES];
     va_list args;
 
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    print_line(format, args);
     va_end(args);
-    print_message("%s", text);
     return usage_error(command);
 }
 
@@ -226,8 +238,7 @@ int finish_output(void)
 {
     if (fflush(stdout) == 0 && !ferror(stdout))
         return 0;
-    print_message("cannot write the output: %s", strerror(errno));
-    return EXIT_SYSTEM;
+    return print_fatal(EXIT_SYSTEM, "cannot write the output: %s", strerror(errno));
 }
 
 bool parse_number(const char *text, uint64_t *ret_number)

@@ -30,6 +30,8 @@ int print_errno(const char *path, int error);
 /* Prints the message on stderr after "lockfs: ", and returns the exit code. */
 int failure_print(const struct failure *failure);
 __attribute__((format(printf, 1, 2))) void print_message(const char *format, ...);
+/* Prints the message that ends a subcommand, like print_message(), and returns the exit `code`. */
+__attribute__((format(printf, 2, 3))) int print_fatal(int code, const char *format, ...);
 
 /* The errno for a control file that lies outside the mounted part of its lockfs. */
 #define PART_ONLY_ERROR EREMOTE

@@ -152,18 +152,17 @@ static int save(const char *mount, const char *file)
     struct stat status;
 
     /* Renaming a file to /dev/stdout or /dev/null would break the machine. */
-    if (strcmp(file, "-") != 0 && lstat(file, &status) == 0 && !S_ISREG(status.st_mode)) {
-        print_message("%s: not a regular file, so it is not replaced; use '-' for standard output",
-                      file);
-        return EXIT_SYSTEM;
-    }
+    if (strcmp(file, "-") != 0 && lstat(file, &status) == 0 && !S_ISREG(status.st_mode))
+        return print_fatal(
+            EXIT_SYSTEM,
+            "%s: not a regular file, so it is not replaced; use '-' for standard output", file);
     const int behind = catch_up(mount);
     const ssize_t length = behind < 0 ? behind : read_backup(path.text, &text);
     have_answers();
-    if (length == -ESTALE) {
-        print_message("the backup was interrupted: lockfsd restarted or dropped it; try again");
-        return EXIT_UNAVAILABLE;
-    }
+    if (length == -ESTALE)
+        return print_fatal(
+            EXIT_UNAVAILABLE,
+            "the backup was interrupted: lockfsd restarted or dropped it; try again");
     if (length < 0)
         return print_errno(path.text, (int)-length);
     int error = 0;
@@ -181,6 +180,5 @@ static int save(const char *mount, const char *file)
         note_saved(mount);
         return 0;
     }
-    print_message("%s: cannot write the backup: %s", file, strerror(-error));
-    return EXIT_SYSTEM;
+    return print_fatal(EXIT_SYSTEM, "%s: cannot write the backup: %s", file, strerror(-error));
 }

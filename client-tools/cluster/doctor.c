@@ -118,10 +118,9 @@ int doctor_main(int argc, char *argv[])
         return refuse_usage(argv[0], "too many arguments: give at most one path");
     if (path == NULL && lock_path_find_mount(mount, sizeof mount, &failure) == EXIT_USAGE)
         return failure_print(&failure);
-    if (!examine(path, &verdicts)) {
-        print_message("cannot run the checks: this machine is short of memory or processes");
-        return EXIT_SYSTEM;
-    }
+    if (!examine(path, &verdicts))
+        return print_fatal(EXIT_SYSTEM,
+                           "cannot run the checks: this machine is short of memory or processes");
     if (as_json)
         print_json(&verdicts);
     else

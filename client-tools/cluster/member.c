@@ -293,8 +293,8 @@ static int parse(int argc, char *argv[], struct options *options)
 
 static int print_error(const struct options *options, int error)
 {
-    print_message("%s/.lockfs/members: %s", options->mount, explain(-error));
-    return exit_code_of(-error);
+    return print_fatal(exit_code_of(-error), "%s/.lockfs/members: %s", options->mount,
+                       explain(-error));
 }
 
 static const struct member *find_member(const struct member_list *members, const char *name)
@@ -509,24 +509,22 @@ static int change(const struct options *options)
                : error == 0 || error == EBUSY ? EXIT_UNAVAILABLE
                                               : exit_code_of(error);
     }
-    if (error == ENOSPC && options->action->finish == print_invitation) {
-        print_message("cannot create a join token: the disk is full, or %d are already valid. "
-                      "Revoke some with 'lockfs member revoke'; with --uses, one serves many nodes",
-                      LIMIT_INVITATIONS);
-        return EXIT_UNAVAILABLE;
-    }
+    if (error == ENOSPC && options->action->finish == print_invitation)
+        return print_fatal(
+            EXIT_UNAVAILABLE,
+            "cannot create a join token: the disk is full, or %d are already valid. "
+            "Revoke some with 'lockfs member revoke'; with --uses, one serves many nodes",
+            LIMIT_INVITATIONS);
     if (error == ENOENT && answer[0] && options->action->finish == print_revoked) {
-        print_message("there is no join token %s; 'lockfs member invitations' lists them",
-                      options->name);
-        return exit_code_of(error);
+        return print_fatal(exit_code_of(error),
+                           "there is no join token %s; 'lockfs member invitations' lists them",
+                           options->name);
     }
-    if (error == EACCES || error == EPERM) {
-        print_message("only root may change the members");
-        return EXIT_NO_PERMISSION;
-    }
+    if (error == EACCES || error == EPERM)
+        return print_fatal(EXIT_NO_PERMISSION, "only root may change the members");
     if (error != 0) {
-        print_message("%s/.lockfs/members: %s", options->mount, explain_change(error));
-        return exit_code_of(error);
+        return print_fatal(exit_code_of(error), "%s/.lockfs/members: %s", options->mount,
+                           explain_change(error));
     }
     return options->action->finish != NULL
                ? options->action->finish(options, answer + strlen("ok "))
@@ -806,12 +804,12 @@ static int await_removal(const struct options *options, const char *answer)
     free(members.text);
     if (error != 0 && !has_ended)
         return print_error(options, error);
-    if (error == 0 && progress.leaving != NULL) {
-        print_message("%s is still a member: it leaves as soon as a quorum of the remaining voters "
-                      "is connected",
-                      progress.leaving);
-        return EXIT_UNAVAILABLE;
-    }
+    if (error == 0 && progress.leaving != NULL)
+        return print_fatal(
+            EXIT_UNAVAILABLE,
+            "%s is still a member: it leaves as soon as a quorum of the remaining voters "
+            "is connected",
+            progress.leaving);
     if (options->removes_key)
         puts("The disk of a removed voter or spare still has the cluster key. If you do not trust "
              "it: lockfs member rekey");

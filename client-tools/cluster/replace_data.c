@@ -26,9 +26,8 @@ int replace_data_ask(struct local_daemon *daemon, const char *invitation, bool i
     const int status = local_daemon_prepare(daemon, "plan", invitation, 0);
     if (status == EXIT_CLUSTER_KEPT || (status == 0 && (is_confirmed || user_agrees())))
         return status;
-    print_message("nothing has changed%s",
-                  status == 0 ? "; to go ahead, answer 'y' or pass --yes" : "");
-    return EXIT_UNAVAILABLE;
+    return print_fatal(EXIT_UNAVAILABLE, "nothing has changed%s",
+                       status == 0 ? "; to go ahead, answer 'y' or pass --yes" : "");
 }
 
 bool replace_data_begin(struct local_daemon *daemon)

@@ -138,11 +138,11 @@ static int replace_cluster(const char *source, const struct options *options)
     if (local_daemon_find(options->mount, &daemon, &failure) != 0)
         return failure_print(&failure);
     have_answers();
-    if (!daemon.mount[0]) {
-        print_message("a node without a mount cannot add other nodes. Remove 'no-mount' from its "
-                      "options, stop lockfsd, and repeat this command");
-        return EXIT_UNAVAILABLE;
-    }
+    if (!daemon.mount[0])
+        return print_fatal(
+            EXIT_UNAVAILABLE,
+            "a node without a mount cannot add other nodes. Remove 'no-mount' from its "
+            "options, stop lockfsd, and repeat this command");
     *option++ = source;
     if (options->others_stopped)
         *option++ = "--others-stopped";
@@ -155,10 +155,8 @@ static int replace_cluster(const char *source, const struct options *options)
         /* The other nodes may have come back while the user was thinking. */
         if (answer != 0 || !is_old_cluster_gone(&daemon, options) || !replace_data_begin(&daemon))
             return EXIT_UNAVAILABLE;
-        if (local_daemon_prepare(&daemon, "replace", "", 0) != 0) {
-            print_message("this command has not finished; run it again");
-            return EXIT_UNAVAILABLE;
-        }
+        if (local_daemon_prepare(&daemon, "replace", "", 0) != 0)
+            return print_fatal(EXIT_UNAVAILABLE, "this command has not finished; run it again");
     }
     if ((daemon.state == DAEMON_ABSENT && !local_daemon_start(&daemon)) ||
         !local_daemon_reaches_leader(&daemon, DAEMON_LEADER_MS))
@@ -179,10 +177,9 @@ int restore_main(int argc, char *argv[])
     const char *path = argv[optind];
     if (stat(path, &file) == 0 && !S_ISREG(file.st_mode))
         return refuse_usage(argv[0], "%s: the backup must be a regular file", path);
-    if (!realpath(path, source + strlen(source))) {
-        print_message("cannot read the backup %s: %s", path, strerror(errno));
-        return EXIT_UNAVAILABLE;
-    }
+    if (!realpath(path, source + strlen(source)))
+        return print_fatal(EXIT_UNAVAILABLE, "cannot read the backup %s: %s", path,
+                           strerror(errno));
     return replace_cluster(source, &options);
 }
 

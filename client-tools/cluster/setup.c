@@ -101,11 +101,10 @@ static int finish_without_mount(const struct local_daemon *daemon, const char *o
 {
     if (daemon->is_service || !takes_data(daemon, DAEMON_NOTICE_MS))
         local_daemon_start(daemon);
-    if (!takes_data(daemon, DAEMON_MEMBER_MS)) {
-        print_message(
+    if (!takes_data(daemon, DAEMON_MEMBER_MS))
+        return print_fatal(
+            EXIT_UNAVAILABLE,
             "this machine has the data of a member, but lockfsd is not running; see its log");
-        return EXIT_UNAVAILABLE;
-    }
     printf("This machine %s, and mounts nothing.\n"
            "'lockfs member' on another node shows whether it votes.\n",
            outcome);
@@ -149,10 +148,9 @@ int init_main(int argc, char *argv[])
     if (local_daemon_find(options.mount, &daemon, &failure) != 0)
         return failure_print(&failure);
     have_answers();
-    if (daemon.state == DAEMON_SERVES) {
-        print_message("this machine already belongs to a cluster; 'lockfs member' shows it");
-        return EXIT_UNAVAILABLE;
-    }
+    if (daemon.state == DAEMON_SERVES)
+        return print_fatal(EXIT_UNAVAILABLE,
+                           "this machine already belongs to a cluster; 'lockfs member' shows it");
     const int status = local_daemon_prepare(&daemon, "init", "", 0);
     if (status != 0 && status != EXIT_CLUSTER_KEPT)
         return EXIT_UNAVAILABLE;
@@ -232,9 +230,9 @@ static int take_invitation(char *argument, const char *file, char ret_text[PATH_
     strcpy(ret_text, configured.invitation);
     if (ret_text[0])
         return 0;
-    print_message(
+    return print_fatal(
+        EXIT_USAGE,
         "a join token is needed; get one with 'lockfs member add' on a node of the cluster");
-    return EXIT_USAGE;
 }
 
 static bool is_member(const struct local_daemon *daemon, const char *invitation)
@@ -255,8 +253,8 @@ static int stay(struct local_daemon *daemon, const char *invitation)
     if (!is_member(daemon, invitation))
         return -1;
     local_daemon_report_absence(daemon, "this machine has the data of a member");
-    print_message("if those data are damaged or out of date, " REJOIN_ADVICE);
-    return EXIT_UNAVAILABLE;
+    return print_fatal(EXIT_UNAVAILABLE,
+                       "if those data are damaged or out of date, " REJOIN_ADVICE);
 }
 
 /* From now on the data directory belongs to no cluster. */
@@ -303,9 +301,10 @@ static int join(const struct local_daemon *daemon, const char *invitation, int64
     if (!local_daemon_reaches_leader(daemon, DAEMON_LEADER_MS)) {
         if (node_status_read(daemon->mount, &status) != 0)
             return local_daemon_report_absence(daemon, "this machine was admitted");
-        print_message("this machine was admitted, but has not heard from a leader yet. Check that "
-                      "the other nodes can connect to it, and see the log of lockfsd");
-        return EXIT_UNAVAILABLE;
+        return print_fatal(
+            EXIT_UNAVAILABLE,
+            "this machine was admitted, but has not heard from a leader yet. Check that "
+            "the other nodes can connect to it, and see the log of lockfsd");
     }
     printf("This machine has joined, and grants locks in %s. 'lockfs member' shows the cluster.\n",
            daemon->mount);

@@ -142,11 +142,9 @@ const char *record_spared_text(const char *cause)
 
 int record_file_fail(const char *mount, const char *name, int error)
 {
-    if (error == -ENOENT || error == -ENOTDIR) {
-        print_message("%s: there is no .lockfs/%s; check that lockfsd is running there", mount,
-                      name);
-        return EXIT_UNAVAILABLE;
-    }
-    print_message("%s/.lockfs/%s: %s", mount, name, explain(-error));
-    return exit_code_of(-error);
+    if (error == -ENOENT || error == -ENOTDIR)
+        return print_fatal(EXIT_UNAVAILABLE,
+                           "%s: there is no .lockfs/%s; check that lockfsd is running there", mount,
+                           name);
+    return print_fatal(exit_code_of(-error), "%s/.lockfs/%s: %s", mount, name, explain(-error));
 }

@@ -76,10 +76,8 @@ int who_print(const char *words, const struct lock_path *lock_path, enum who_det
     char text[ROWS_WORDS_BYTES];
     const char *problem = find_problem(lock_path);
 
-    if (problem != NULL) {
-        print_message("%s: %s", words, problem);
-        return EXIT_UNAVAILABLE;
-    }
+    if (problem != NULL)
+        return print_fatal(EXIT_UNAVAILABLE, "%s: %s", words, problem);
     if (detail != WHO_ALL) {
         while (!who_print_lasting(words, lock_path) && detail == WHO_LASTING_LATER)
             sleep(REPORT_AGAIN_MS / 1000);
@@ -88,8 +86,7 @@ int who_print(const char *words, const struct lock_path *lock_path, enum who_det
     int error = find_holders(lock_path, text, sizeof text);
     if (error != 0)
         return print_errno(words, -error);
-    print_message("%s: %s", words, text);
-    return EXIT_NOT_ACQUIRED;
+    return print_fatal(EXIT_NOT_ACQUIRED, "%s: %s", words, text);
 }
 
 pid_t who_print_in_child(const char *words, const struct lock_path *lock_path,

@@ -61,11 +61,10 @@ int set_main(int argc, char *argv[])
     }
     if (lock_path_find(lock, &lock_path, &failure) != 0)
         return failure_print(&failure);
-    if (lock_path.file[0] != '\0') {
-        print_message("%s: only a lock directory has settings; create one with 'lockfs create'",
-                      lock);
-        return EXIT_NO_LOCK;
-    }
+    if (lock_path.file[0] != '\0')
+        return print_fatal(
+            EXIT_NO_LOCK, "%s: only a lock directory has settings; create one with 'lockfs create'",
+            lock);
     for (int i = optind; i < argc; i++) {
         if (setting_write(&lock_path, argv[i], argv[i] + strlen(argv[i]) + 1, false, &failure) != 0)
             return failure_print(&failure);

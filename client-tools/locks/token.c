@@ -30,26 +30,23 @@ int token_main(int argc, char *argv[])
         return refuse_usage(argv[0], "'%s' is not a file descriptor number", argv[optind]);
     if (ioctl((int)fd, LOCKFS_IOC_TOKEN, &token) != 0) {
         int error = errno;
-        if (error == EBADF) {
-            print_message("descriptor %s is not open", argv[optind]);
-            return EXIT_USAGE;
-        }
+        if (error == EBADF)
+            return print_fatal(EXIT_USAGE, "descriptor %s is not open", argv[optind]);
         if (error == ENODATA && file_has_role(NULL, (int)fd, "lockfile")) {
-            print_message("descriptor %s refers to a lockfile, which has no token; use flock or a "
-                          "lock directory",
-                          argv[optind]);
-            return EXIT_NO_LOCK;
+            return print_fatal(
+                EXIT_NO_LOCK,
+                "descriptor %s refers to a lockfile, which has no token; use flock or a "
+                "lock directory",
+                argv[optind]);
         }
         if (error == EINVAL || error == ENOSYS)
             error = ENOTTY; /* the error of other filesystems and devices */
-        if (error == ENOTCONN || error == ECONNABORTED) {
-            print_message(
+        if (error == ENOTCONN || error == ECONNABORTED)
+            return print_fatal(
+                EXIT_LOST,
                 "descriptor %s: the lock was lost, because lockfsd has stopped or was restarted",
                 argv[optind]);
-            return EXIT_LOST;
-        }
-        print_message("descriptor %s: %s", argv[optind], explain(error));
-        return exit_code_of(error);
+        return print_fatal(exit_code_of(error), "descriptor %s: %s", argv[optind], explain(error));
     }
     printf("%llu\n", (unsigned long long)token);
     return finish_output();

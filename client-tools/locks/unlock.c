@@ -77,8 +77,7 @@ static int give_back_row(struct lock_path lock_path, const struct row *row,
 
 static int print_error(const char *path, int error)
 {
-    print_message("%s: %s", path, manual_explain(error));
-    return exit_code_of(error);
+    return print_fatal(exit_code_of(error), "%s: %s", path, manual_explain(error));
 }
 
 /* Prints who holds the lock instead of the caller, and what would end that claim. */
@@ -92,18 +91,15 @@ static int warn_of_others(const char *path, const struct lockfs_manual *claim,
 
     if (holders->count == 0) {
         /* After a mistyped name the lock that was meant is still held. */
-        print_message("%s: nothing to unlock: it is free%s", path,
-                      stat_by_lookup(AT_FDCWD, path, &(struct stat){.st_ino = 0}) == 0
-                          ? ""
-                          : ", and there is no such file ('lockfs ls' lists the locks)");
-        return EXIT_NOT_HELD;
+        return print_fatal(EXIT_NOT_HELD, "%s: nothing to unlock: it is free%s", path,
+                           stat_by_lookup(AT_FDCWD, path, &(struct stat){.st_ino = 0}) == 0
+                               ? ""
+                               : ", and there is no such file ('lockfs ls' lists the locks)");
     }
     rows_describe(holders, &none, &presence, text, sizeof text);
-    if (claim->token != 0) {
-        print_message("%s: nothing to unlock with the token %llu: it is %s", path,
-                      (unsigned long long)claim->token, text);
-        return EXIT_NOT_ACQUIRED;
-    }
+    if (claim->token != 0)
+        return print_fatal(EXIT_NOT_ACQUIRED, "%s: nothing to unlock with the token %llu: it is %s",
+                           path, (unsigned long long)claim->token, text);
     print_message("%s: nothing to unlock for the holder '%s' of the user %s: it is %s", path,
                   claim->holder, user_name(geteuid()), text);
     if (row != NULL && (geteuid() == 0 || row_is_of_user(row, geteuid())))
@@ -157,8 +153,7 @@ static int unlock(const char *path, const struct lock_path *lock_path,
     if (row == NULL) {
         code = warn_of_others(path, claim, &holders);
     } else if ((error = give_back_row(*lock_path, row, *claim)) == ENODATA) {
-        print_message("%s: nothing to unlock: the claim has just ended", path);
-        code = EXIT_NOT_HELD;
+        code = print_fatal(EXIT_NOT_HELD, "%s: nothing to unlock: the claim has just ended", path);
     } else if (error != 0) {
         code = print_error(path, error);
     }

@@ -53,9 +53,9 @@ const struct syntax jobs_syntax = {
 
 static int no_such_job(const struct mount_path *where)
 {
-    print_message("%s%s: no such job is recorded; 'lockfs jobs' lists those that you may see",
-                  where->mount, where->path);
-    return EXIT_NO_LOCK;
+    return print_fatal(EXIT_NO_LOCK,
+                       "%s%s: no such job is recorded; 'lockfs jobs' lists those that you may see",
+                       where->mount, where->path);
 }
 
 static int forget(const struct mount_path *where)
@@ -79,8 +79,7 @@ static int forget(const struct mount_path *where)
         why = "cannot forget a job while it is running; wait, or end the run with 'lockfs break'";
     else if (error == EACCES || (error == EPERM && geteuid() != 0))
         why = "permission denied: only the owner of the job or root may forget it";
-    print_message("%s%s: %s", where->mount, where->path, why);
-    return exit_code_of(error);
+    return print_fatal(exit_code_of(error), "%s%s: %s", where->mount, where->path, why);
 }
 
 static void show_all(const struct jobs *jobs, int64_t now, bool as_json)

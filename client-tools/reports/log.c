@@ -197,10 +197,9 @@ static int print_nothing(const struct mount_path *where, const struct log_reader
     struct stat status;
 
     snprintf(path, sizeof path, "%s%s", where->mount, where->path[1] != '\0' ? where->path : "");
-    if (reader->matches == 0 && lstat(path, &status) != 0 && errno == ENOENT) {
-        print_message("%s: no such lock, and no events for it in the history", path);
-        return EXIT_NO_LOCK;
-    }
+    if (reader->matches == 0 && lstat(path, &status) != 0 && errno == ENOENT)
+        return print_fatal(EXIT_NO_LOCK, "%s: no such lock, and no events for it in the history",
+                           path);
     print_message("%s: the history has no events%s%s", path,
                   reader->matches > 0 ? " in that time" : "",
                   geteuid() == 0 ? "" : " that you may see");

@@ -57,10 +57,8 @@ int ls_main(int argc, char *argv[])
     const char *path = optind < argc ? argv[optind] : mount;
     /* A file need not exist, but a mistyped mount point must be reported. */
     const bool is_found = lock_path_find(path, &lock_path, &failure) == 0;
-    if (!is_found && access(path, F_OK) != 0 && errno == ENOENT) {
-        print_message("%s: no such file or directory", path);
-        return failure.code;
-    }
+    if (!is_found && access(path, F_OK) != 0 && errno == ENOENT)
+        return print_fatal(failure.code, "%s: no such file or directory", path);
     if (!is_found || lock_path_refuse_reserved(path, &lock_path, &failure) != 0)
         return failure_print(&failure);
     if (listing.as_json)
@@ -78,12 +76,6 @@ static size_t print_files(struct listing *listing, const struct lock_path *lock_
                           const struct rows *holders, const struct rows *waiters);
 
 static void list_below(struct listing *listing, const char *directory);
-
-static void warn_of_error(struct listing *listing, const char *path, int error)
-{
-    print_message("%s: %s", path, explain(error));
-    listing->code = exit_code_of(error);
-}
 
 static bool may_read(const char *directory)
 {
@@ -125,7 +117,7 @@ static void list_by_control_files(struct listing *listing, const struct lock_pat
         error = rows_read_both(&lock, &holders, &waiters);
     have_answers();
     if (error != 0)
-        warn_of_error(listing, path, -error);
+        listing->code = print_errno(path, -error);
     else
         print_lock_path(listing, path, lock_path, &holders, &waiters, &presence);
     rows_free(&holders);
@@ -196,7 +188,7 @@ static void list_tree(struct listing *listing, const struct lock_path *top, stru
                             &lock->waiters, &presence);
         } else if (strcmp(lock->closed, refused) == 0 || !may_read(lock_path.directory)) {
             refused = lock->closed;
-            warn_of_error(listing, lock_path.directory, EACCES);
+            listing->code = print_errno(lock_path.directory, EACCES);
         } else {
             list_directory(listing, lock_path.directory);
         }
@@ -236,7 +228,7 @@ static void list_below(struct listing *listing, const char *directory)
     int count = scandir(directory, &entries, is_directory, compare_entries);
 
     if (count < 0 && errno != ENOENT)
-        warn_of_error(listing, directory, errno);
+        listing->code = print_errno(directory, errno);
     for (int i = 0; i < count; i++) {
         char path[PATH_MAX];
         int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);

@@ -63,12 +63,11 @@ int status_main(int argc, char *argv[])
     const char *given = optind < argc ? argv[optind] : mount;
     char *text = NULL;
     const int error = control_file_read(given, "status", &text);
-    if (error == -ENOLCK) {
-        print_message("%s: too many control files are open: this user's quota or a limit of "
-                      "lockfsd is reached; close some, and try again",
-                      given);
-        return EXIT_UNAVAILABLE;
-    }
+    if (error == -ENOLCK)
+        return print_fatal(EXIT_UNAVAILABLE,
+                           "%s: too many control files are open: this user's quota or a limit of "
+                           "lockfsd is reached; close some, and try again",
+                           given);
     if (error == 0) {
         struct node_status status;
         struct summary summary;
@@ -79,8 +78,7 @@ int status_main(int argc, char *argv[])
         free(text);
         if (status.state != NODE_NO_CLUSTER)
             return code;
-        print_message(NO_CLUSTER_REASON);
-        return EXIT_UNAVAILABLE;
+        return print_fatal(EXIT_UNAVAILABLE, NO_CLUSTER_REASON);
     }
     return show_lock(given, options.as_json, &failure) == 0 ? finish_output()
                                                             : failure_print(&failure);

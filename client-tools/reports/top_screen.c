@@ -282,17 +282,15 @@ static int run_screen(struct reader *reader, struct top *top)
     int64_t shown_ms = reader->read_ms;
     int error = start_reader(reader);
 
-    if (error != 0) {
-        print_message("cannot start a process: %s", strerror(error));
-        return EXIT_SYSTEM;
-    }
+    if (error != 0)
+        return print_fatal(EXIT_SYSTEM, "cannot start a process: %s", strerror(error));
     /* Curses shows UTF-8 only in such a locale, and the user's may not be installed. */
     if (setlocale(LC_CTYPE, "") == NULL)
         setlocale(LC_CTYPE, "C.UTF-8");
-    if (!open_terminal()) {
-        print_message("cannot use this terminal; use 'lockfs top | cat' to print the locks once");
-        return EXIT_SYSTEM;
-    }
+    if (!open_terminal())
+        return print_fatal(
+            EXIT_SYSTEM,
+            "cannot use this terminal; use 'lockfs top | cat' to print the locks once");
     cbreak();
     noecho();
     keypad(stdscr, TRUE);
@@ -333,10 +331,8 @@ static int print_once(struct top *top)
     size_t max = top->locks_count + 8;
     struct top_line *lines = calloc(max, sizeof *lines);
 
-    if (lines == NULL) {
-        print_message("%s", strerror(ENOMEM));
-        return EXIT_SYSTEM;
-    }
+    if (lines == NULL)
+        return print_fatal(EXIT_SYSTEM, "%s", strerror(ENOMEM));
     size_t count = top_draw(top, &view, NULL, TOP_WIDTH_MAX, 0, lines, max);
     for (size_t i = 0; i < count; i++)
         puts(lines[i].text);
@@ -369,10 +365,8 @@ int top_main(int argc, char *argv[])
     have_answers();
     reader.mount = mount;
     reader.read_ms = now_ms();
-    if (!top_read(&top, &texts, NULL, 0)) {
-        print_message("%s", strerror(ENOMEM));
-        return EXIT_SYSTEM;
-    }
+    if (!top_read(&top, &texts, NULL, 0))
+        return print_fatal(EXIT_SYSTEM, "%s", strerror(ENOMEM));
     free_texts(&texts);
     if (!isatty(STDOUT_FILENO)) {
         code = print_once(&top);

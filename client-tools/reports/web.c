@@ -42,18 +42,16 @@ static int execute_server(const struct options *options)
     char tool[PATH_MAX];
     char server[2 * PATH_MAX];
 
-    if (realpath("/proc/self/exe", tool) == NULL) {
-        print_message("/proc/self/exe: %s", strerror(errno));
-        return EXIT_SYSTEM;
-    }
+    if (realpath("/proc/self/exe", tool) == NULL)
+        return print_fatal(EXIT_SYSTEM, "/proc/self/exe: %s", strerror(errno));
     errno = ENOENT;
     for (size_t i = 0; i < sizeof places / sizeof *places && errno == ENOENT; i++) {
         snprintf(server, sizeof server, "%.*s/%s", (int)(strrchr(tool, '/') - tool), tool,
                  places[i]);
         execl(server, "lockfs-web", tool, options->mount, options->listen, (char *)NULL);
     }
-    print_message("cannot start the web server %s: %s", server, strerror(errno));
-    return EXIT_UNAVAILABLE;
+    return print_fatal(EXIT_UNAVAILABLE, "cannot start the web server %s: %s", server,
+                       strerror(errno));
 }
 
 int web_main(int argc, char *argv[])
@@ -70,9 +68,7 @@ int web_main(int argc, char *argv[])
                             argv[optind]);
     if (mount_path_choose(options.mount, &failure) != 0)
         return failure_print(&failure);
-    if (!mount_path_follow(options.mount, &location)) {
-        print_message("%s: no lockfs is mounted there", options.mount);
-        return EXIT_UNAVAILABLE;
-    }
+    if (!mount_path_follow(options.mount, &location))
+        return print_fatal(EXIT_UNAVAILABLE, "%s: no lockfs is mounted there", options.mount);
     return execute_server(&options);
 }

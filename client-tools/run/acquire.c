@@ -41,10 +41,10 @@ static const char busy[] =
 
 static int warn_of_doubt(const struct acquisition *acquisition)
 {
-    print_message("%s: the lock may have been taken anyway; check with 'lockfs status', and "
-                  "release it with 'lockfs unlock'",
-                  acquisition->options.lock);
-    return EXIT_UNAVAILABLE;
+    return print_fatal(EXIT_UNAVAILABLE,
+                       "%s: the lock may have been taken anyway; check with 'lockfs status', and "
+                       "release it with 'lockfs unlock'",
+                       acquisition->options.lock);
 }
 
 /* Removes the directory that was made for --slots, unless somebody has used or changed it since. A

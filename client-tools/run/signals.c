@@ -38,10 +38,8 @@ void signals_catch(struct signals *ret_signals)
     ret_signals->fd = signalfd(-1, &caught, SFD_CLOEXEC | SFD_NONBLOCK);
     sigaddset(&caught, SIGPIPE); /* a message that nobody reads must not end the run */
     sigprocmask(SIG_BLOCK, &caught, &ret_signals->mask_before);
-    if (ret_signals->fd < 0) {
-        print_message("signalfd: %s", strerror(errno));
-        exit(EXIT_SYSTEM);
-    }
+    if (ret_signals->fd < 0)
+        exit(print_fatal(EXIT_SYSTEM, "signalfd: %s", strerror(errno)));
 }
 
 bool signal_ends(int number)

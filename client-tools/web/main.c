@@ -26,10 +26,8 @@ static int announce(int listener, const char *secret)
 
     if (getsockname(listener, (struct sockaddr *)&bound, &len) != 0 ||
         getnameinfo((struct sockaddr *)&bound, len, address.host, sizeof address.host, port,
-                    sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
-        print_message("cannot determine the listening address");
-        return EXIT_SYSTEM;
-    }
+                    sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) != 0)
+        return print_fatal(EXIT_SYSTEM, "cannot determine the listening address");
     address.port = (uint16_t)strtoul(port, NULL, 10);
     const bool is_loopback = peer_address_is_loopback(&address);
     if (peer_address_is_any(&address))
@@ -65,10 +63,8 @@ static int serve(struct http *http, struct sources *sources, int children)
         const unsigned http_ms = (unsigned)http_prepare_poll(http, &polls[1]);
         const unsigned sources_ms = (unsigned)sources_prepare_poll(sources, &polls[2]);
         if (poll(polls, sizeof polls / sizeof *polls, (int)MIN(http_ms, sources_ms)) < 0 &&
-            errno != EINTR) {
-            print_message("cannot wait for requests: %s", strerror(errno));
-            return EXIT_SYSTEM;
-        }
+            errno != EINTR)
+            return print_fatal(EXIT_SYSTEM, "cannot wait for requests: %s", strerror(errno));
         while (read(children, &ended, sizeof ended) > 0)
             continue;
         sources_advance(sources);
@@ -94,10 +90,8 @@ int main(int argc, char *argv[])
     sources_init(&sources, argv[1], argv[2]);
     const int children = watch_children();
     /* A working directory in the mount would keep that busy. */
-    if (children < 0 || chdir("/") != 0 || !http_start(&http, listener, &sources)) {
-        print_message("cannot start the web server: %s", strerror(errno));
-        return EXIT_SYSTEM;
-    }
+    if (children < 0 || chdir("/") != 0 || !http_start(&http, listener, &sources))
+        return print_fatal(EXIT_SYSTEM, "cannot start the web server: %s", strerror(errno));
     const int code = announce(listener, http.secret);
     return code != 0 ? code : serve(&http, &sources, children);
 }
