@@ -413,9 +413,7 @@ static void probe_mount(struct facts *facts, size_t row)
 static void read_control_file(const struct facts *facts, const char *name, char *buffer,
                               size_t size)
 {
-    const struct control_path path = control_file_path(facts->mount.point, name);
-
-    append_file(path.text, buffer, size);
+    append_file(control_file_path(facts->mount.point, name).text, buffer, size);
 }
 
 static void read_control_files(struct facts *facts, size_t row)
@@ -469,8 +467,7 @@ static bool leads_into(const char *link, const char *point)
     snprintf(path, sizeof path, "%.*s%s", target[0] == '/' ? 0 : (int)(base_name(link) - link),
              link, target);
     path[base_name(path) - path] = '\0';
-    return realpath(path, target) != NULL && strncmp(target, point, strlen(point)) == 0 &&
-           (target[strlen(point)] == '\0' || target[strlen(point)] == '/');
+    return realpath(path, target) != NULL && path_is_within(target, point);
 }
 
 /* nftw(3) passes no argument of its caller on. */

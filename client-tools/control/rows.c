@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -333,17 +334,24 @@ void rows_free(struct rows *rows)
     *rows = (struct rows){.text = NULL};
 }
 
+/* Appends formatted words to `text`, as far as they fit. */
+__attribute__((format(printf, 2, 3))) static void add(struct text *text, const char *format, ...)
+{
+    char words[ROWS_WORDS_BYTES];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(words, sizeof words, format, args);
+    va_end(args);
+    text_string(text, words);
+}
+
 void row_describe(const struct row *row, struct text *text)
 {
-    text_string(text, row_is_manual(row) ? row->holder : row->command);
-    text_string(text, " (user ");
-    text_string(text, row_user(row));
-    if (!row_is_manual(row)) {
-        text_string(text, ", PID ");
-        text_string(text, row->columns[COLUMN_PID]);
-    }
-    text_string(text, " on node ");
-    text_string(text, row->node);
+    add(text, "%s (user %s", row_is_manual(row) ? row->holder : row->command, row_user(row));
+    if (!row_is_manual(row))
+        add(text, ", PID %s", row->columns[COLUMN_PID]);
+    add(text, " on node %s", row->node);
     if (row->ended)
         text_string(text, ", which has exited");
     /* After `exec 9<LOCK; flock 9` the shell holds the lock, which must not look abandoned. */
@@ -354,21 +362,17 @@ void row_describe(const struct row *row, struct text *text)
 
 void row_describe_times(const struct row *row, struct text *text)
 {
-    text_string(text, " for ");
-    text_string(text, display_seconds(row->seconds).text);
-    text_string(text, row->left_s != 0 ? ", " : ", until it is unlocked");
-    if (row->left_s != 0) {
-        text_string(text, display_seconds(row->left_s).text);
-        text_string(text, " left");
-    }
+    add(text, " for %s", display_seconds(row->seconds).text);
+    if (row->left_s != 0)
+        add(text, ", %s left", display_seconds(row->left_s).text);
+    else
+        text_string(text, ", until it is unlocked");
 }
 
 void row_describe_reason(const struct row *row, struct text *text)
 {
-    if (row->reason == NULL)
-        return;
-    text_string(text, "; reason: ");
-    text_string(text, row->reason);
+    if (row->reason != NULL)
+        add(text, "; reason: %s", row->reason);
 }
 
 void rows_describe(const struct rows *holders, const struct rows *waiters,
@@ -388,38 +392,27 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_string(&text, presence->maker[0] != '\0' ? " created on node " : "");
         text_string(&text, presence->maker);
     } else if (row->kind == ROW_DELAY) {
-        text_string(&text, "in its delay after a lost holder, for ");
-        text_string(&text, display_seconds(row->seconds).text);
-        text_string(&text, " so far");
+        add(&text, "in its delay after a lost holder, for %s so far",
+            display_seconds(row->seconds).text);
     } else if (row_is_manual(row)) {
         text_string(&text, "held manually by ");
         row_describe(row, &text);
         row_describe_times(row, &text);
-        if (holders->count > 1) {
-            text_string(&text, ", and by ");
-            text_number(&text, holders->count - 1);
-            text_string(&text, " more");
-        }
+        if (holders->count > 1)
+            add(&text, ", and by %zu more", holders->count - 1);
     } else {
         text_string(&text, row_is_lockfile(row) ? "held by a lockfile of "
                            : row->expired       ? "expired, was held by "
                                                 : "held by ");
         row_describe(row, &text);
-        text_string(&text, " for ");
-        text_string(&text, display_seconds(row->seconds).text);
-        if (holders->count > 1) {
-            text_string(&text, " and ");
-            text_number(&text, holders->count - 1);
-            text_string(&text, " more");
-        }
+        add(&text, " for %s", display_seconds(row->seconds).text);
+        if (holders->count > 1)
+            add(&text, " and %zu more", holders->count - 1);
     }
     for (size_t i = 0; i < waiters->count; i++)
         deadlock = deadlock || waiters->rows[i].deadlock;
-    if (waiters->count > 0) {
-        text_string(&text, ", ");
-        text_number(&text, waiters->count);
-        text_string(&text, deadlock ? " waiting, deadlock" : " waiting");
-    }
+    if (waiters->count > 0)
+        add(&text, ", %zu waiting%s", waiters->count, deadlock ? ", deadlock" : "");
     if (holders->count > 0)
         row_describe_reason(row, &text);
     if (lasting != NULL && row_is_lockfile(lasting))
