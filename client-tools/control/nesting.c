@@ -58,9 +58,8 @@ static enum sleep sleep_by_system_call(uint32_t pid)
     char text[PATH_MAX];
     char name[PROC_PATH_BYTES];
     char *arguments;
-    size_t length;
 
-    if (proc_read(pid, "syscall", text, sizeof text, &length) != 0)
+    if (proc_read(pid, "syscall", text, sizeof text) != 0)
         return SLEEP_OTHER;
     const long number = strtol(text, &arguments, 10);
     if (number == SYS_wait4 || number == SYS_waitid || number == SYS_rt_sigsuspend)
@@ -77,10 +76,8 @@ static enum sleep sleep_by_system_call(uint32_t pid)
 static enum sleep sleep_of(uint32_t pid)
 {
     char function[128];
-    size_t length;
 
-    if (proc_read(pid, "wchan", function, sizeof function, &length) != 0 ||
-        strcmp(function, "0") == 0)
+    if (proc_read(pid, "wchan", function, sizeof function) != 0 || strcmp(function, "0") == 0)
         return sleep_by_system_call(pid);
     if (strstr(function, "do_wait") != NULL || strstr(function, "sigsuspend") != NULL)
         return SLEEP_FOR_CHILDREN;

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/proc/proc.h"
 #include "fuse_internal.h"
 
 /* An old linux/fuse.h lacks these flags. */
@@ -89,12 +90,7 @@ static uint32_t read_sysctl(const char *name)
 
     for (; *name != '\0'; name++)
         path[len++] = *name == '.' ? '/' : *name;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd == -1)
-        return 0;
-    ssize_t got = read(fd, text, sizeof text - 1);
-    close(fd);
-    return got > 0 ? (uint32_t)strtoul(text, NULL, 10) : 0;
+    return proc_read_file(path, text, sizeof text) == 0 ? (uint32_t)strtoul(text, NULL, 10) : 0;
 }
 
 /* Returns the request timeout that results from the two sysctls. `ret_ask` says whether to ask for

@@ -97,11 +97,10 @@ static uint64_t wanted_inode(const struct finder *finder, uint32_t task, uint32_
 {
     char path[PROC_PATH_BYTES];
     char text[256];
-    size_t len;
     struct sys_statx file;
 
     snprintf(path, sizeof path, "/proc/%u/fdinfo/%u", task, fd);
-    if (proc_read_file(path, text, sizeof text, &len) != 0)
+    if (proc_read_file(path, text, sizeof text) != 0)
         return 0;
     const char *flags = strstr(text, "\nflags:");
     const char *inode = sizeof(long) < sizeof(uint64_t) ? NULL : strstr(text, "\nino:");

@@ -167,9 +167,8 @@ static void test_ring(void)
 static uint64_t io_counter(const char *name)
 {
     char text[512];
-    size_t len;
 
-    if (proc_read_file("/proc/self/io", text, sizeof text, &len) != 0)
+    if (proc_read_file("/proc/self/io", text, sizeof text) != 0)
         return 0;
     return strtoull(strstr(text, name) + strlen(name), NULL, 10);
 }
