@@ -6,19 +6,13 @@
 #include <unistd.h>
 
 #include "client-tools/base/display.h"
+#include "fs/os/array.h"
 
 static const char unknown_path[] = "/?";
 
-/* Makes room for one more element in an array whose size is a power of two. NULL: no memory. */
-static void *grown(void *array, size_t count, size_t size)
-{
-    return (count & (count - 1)) != 0 ? array
-                                      : reallocarray(array, count > 0 ? 2 * count : 1, size);
-}
-
 static bool add_job(struct jobs *jobs, const struct fields *line)
 {
-    struct job *more = grown(jobs->jobs, jobs->count, sizeof *more);
+    struct job *more = array_grow(jobs->jobs, jobs->count, sizeof *more);
 
     if (more == NULL)
         return false;
@@ -32,7 +26,7 @@ static bool add_run(struct job *job, const struct fields *run, bool keeps_all)
 {
     if (!keeps_all)
         job->runs_count = 0;
-    struct fields *more = grown(job->runs, job->runs_count, sizeof *more);
+    struct fields *more = array_grow(job->runs, job->runs_count, sizeof *more);
     if (more == NULL)
         return false;
     job->runs = more;

@@ -12,6 +12,7 @@
 #include "client-tools/base/processes.h"
 #include "client-tools/base/tool.h"
 #include "fs/base/limits.h"
+#include "fs/os/array.h"
 #include "fs/proc/proc.h"
 
 struct search {
@@ -47,12 +48,9 @@ static void add(void *context, uint32_t pid)
     }
     if (search->skips != NULL && search->skips((pid_t)pid))
         return;
-    if ((found->count & (found->count - 1)) == 0) { /* the room is the next power of two */
-        found->pids =
-            reallocarray(found->pids, found->count == 0 ? 1 : 2 * found->count, sizeof(pid_t));
-        if (found->pids == NULL)
-            abort(); /* of `run` and its keeper, the survivor kills the command */
-    }
+    found->pids = array_grow(found->pids, found->count, sizeof *found->pids);
+    if (found->pids == NULL)
+        abort(); /* of `run` and its keeper, the survivor kills the command */
     found->pids[found->count++] = (pid_t)pid;
 }
 

@@ -23,3 +23,8 @@ bool array_reserve(void *pointer, size_t *capacity, size_t count, size_t item_by
     *capacity = larger;
     return true;
 }
+
+void *array_grow(void *items, size_t count, size_t item_bytes)
+{
+    return count & (count - 1) ? items : reallocarray(items, count ? 2 * count : 1, item_bytes);
+}

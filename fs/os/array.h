@@ -10,4 +10,8 @@
  * nothing, if there is no memory. */
 bool array_reserve(void *pointer, size_t *capacity, size_t count, size_t item_bytes);
 
+/* Makes room for one more item in an array of `count` items that does not record its capacity. The
+ * array doubles whenever `count` is a power of two. Returns what realloc(3) does. */
+void *array_grow(void *items, size_t count, size_t item_bytes);
+
 #endif

@@ -12,11 +12,6 @@
 #include "finder_internal.h"
 #include "fs/os/clock.h"
 
-void *finder__grow(void *items, size_t count, size_t item_bytes)
-{
-    return count & (count - 1) ? items : reallocarray(items, count ? 2 * count : 1, item_bytes);
-}
-
 void finder__renew_shares(struct finder *finder)
 {
     memset(finder->shares, 0, sizeof finder->shares);

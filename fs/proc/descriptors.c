@@ -152,7 +152,7 @@ static void note(struct finder *finder, size_t sorted, struct entry *entry, uint
         return;
     const bool counts = is_counted(finder, found.inode);
     all = !counts || finder->payer->descriptors < LIMIT_FINDER_DESCRIPTORS
-              ? finder__grow(all, finder->descriptor_count, sizeof found)
+              ? array_grow(all, finder->descriptor_count, sizeof found)
               : NULL;
     if (!all) {
         entry->is_opaque = entry->has_missed = true;

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "finder.h"
+#include "fs/os/array.h"
 
 /* How far a process is stopped. That of several threads is the highest of their values. */
 enum hold {
@@ -137,8 +138,6 @@ struct finder {
 
 /* census.c */
 
-/* Makes room for one more item in an array of `count`. Returns NULL if there is no memory. */
-void *finder__grow(void *items, size_t count, size_t item_bytes);
 /* Gives each user a new share of time. */
 void finder__renew_shares(struct finder *finder);
 /* Charges the time until the next call to this user. False if the user's share is spent. */

@@ -126,7 +126,7 @@ static void add_mapper(struct job *job, const struct entry *entry)
 {
     if (job->mapper_count && job->mappers[job->mapper_count - 1].pid == entry->pid)
         return;
-    struct process_id *mappers = finder__grow(job->mappers, job->mapper_count, sizeof *mappers);
+    struct process_id *mappers = array_grow(job->mappers, job->mapper_count, sizeof *mappers);
     if (!mappers)
         return;
     job->mappers = mappers;
