@@ -281,6 +281,33 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
     return 0;
 }
 
+bool lock_path_is_root(const struct lock_path *lock_path)
+{
+    char path[PATH_MAX];
+
+    return lock_path_join(lock_path, ".lockfs/status", path, sizeof path) &&
+           access(path, F_OK) == 0;
+}
+
+int lock_path_open(const struct lock_path *lock_path, const char *name, int flags)
+{
+    char path[PATH_MAX];
+
+    if (!lock_path_join(lock_path, name, path, sizeof path))
+        return -ENAMETOOLONG;
+    const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0666);
+    return fd < 0 ? -errno : fd;
+}
+
+int lock_path_stat(const struct lock_path *lock_path, const char *name, struct stat *ret_status)
+{
+    char path[PATH_MAX];
+
+    if (!lock_path_join(lock_path, name, path, sizeof path))
+        return -ENAMETOOLONG;
+    return lstat(path, ret_status) == 0 ? 0 : -errno;
+}
+
 bool lock_path_is_reserved(const struct lock_path *lock_path)
 {
     static const char *const names[] = {"token",    "last",   "holders", "waiters", ".limit",

@@ -62,5 +62,12 @@ bool file_has_role(const char *path, int fd, const char *role);
 /* Writes the path of `name` in the lock path's directory. Returns false if it is too long. */
 bool lock_path_join(const struct lock_path *lock_path, const char *name, char *ret_path,
                     size_t size);
+/* Opens `name` in the lock's directory for reading, with `flags` in addition, and without following
+ * a symbolic link. Returns the descriptor or a negative errno. */
+int lock_path_open(const struct lock_path *lock_path, const char *name, int flags);
+/* Calls lstat(2) on `name` in the lock's directory. Returns 0 or a negative errno. */
+int lock_path_stat(const struct lock_path *lock_path, const char *name, struct stat *ret_status);
+/* Whether the lock's directory is the root of its lockfs. */
+bool lock_path_is_root(const struct lock_path *lock_path);
 
 #endif

@@ -67,7 +67,7 @@ static int read_machine(const struct lock_path *lock_path, struct machine *ret_m
             return 0;
         if (now_ms() >= end_ms)
             return ETIMEDOUT;
-        nanosleep(&(struct timespec){.tv_nsec = 20 * 1000000}, NULL);
+        pause_for(20);
     }
 }
 
@@ -208,15 +208,12 @@ static bool may_be_held(const struct lock_path *lock_path, const char *holder)
 
 int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim)
 {
-    char path[PATH_MAX];
 
     if (!may_be_held(lock_path, claim->holder))
         return ENODATA;
-    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
-        return ENAMETOOLONG;
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW);
+    const int fd = lock_path_open(lock_path, lock_path->file, 0);
     if (fd < 0)
-        return errno == ENOENT ? ENODATA : errno;
+        return fd == -ENOENT ? ENODATA : -fd;
     const int error = manual_keep(fd, claim);
     close(fd);
     return error;

@@ -20,13 +20,6 @@
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
                                                 "uid",   "seconds", "file", "command"};
 
-static bool stat_name(const struct lock_path *lock_path, const char *name, struct stat *ret_status)
-{
-    char path[PATH_MAX];
-
-    return lock_path_join(lock_path, name, path, sizeof path) && lstat(path, ret_status) == 0;
-}
-
 /* A row has only one of the names of an ordinary file. `own` is the status of the lock path's file,
  * which is looked up when it is first needed: until then it has no links. */
 static bool is_of_link(const struct row *row, const struct lock_path *lock_path, struct stat *own)
@@ -34,11 +27,13 @@ static bool is_of_link(const struct row *row, const struct lock_path *lock_path,
     char name[ROW_FILE_BYTES];
     struct stat other;
 
-    if (!own->st_nlink && !(lock_path->unlimited && stat_name(lock_path, lock_path->file, own)))
+    if (!own->st_nlink &&
+        !(lock_path->unlimited && lock_path_stat(lock_path, lock_path->file, own) == 0))
         own->st_nlink = 1;
     if (own->st_nlink < 2)
         return false;
-    return stat_name(lock_path, row_decode_file(row, name), &other) && other.st_ino == own->st_ino;
+    return lock_path_stat(lock_path, row_decode_file(row, name), &other) == 0 &&
+           other.st_ino == own->st_ino;
 }
 
 /* Splits `rows->text`, and keeps the rows that concern the lock path. */
@@ -62,16 +57,14 @@ static int parse(const struct lock_path *lock_path, struct rows *rows)
 /* In the root, `holders` is a link to the holders of all locks. Its own are in `.lockfs`. */
 static ssize_t read_own_file(const struct lock_path *lock_path, const char *name, char **ret_text)
 {
-    const int flags = O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK | O_NOFOLLOW;
-    char path[PATH_MAX];
+    char in_lockfs[32];
 
-    if (!lock_path_join(lock_path, name, path, sizeof path))
-        return -ENAMETOOLONG;
-    int fd = open(path, flags);
-    if (fd < 0 && errno == ELOOP)
-        fd = open(control_file_path(lock_path->directory, name).text, flags);
+    snprintf(in_lockfs, sizeof in_lockfs, ".lockfs/%s", name);
+    int fd = lock_path_open(lock_path, name, O_NONBLOCK);
+    if (fd == -ELOOP)
+        fd = lock_path_open(lock_path, in_lockfs, O_NONBLOCK);
     if (fd < 0)
-        return -errno;
+        return fd;
     const ssize_t length = read_to_end(fd, false, ret_text);
     close(fd);
     return length;

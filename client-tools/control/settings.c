@@ -35,14 +35,6 @@ static bool path_of(const struct lock_path *lock_path, const char *name, char *r
     return lock_path_join(lock_path, file, ret_path, size);
 }
 
-static bool is_root(const struct lock_path *lock_path)
-{
-    char path[PATH_MAX];
-
-    return lock_path_join(lock_path, ".lockfs/status", path, sizeof path) &&
-           access(path, F_OK) == 0;
-}
-
 int setting_write(const struct lock_path *lock_path, const char *name, const char *value,
                   bool is_new, struct failure *ret_failure)
 {
@@ -66,7 +58,7 @@ int setting_write(const struct lock_path *lock_path, const char *name, const cha
                         : "");
     /* A caller without write permission fails at the open. So EPERM here means the root directory,
      * or that this node is a learner. */
-    if (error == -EPERM && strcmp(name, "limit") == 0 && is_root(lock_path))
+    if (error == -EPERM && strcmp(name, "limit") == 0 && lock_path_is_root(lock_path))
         return fail(ret_failure, EXIT_NO_PERMISSION,
                     "limit=%s: %s is the top directory, whose limit is fixed; create a lock in it "
                     "with 'lockfs create', and set the limit there",

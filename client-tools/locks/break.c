@@ -184,13 +184,11 @@ static int revoke_claim(struct breaking *breaking, uint64_t token)
 /* Finds the inode number of PATH. Returns 0 or a negative errno; -ENODATA if there is no file. */
 static int find_inode(const struct breaking *breaking, uint64_t *ret_inode)
 {
-    char path[PATH_MAX];
     struct stat status;
+    const int error = lock_path_stat(&breaking->lock_path, breaking->lock_path.file, &status);
 
-    if (!lock_path_join(&breaking->lock_path, breaking->lock_path.file, path, sizeof path))
-        return -ENAMETOOLONG;
-    if (lstat(path, &status) != 0)
-        return errno == ENOENT ? -ENODATA : -errno;
+    if (error != 0)
+        return error == -ENOENT ? -ENODATA : error;
     *ret_inode = status.st_ino;
     return 0;
 }

@@ -49,13 +49,9 @@ const struct syntax unlock_syntax = {
 /* Returns 0 or a positive errno. The lock path names a file, which is opened with `flags`. */
 static int give_back(const struct lock_path *lock_path, struct lockfs_manual claim, int flags)
 {
-    char path[PATH_MAX];
-
-    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
-        return ENAMETOOLONG;
-    const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0666);
+    const int fd = lock_path_open(lock_path, lock_path->file, flags);
     if (fd < 0)
-        return errno == ENOENT || errno == ELOOP ? ENODATA : errno;
+        return fd == -ENOENT || fd == -ELOOP ? ENODATA : -fd;
     const int error = ioctl(fd, LOCKFS_IOC_GIVE_BACK, &claim) == 0 ? 0 : errno;
     close(fd);
     return error;

@@ -64,11 +64,9 @@ static int count_holders(const struct lock_path *lock_path)
 static enum nesting_verdict check_nesting(const struct lock_path *lock_path,
                                           struct nesting *nesting)
 {
-    char path[PATH_MAX];
-
-    if (!lock_path_join(lock_path, lock_path->file[0] ? lock_path->file : "holders", path,
-                        sizeof path) ||
-        (nesting->fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC)) < 0)
+    nesting->fd =
+        lock_path_open(lock_path, lock_path->file[0] ? lock_path->file : "holders", O_NONBLOCK);
+    if (nesting->fd < 0)
         return NESTING_NONE;
     const enum nesting_verdict verdict = nesting_check(nesting);
     close(nesting->fd);

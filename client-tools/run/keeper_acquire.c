@@ -37,18 +37,15 @@
 static int refuse_early(const struct keeper_request *request, const struct lock_path *lock_path,
                         struct failure *ret_failure)
 {
-    char text[PATH_MAX];
     struct node_status status;
 
     if (!lock_path->unlimited || lock_path->is_in_root)
         return 0;
     if (request->options->manual != NULL) {
-        const bool has_files = setting_keeps_files(lock_path);
-        const bool is_root = lock_path_join(lock_path, ".lockfs/status", text, sizeof text) &&
-                             access(text, F_OK) == 0;
-        return has_files && !is_root ? fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path,
-                                            manual_explain(EOPNOTSUPP))
-                                     : 0;
+        return setting_keeps_files(lock_path) && !lock_path_is_root(lock_path)
+                   ? fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path,
+                          manual_explain(EOPNOTSUPP))
+                   : 0;
     }
     lock_path_read_status(lock_path, &status);
     if (status.state == NODE_DRAINING ||
@@ -66,7 +63,6 @@ static int refuse_early(const struct keeper_request *request, const struct lock_
 static int check_slots(const struct keeper_request *request, const struct lock_path *lock_path,
                        struct failure *ret_failure)
 {
-    const struct timespec pause = {.tv_nsec = 20 * 1000000};
     int64_t end_ms = now_ms() + SET_LIMIT_MS;
     uint64_t number;
     char limit[32];
@@ -82,7 +78,7 @@ static int check_slots(const struct keeper_request *request, const struct lock_p
                         "%s: --slots differs from the lock's limit, which is %s, not %llu; use "
                         "that value, or change the limit with 'lockfs set'",
                         request->path, limit, (unsigned long long)request->slots);
-        nanosleep(&pause, NULL);
+        pause_for(POLL_MS_MIN);
     }
 }
 
@@ -200,12 +196,9 @@ static bool is_unnamed(const struct watch *watch)
 /* A run leaves its file behind, as flock(1) does. The name is locked even if this fails. */
 void keeper__give_name(const struct watch *watch)
 {
-    char path[PATH_MAX];
-
-    if (!is_unnamed(watch) ||
-        !lock_path_join(&watch->lock_path, watch->lock_path.file, path, sizeof path))
+    if (!is_unnamed(watch))
         return;
-    const int fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0666);
+    const int fd = lock_path_open(&watch->lock_path, watch->lock_path.file, O_CREAT);
     if (fd >= 0)
         close(fd);
 }
