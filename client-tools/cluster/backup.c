@@ -79,10 +79,8 @@ static bool is_whole(const char *text, size_t length)
 {
     if (text == NULL || length == 0 || text[length - 1] != '\n')
         return false;
-    const char *last = text + length - 1;
-    while (last > text && last[-1] != '\n')
-        last--;
-    return strncmp(last, "end ", 4) == 0;
+    const char *newline = memrchr(text, '\n', length - 1);
+    return strncmp(newline != NULL ? newline + 1 : text, "end ", 4) == 0;
 }
 
 /* Returns 0 or a negative errno. */

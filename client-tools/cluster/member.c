@@ -291,12 +291,6 @@ static int parse(int argc, char *argv[], struct options *options)
 
 /* The list */
 
-static int print_error(const struct options *options, int error)
-{
-    return print_fatal(exit_code_of(-error), "%s/.lockfs/members: %s", options->mount,
-                       explain(-error));
-}
-
 static const struct member *find_member(const struct member_list *members, const char *name)
 {
     for (size_t i = 0; i < members->count; i++)
@@ -451,7 +445,7 @@ static int show(const struct options *options)
     const int error = member_list_read(options->mount, &members);
 
     if (error != 0)
-        return print_error(options, error);
+        return print_errno(control_file_path(options->mount, "members").text, -error);
     have_answers();
     if (options->as_json) {
         struct json json = json_to_stdout();
@@ -803,7 +797,7 @@ static int await_removal(const struct options *options, const char *answer)
     }
     free(members.text);
     if (error != 0 && !has_ended)
-        return print_error(options, error);
+        return print_errno(control_file_path(options->mount, "members").text, -error);
     if (error == 0 && progress.leaving != NULL)
         return print_fatal(
             EXIT_UNAVAILABLE,

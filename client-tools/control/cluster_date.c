@@ -34,7 +34,7 @@ bool cluster_date_check(const struct lock_path *lock_path, const char *path,
         lock_path_read_status(lock_path, &status);
         if (status.date == NODE_DATE_RIGHT || status.date == NODE_DATE_NOT_COMPARED)
             return true;
-        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+        pause_for(POLL_MS);
     } while (now_ms() < end_ms);
     if (status.date == NODE_DATE_UNKNOWN)
         return true;

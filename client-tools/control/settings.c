@@ -17,13 +17,12 @@ static const char *const values[SETTINGS_KNOWN] = {
     "off, or on to follow the cluster's setting",
 };
 
-static const char *values_of(const char *name)
+int setting_index(const char *name)
 {
-    size_t i = 0;
-
-    while (strcmp(name, settings_names[i]) != 0)
-        i++;
-    return values[i];
+    for (int i = 0; i < SETTINGS_KNOWN; i++)
+        if (strcmp(name, settings_names[i]) == 0)
+            return i;
+    return -1;
 }
 
 static bool path_of(const struct lock_path *lock_path, const char *name, char *ret_path,
@@ -51,7 +50,7 @@ int setting_write(const struct lock_path *lock_path, const char *name, const cha
     int error = length < (int)sizeof text ? write_file(path, text) : -EINVAL;
     if (error == -EINVAL)
         return fail(ret_failure, EXIT_USAGE, "%s=%s: not accepted for %s; valid values are %s%s",
-                    name, value, lock_path->directory, values_of(name),
+                    name, value, lock_path->directory, values[setting_index(name)],
                     strcmp(name, "limit") == 0 && !is_new
                         ? ". The limit cannot drop below the number of holders, or change to or "
                           "from unlimited while the lock is in use"

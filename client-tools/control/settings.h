@@ -24,4 +24,7 @@ bool setting_keeps_files(const struct lock_path *lock_path);
 /* Whether fencing is on for the lock, by its own setting and the cluster's. */
 bool setting_may_fence(const struct lock_path *lock_path);
 
+/* Returns the index of `name` in `settings_names`, or -1 if there is no such setting. */
+int setting_index(const char *name);
+
 #endif

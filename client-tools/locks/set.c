@@ -30,15 +30,6 @@ const struct syntax set_syntax = {
     .settings = setting_rows,
 };
 
-static bool is_setting(const char *name)
-{
-    for (size_t i = 0; i < SETTINGS_KNOWN; i++) {
-        if (strcmp(name, settings_names[i]) == 0)
-            return true;
-    }
-    return false;
-}
-
 int set_main(int argc, char *argv[])
 {
     struct failure failure = {.code = 0};
@@ -56,7 +47,7 @@ int set_main(int argc, char *argv[])
         if (equals == NULL || equals[1] == '\0')
             return refuse_usage(argv[0], "'%s' is not of the form NAME=VALUE", argv[i]);
         *equals = '\0';
-        if (!is_setting(argv[i]))
+        if (setting_index(argv[i]) < 0)
             return refuse_usage(argv[0], "there is no setting '%s'", argv[i]);
     }
     if (lock_path_find(lock, &lock_path, &failure) != 0)

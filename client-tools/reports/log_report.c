@@ -368,7 +368,6 @@ static void print_words_json(struct json *json, const struct fields *event)
 static bool is_selected(const struct fields *event, const char *selected)
 {
     char path[2 * PATH_MAX];
-    const size_t length = strlen(selected);
     const char *lock = fields_text(event, "path", NULL);
 
     if (strcmp(selected, "/") == 0 || lock == NULL)
@@ -385,7 +384,7 @@ static bool is_selected(const struct fields *event, const char *selected)
     /* A claim may be selected by the name that it has in its lock. */
     snprintf(path, sizeof path, "%s/%s", lock[1] != '\0' ? lock : "",
              fields_text(event, "file", ""));
-    return strncmp(path, selected, length) == 0 && (path[length] == '/' || path[length] == '\0');
+    return path_is_within(path, selected);
 }
 
 static void take_event(struct log_reader *reader, const struct fields *event, uint64_t seq,

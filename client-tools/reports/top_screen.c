@@ -77,8 +77,6 @@ static int read_texts(const char *mount, struct top_texts *ret_texts)
 /* Sends the error of each reading, and if there is none the texts, each with its zero byte. */
 static _Noreturn void keep_reading(const char *mount)
 {
-    const struct timespec pause = {.tv_sec = INTERVAL_MS / 1000,
-                                   .tv_nsec = INTERVAL_MS % 1000 * 1000000};
 
     for (;;) {
         struct top_texts texts = {.of = {NULL}};
@@ -89,7 +87,7 @@ static _Noreturn void keep_reading(const char *mount)
         free_texts(&texts);
         if (fflush(stdout) != 0)
             _exit(0);
-        nanosleep(&pause, NULL);
+        pause_for(INTERVAL_MS);
     }
 }
 

@@ -117,8 +117,7 @@ static void await_news(struct acquisition *acquisition, int64_t end_ms)
 
     if (now_ms() >= acquisition->report_ms)
         warn_of_waiting(acquisition, acquisition->options.verbose);
-    poll(waits, 2,
-         timeout_until(end_ms < acquisition->report_ms ? end_ms : acquisition->report_ms));
+    poll(waits, 2, timeout_until(MIN(end_ms, acquisition->report_ms)));
 }
 
 static bool is_period_over(const struct acquisition *acquisition)
@@ -347,11 +346,9 @@ static struct timeouts timeouts_to_acquire(const struct acquisition *acquisition
         return timeouts_begin(options->lock, ANSWER_MS, now_ms() + IN_LINE_MS);
     if (options->wait_ms == WAIT_FOREVER)
         return timeouts_begin(options->lock, ANSWER_MS, INT64_MAX);
-    const int64_t limit_ms = options->wait_ms > ANSWER_MS_MIN ? options->wait_ms : ANSWER_MS_MIN;
-    const int64_t silence_ms = limit_ms < ANSWER_MS ? limit_ms : ANSWER_MS;
+    const int64_t silence_ms = MIN(MAX(options->wait_ms, ANSWER_MS_MIN), ANSWER_MS);
     const int64_t least_ms = now_ms() + silence_ms;
-    return timeouts_begin(options->lock, silence_ms,
-                          acquisition->end_ms > least_ms ? acquisition->end_ms : least_ms);
+    return timeouts_begin(options->lock, silence_ms, MAX(acquisition->end_ms, least_ms));
 }
 
 /* Takes the last message of a keeper, and returns its exit code. */
@@ -593,11 +590,9 @@ static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failu
     if (lock_path->file[0] != '\0' && acquisition->options.name != NULL)
         return fail(ret_failure, EXIT_USAGE, "--name needs a lock directory, and %s is not one",
                     acquisition->options.lock);
-    if (lock_path->file[0] != '\0') {
-        strcpy(host, "");
-    } else if (acquisition->options.name != NULL) {
+    if (acquisition->options.name != NULL) {
         strcpy(lock_path->file, acquisition->options.name);
-    } else {
+    } else if (lock_path->file[0] == '\0') {
         gethostname(host, sizeof host - 1);
         for (char *c = host; *c != '\0'; c++)
             *c = *c == '/' ? '_' : *c;

@@ -66,10 +66,8 @@ void health_check_end(struct health_check *check)
 
 static sigset_t awaited_signals(void)
 {
-    sigset_t set;
+    sigset_t set = signal_set_of(SIGTERM);
 
-    sigemptyset(&set);
-    sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGCHLD);
     return set;
 }

@@ -192,7 +192,7 @@ static void take_over(int socket, pid_t parent)
 {
     const struct sigaction passing = {.sa_handler = pass_on, .sa_flags = SA_RESTART};
     struct sigaction before;
-    sigset_t blocked;
+    const sigset_t blocked = signal_set_of(SIGCHLD);
 
     setsid();
     signal(SIGPIPE, SIG_IGN);
@@ -202,8 +202,6 @@ static void take_over(int socket, pid_t parent)
             before.sa_handler != SIG_IGN)
             sigaction(number, &passing, NULL);
     }
-    sigemptyset(&blocked);
-    sigaddset(&blocked, SIGCHLD);
     sigprocmask(SIG_SETMASK, &blocked, NULL);
 
     /* The socket becomes descriptor 0; 1 and 2 lead nowhere. */

@@ -42,6 +42,15 @@ void signals_catch(struct signals *ret_signals)
         exit(print_fatal(EXIT_SYSTEM, "signalfd: %s", strerror(errno)));
 }
 
+sigset_t signal_set_of(int number)
+{
+    sigset_t set;
+
+    sigemptyset(&set);
+    sigaddset(&set, number);
+    return set;
+}
+
 bool signal_ends(int number)
 {
     for (size_t i = 0; i < ENDING_COUNT; i++) {
@@ -89,10 +98,8 @@ void signal_relay(pid_t pid, int number)
 
 bool signal_take_pending(int number)
 {
-    sigset_t set;
+    const sigset_t set = signal_set_of(number);
 
-    sigemptyset(&set);
-    sigaddset(&set, number);
     return sigtimedwait(&set, NULL, &(struct timespec){.tv_sec = 0}) == number;
 }
 
@@ -107,10 +114,8 @@ void await_child(int64_t end_ms)
 {
     const int left_ms = timeout_until(end_ms);
     const struct timespec left = {.tv_sec = left_ms / 1000, .tv_nsec = left_ms % 1000 * 1000000L};
-    sigset_t child;
+    const sigset_t child = signal_set_of(SIGCHLD);
 
-    sigemptyset(&child);
-    sigaddset(&child, SIGCHLD);
     sigtimedwait(&child, NULL, &left);
 }
 
@@ -127,12 +132,10 @@ bool await_exit(pid_t child, int64_t end_ms)
 _Noreturn void end_by_signal(int number)
 {
     const struct rlimit none = {0, 0};
-    sigset_t set;
+    const sigset_t set = signal_set_of(number);
 
     setrlimit(RLIMIT_CORE, &none);
     signal(number, SIG_DFL);
-    sigemptyset(&set);
-    sigaddset(&set, number);
     raise(number);
     sigprocmask(SIG_UNBLOCK, &set, NULL);
     exit(EXIT_SIGNAL_BASE + number); /* pid 1 of a container survives the signal */

@@ -39,4 +39,7 @@ bool signal_reloads(int number);
 bool signal_terminates(int number);
 _Noreturn void end_by_signal(int number);
 
+/* Returns the set that contains only this signal. */
+sigset_t signal_set_of(int number);
+
 #endif

@@ -65,8 +65,7 @@ void timeouts_renew(struct timeouts *timeouts)
 
 static int64_t next_probe_ms(const struct timeouts *timeouts)
 {
-    const int64_t last_ms =
-        timeouts->answered_ms > timeouts->probed_ms ? timeouts->answered_ms : timeouts->probed_ms;
+    const int64_t last_ms = MAX(timeouts->answered_ms, timeouts->probed_ms);
 
     return timeouts->probe != 0 ? INT64_MAX : last_ms + timeouts->silence_ms / PROBE_PARTS;
 }

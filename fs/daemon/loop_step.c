@@ -40,12 +40,6 @@ void loop__arm_timer(const struct daemon *daemon)
     assert(!error);
 }
 
-static void set_timer(struct daemon *daemon, uint64_t at_ms)
-{
-    daemon->timer_at_ms = at_ms;
-    loop__arm_timer(daemon);
-}
-
 static void carry_out(void *context, const struct node_action *action)
 {
     struct daemon *daemon = context;
@@ -134,7 +128,8 @@ static void carry_out(void *context, const struct node_action *action)
         daemon->sharing = SHARING_OWN;
         break;
     case NODE_ACTION_TIMER:
-        set_timer(daemon, action->timer.at_ms);
+        daemon->timer_at_ms = action->timer.at_ms;
+        loop__arm_timer(daemon);
         break;
     case NODE_ACTION_WATCH:
         if (watches_add(daemon->watches, &action->watch) != 0)

@@ -375,16 +375,11 @@ static int lock_directory(const struct opening *opening, int *ret_file)
 
 #define BEGINNING "lockfs-data "
 
-static uint32_t checksum(char *text, size_t len)
-{
-    return crc32c(0, text, len);
-}
-
 static int format_identity(uint64_t identity, char *text, size_t size)
 {
     int len = snprintf(text, size, BEGINNING "%d %016" PRIx64, VERSION, identity);
     return len + snprintf(text + len, size - (size_t)len, " %08" PRIx32 "\n",
-                          checksum(text, (size_t)len));
+                          crc32c(0, text, (size_t)len));
 }
 
 /* Returns -ENOENT, without a message, if the file does not exist. */
