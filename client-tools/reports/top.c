@@ -103,7 +103,8 @@ void top_free(struct top *top)
     *top = (struct top){.locks = NULL};
 }
 
-void top_name(const struct top_lock *lock, char *ret_name, size_t size)
+/* "/db/shard-1", or "/a.lock". */
+static void top_name(const struct top_lock *lock, char *ret_name, size_t size)
 {
     if (lock->file == NULL)
         snprintf(ret_name, size, "%s", lock->directory);

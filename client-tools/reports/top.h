@@ -66,9 +66,6 @@ bool top_read(struct top *ret_top, struct top_texts *texts, const struct top *be
               int64_t elapsed_ms);
 void top_free(struct top *top);
 
-/* "/db/shard-1", or "/a.lock". */
-void top_name(const struct top_lock *lock, char *ret_name, size_t size);
-
 enum top_look { TOP_PLAIN, TOP_BOLD, TOP_REVERSE };
 
 struct top_line {

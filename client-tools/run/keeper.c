@@ -47,6 +47,12 @@ int keeper_start(struct keeper *ret_keeper, const struct keeper_request *request
     return error;
 }
 
+static void unpin(struct keeper *keeper)
+{
+    while (keeper->pin_count > 0)
+        munmap(keeper->pins[--keeper->pin_count], 1);
+}
+
 /* The launcher dies with the keeper, and `run` adopts it. Either may hang in the mount. */
 void keeper_stop(struct keeper *keeper)
 {
@@ -54,7 +60,7 @@ void keeper_stop(struct keeper *keeper)
 
     if (keeper->pid == 0)
         return;
-    keeper_unpin(keeper);
+    unpin(keeper);
     close(keeper->launcher);
     if (keeper->pid > 0 && waitpid(keeper->pid, NULL, WNOHANG) == 0) {
         kill(keeper->pid, SIGKILL);
@@ -99,12 +105,6 @@ bool keeper_lock(struct keeper *keeper, int fd)
     return datagram_send(keeper->socket, "lock", &fd, 1) == 0;
 }
 
-void keeper_unpin(struct keeper *keeper)
-{
-    while (keeper->pin_count > 0)
-        munmap(keeper->pins[--keeper->pin_count], 1);
-}
-
 bool keeper_begin(const struct keeper *keeper)
 {
     return order(keeper, (struct order){.type = ORDER_BEGIN});
@@ -124,7 +124,7 @@ void keeper_signal(const struct keeper *keeper, struct keeper_signal signal)
 
 void keeper_release(struct keeper *keeper, uint32_t end)
 {
-    keeper_unpin(keeper);
+    unpin(keeper);
     order(keeper, (struct order){.type = ORDER_RELEASE, .end = end});
 }
 

@@ -138,7 +138,6 @@ int keeper_receive(const struct keeper *keeper, struct keeper_message *ret_messa
  * Unlike a descriptor, a mapping ends without waiting for the daemon. Returns false if the keeper
  * is gone. */
 bool keeper_lock(struct keeper *keeper, int fd);
-void keeper_unpin(struct keeper *keeper);
 /* Lets the keeper record the beginning of the run, which uses up an attempt, or make the claim a
  * manual one. */
 bool keeper_begin(const struct keeper *keeper);

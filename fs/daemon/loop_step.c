@@ -179,7 +179,8 @@ static uint64_t check_pause(const struct daemon *daemon)
     return paused_ms;
 }
 
-void loop__commit(struct daemon *daemon)
+/* Ends a step: tells the supervisor the lease, and then lets the replies go out. */
+static void commit_step(struct daemon *daemon)
 {
     /* The supervisor learns the lease before the replies go out, so it knows the lease of every
      * claim that a caller holds. */
@@ -208,7 +209,7 @@ void loop__step_once(struct daemon *daemon, struct node_event *event)
     event->snapshot_grows = daemon->snapshots && snapshot_writer_room_grows(daemon->snapshots);
     daemon->counts.log_write_ms = daemon->wal ? wal_write_ms(daemon->wal) : 0;
     node_step(daemon->node, event, carry_out, daemon);
-    loop__commit(daemon);
+    commit_step(daemon);
 }
 
 static bool replay_entry(void *context, uint64_t index, uint64_t term, uint32_t type,

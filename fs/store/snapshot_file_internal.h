@@ -205,15 +205,11 @@ static inline uint64_t snapshot_file__now_ms(void)
 
 /* snapshot_file_jobs.c: on the loop. */
 
-/* Records a new latest snapshot. `written_bytes` is wal_written_bytes() from when it was begun. */
-void snapshot_file__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
-                             uint64_t written_bytes);
 /* Renames the file that the child has completed, at once or after the rename of a received
  * snapshot. */
 void snapshot_file__finish_written(struct snapshot_writer *writer);
 /* Starts the next step for the snapshot being received, unless it has to wait. */
 void snapshot_file__continue_receiving(struct snapshot_writer *writer);
-bool snapshot_file__is_renaming_received(const struct snapshot_writer *writer);
 /* Starts the pool's job for the snapshot that was written here, or for the reserve alone. */
 void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__work work);
 

@@ -12,8 +12,9 @@
 
 #include "snapshot_file_internal.h"
 
-void snapshot_file__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
-                             uint64_t written_bytes)
+/* Records a new latest snapshot. `written_bytes` is wal_written_bytes() from when it was begun. */
+static void set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
+                     uint64_t written_bytes)
 {
     writer->last = *info;
     writer->last_ms = snapshot_file__now_ms();
@@ -21,7 +22,7 @@ void snapshot_file__set_last(struct snapshot_writer *writer, const struct snapsh
     writer->last_work = writer->current_work;
 }
 
-bool snapshot_file__is_renaming_received(const struct snapshot_writer *writer)
+static bool is_renaming_received(const struct snapshot_writer *writer)
 {
     return writer->storing.step == SNAPSHOT__RENAME_RECEIVED;
 }
@@ -33,7 +34,7 @@ static bool is_renaming_written(const struct snapshot_writer *writer)
 
 bool snapshot_writer_is_renaming(const struct snapshot_writer *writer)
 {
-    return is_renaming_written(writer) || snapshot_file__is_renaming_received(writer);
+    return is_renaming_written(writer) || is_renaming_received(writer);
 }
 
 /* A snapshot that was written here */
@@ -55,7 +56,7 @@ void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__w
  * snapshot. So the file keeps its temporary name until the log has caught up. */
 void snapshot_file__finish_written(struct snapshot_writer *writer)
 {
-    writer->rename_waits = snapshot_file__is_renaming_received(writer) ||
+    writer->rename_waits = is_renaming_received(writer) ||
                            (writer->current.index > writer->last.index &&
                             writer->current.index > node_get_progress(writer->node).index);
     if (writer->rename_waits)
@@ -88,7 +89,7 @@ void snapshot_file__finished(void *context)
     } else {
         writer->retry_ms = SNAPSHOT__RETRY_MS_MIN;
         writer->current.bytes = finishing->bytes;
-        snapshot_file__set_last(writer, &writer->current, writer->current_written_bytes);
+        set_last(writer, &writer->current, writer->current_written_bytes);
     }
     snapshot_file__continue_receiving(writer);
     if (failed)
@@ -137,7 +138,7 @@ static void named(struct snapshot_writer *writer)
     struct snapshot_info info = storing->info;
 
     info.received = true;
-    snapshot_file__set_last(writer, &info, writer->written_bytes);
+    set_last(writer, &info, writer->written_bytes);
     writer->receiving = (struct snapshot_file__receiving){.index = 0};
     if (writer->rename_waits)
         snapshot_file__finish_written(writer);

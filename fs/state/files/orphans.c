@@ -111,7 +111,9 @@ void lock_table__relist(struct lock_table *table, uint32_t slot)
     lock_table__end_change(table, slot);
 }
 
-void lock_table__locks_changed(struct lock_table *table, struct span name)
+/* Call this after a struct file with this name was made or deleted. The inode that it locks may
+ * have become an orphan, or may no longer be one. */
+static void locks_changed(struct lock_table *table, struct span name)
 {
     const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(name));
     if (slot)
@@ -142,7 +144,7 @@ uint32_t lock_table__make_file(struct lock_table *table, uint32_t lock, struct s
 {
     uint32_t slot = lock_table__put_file(table, lock, name, table->next_id, payer);
     table->next_id += slot != 0;
-    lock_table__locks_changed(table, name);
+    locks_changed(table, name);
     return slot;
 }
 
@@ -155,5 +157,5 @@ void lock_table__drop_file_if_unused(struct lock_table *table, uint32_t slot)
     chunks_read(&table->chunks, file->name, 0, bytes, file->name_len);
     const struct span name = {bytes, file->name_len};
     lock_table__drop_file(table, slot, name);
-    lock_table__locks_changed(table, name);
+    locks_changed(table, name);
 }

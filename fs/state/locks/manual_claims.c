@@ -193,12 +193,6 @@ bool lock_table__is_frozen_by_root(const struct lock_table *table, uint32_t lock
     return false;
 }
 
-const struct manual_view *lock_table_manual(const struct lock_table *table, uint64_t token)
-{
-    const uint32_t slot = lock_table__claim(table, token);
-    return claim_at(table, slot)->manual ? &manual_of(table, slot)->view : NULL;
-}
-
 const struct manual_view *lock_table_manual_for(const struct lock_table *table,
                                                 const struct command *command)
 {

@@ -29,8 +29,6 @@ struct manual_view {
     char reason[LIMIT_REASON_BYTES + 1];
 };
 
-/* The manual claim with this token, valid until the next command; NULL if there is none. */
-const struct manual_view *lock_table_manual(const struct lock_table *table, uint64_t token);
 /* The one that a KEEP or GIVE_BACK would change; NULL if there is none. */
 const struct manual_view *lock_table_manual_for(const struct lock_table *table,
                                                 const struct command *command);

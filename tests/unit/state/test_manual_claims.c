@@ -82,7 +82,10 @@ static void count_time(uint64_t passed_ms, uint64_t before_id)
 
 static const struct manual_view *manual(int64_t token)
 {
-    return lock_table_manual(root.fixture->table, (uint64_t)token);
+    struct claim_view claim;
+
+    return lock_table_find_token(root.fixture->table, (uint64_t)token, &claim) ? claim.manual
+                                                                               : NULL;
 }
 
 static void begin(uint32_t limit)
