@@ -76,12 +76,8 @@ bool fields_has(const struct fields *fields, const char *key, const char *value)
 bool fields_number(const struct fields *fields, const char *key, uint64_t *ret_number)
 {
     const char *value = fields_text(fields, key, "");
-    uint64_t number;
 
-    if (!text_parse_number((struct span){value, strlen(value)}, &number))
-        return false;
-    *ret_number = number;
-    return true;
+    return text_parse_number((struct span){value, strlen(value)}, ret_number);
 }
 
 uint64_t fields_value(const struct fields *fields, const char *key)

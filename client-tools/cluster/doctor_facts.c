@@ -410,20 +410,16 @@ static void probe_mount(struct facts *facts, size_t row)
         mount->error == ENOTCONN || mount->error == ECONNABORTED ? MOUNT_DEAD : MOUNT_STALLS;
 }
 
-static void read_control_file(const struct facts *facts, const char *name, char *buffer,
-                              size_t size)
-{
-    append_file(control_file_path(facts->mount.point, name).text, buffer, size);
-}
-
 static void read_control_files(struct facts *facts, size_t row)
 {
     (void)row;
     facts->mount.error = -node_status_read(facts->mount.point, &facts->status);
     facts->mount.state = facts->mount.error == 0 ? MOUNT_ANSWERS : MOUNT_REFUSES;
-    read_control_file(facts, "members", facts->members_text, sizeof facts->members_text);
+    append_file(control_file_path(facts->mount.point, "members").text, facts->members_text,
+                sizeof facts->members_text);
     node_settings_read(facts->mount.point, &facts->settings);
-    read_control_file(facts, "metrics", facts->metrics, FACT_TEXT_BYTES);
+    append_file(control_file_path(facts->mount.point, "metrics").text, facts->metrics,
+                FACT_TEXT_BYTES);
 }
 
 /* `lock` is the directory of the holder, from the mount point on. */

@@ -154,8 +154,7 @@ static int split_file(const char *path, struct lock_path *lock_path, struct fail
         return fail_by_errno(ret_failure, path, ENOENT);
     if (length >= sizeof directory || strlen(name) >= sizeof lock_path->file)
         return fail_by_errno(ret_failure, path, ENAMETOOLONG);
-    memcpy(directory, path, length);
-    directory[length] = '\0';
+    snprintf(directory, sizeof directory, "%.*s", (int)length, path);
     if (slash == path)
         strcpy(directory, "/");
     else if (slash == NULL)

@@ -141,11 +141,6 @@ static void show_one(const struct job *job, int64_t now, bool as_json)
         job_print(stdout, job, &strip, now);
 }
 
-static int exit_code_of_state(enum job_state state)
-{
-    return state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_UNWELL : 0;
-}
-
 static int show(const struct mount_path *where, const struct options *options)
 {
     const bool is_named = strcmp(where->path, "/") != 0;
@@ -169,7 +164,8 @@ static int show(const struct mount_path *where, const struct options *options)
         const struct job *job = jobs_find(&jobs, where->path);
         if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL) {
             show_one(job, now, options->as_json);
-            verdict = exit_code_of_state(job_state_at(job, now));
+            const enum job_state state = job_state_at(job, now);
+            verdict = state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_UNWELL : 0;
         } else {
             code = no_such_job(where);
         }

@@ -376,8 +376,7 @@ static size_t follow(const struct top *top, struct top_view *view, size_t shown,
     }
     if (shown > 0)
         top_name(&top->locks[at], view->selected, sizeof view->selected);
-    if (at < view->first)
-        view->first = at;
+    view->first = MIN(view->first, at);
     if (room > 0 && at >= view->first + room)
         view->first = at - room + 1;
     if (view->first + room > shown)

@@ -51,25 +51,25 @@ void text_next_number(struct text *text, uint64_t number)
     text_number(text, number);
 }
 
+/* Adds `number` divided by `unit`, a power of ten, with all decimal places unless it is whole. */
+static void add_fraction(struct text *text, uint64_t number, uint32_t unit)
+{
+    text_number(text, number / unit);
+    if (number % unit == 0)
+        return;
+    text_string(text, ".");
+    for (uint32_t place = unit / 10; place; place /= 10)
+        text_number(text, number / place % 10);
+}
+
 void text_seconds(struct text *text, uint64_t ms)
 {
-    text_number(text, ms / 1000);
-    if (ms % 1000) {
-        char digits[4] = {'.', (char)('0' + ms % 1000 / 100), (char)('0' + ms % 100 / 10),
-                          (char)('0' + ms % 10)};
-        text_add(text, (struct span){digits, sizeof digits});
-    }
+    add_fraction(text, ms, 1000);
 }
 
 void text_micros(struct text *text, uint64_t us)
 {
-    text_number(text, us / 1000000);
-    if (us % 1000000) {
-        char digits[7] = {'.'};
-        for (uint32_t i = 6, rest = (uint32_t)(us % 1000000); i > 0; i--, rest /= 10)
-            digits[i] = (char)('0' + rest % 10);
-        text_add(text, (struct span){digits, sizeof digits});
-    }
+    add_fraction(text, us, 1000000);
 }
 
 void text_field(struct text *text, struct span span)

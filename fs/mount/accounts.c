@@ -160,8 +160,6 @@ static void begin_refresh(struct accounts *accounts, uv_loop_t *loop)
 
 uint32_t accounts_owner(struct accounts *accounts, uv_loop_t *loop, uint32_t uid, uint64_t now_ms)
 {
-    size_t from = 0;
-    size_t to;
 
     if (uid == 0)
         return 0;
@@ -169,8 +167,7 @@ uint32_t accounts_owner(struct accounts *accounts, uv_loop_t *loop, uint32_t uid
         accounts->looked_ms = now_ms;
         begin_refresh(accounts, loop);
     }
-    to = accounts->count;
-    while (from < to) {
+    for (size_t from = 0, to = accounts->count; from < to;) {
         const size_t middle = from + (to - from) / 2;
         const struct accounts_range *range = &accounts->ranges[middle];
         if (uid < range->first)

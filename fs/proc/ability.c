@@ -42,11 +42,10 @@ bool ability_has_call(long number)
 
 bool ability_can_pause(void)
 {
-    FILE *file = fopen("/proc/sys/kernel/yama/ptrace_scope", "re");
-    const int scope = file ? fgetc(file) - '0' : 0;
+    char text[2] = "0";
 
-    if (file)
-        fclose(file);
+    proc_read_file("/proc/sys/kernel/yama/ptrace_scope", text, sizeof text);
+    const int scope = text[0] - '0';
     return scope <= (privilege_has(CAP_SYS_PTRACE) ? 2 : 0) && ability_has_call(SYS_ptrace);
 }
 

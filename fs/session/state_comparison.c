@@ -13,11 +13,6 @@
  * needs a snapshot with a later entry, and an idle cluster would log no other. */
 enum { SOON = 60, AT_ONCE = 3600 };
 
-static size_t count_members(const struct session *session)
-{
-    return raft_count_members(replica_raft(session->replica));
-}
-
 static size_t count_trusted(const struct session *session)
 {
     struct raft_member members[RAFT_MEMBERS_MAX];
@@ -43,7 +38,7 @@ void session__comparison_tick(struct session *session)
 {
     if (session->leader.compare_ms && session->step->now_ms >= session->leader.compare_ms) {
         session->leader.compare_ms = session->step->now_ms + session->step->config.compare_ms;
-        if (count_members(session) > 1)
+        if (raft_count_members(replica_raft(session->replica)) > 1)
             session__log(session, &(struct command){.type = COMMAND_COMPARE});
     }
     step_arm_timer(session->step, session->leader.compare_ms);
