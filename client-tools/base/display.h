@@ -2,7 +2,6 @@
 #ifndef DISPLAY_H
 #define DISPLAY_H
 
-#include <stdint.h>
 #include <stdio.h>
 
 #include "fields.h"

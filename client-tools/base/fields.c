@@ -6,8 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/base/text.h"
-
 char *field_copy_decoded(char *ret_copy, size_t size, const char *field)
 {
     snprintf(ret_copy, size, "%s", field);

@@ -2,10 +2,6 @@
 #ifndef FIELDS_H
 #define FIELDS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "fs/base/text.h"
 
 /* An object with more members counts as damaged. */

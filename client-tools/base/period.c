@@ -1,7 +1,6 @@
 /* The periods of `lockfs run --once-per`. See period.h. */
 #include "period.h"
 
-#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 

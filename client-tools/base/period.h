@@ -2,8 +2,6 @@
 #ifndef PERIOD_H
 #define PERIOD_H
 
-#include <stdbool.h>
-#include <stddef.h>
 #include <time.h>
 
 #include "crontab.h"

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "client-tools/control/control_file.h"
-#include "client-tools/control/lock_path.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/subcommands.h"
 

@@ -9,7 +9,6 @@
 #include "client-tools/control/lock_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
-#include "fs/base/json.h"
 
 /* A node that starts has its connections, a leader and a session after this time. */
 enum { SETTLE_S = 3 };

@@ -6,9 +6,6 @@
 #define DOCTOR_H
 
 #include <limits.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include "client-tools/control/member_list.h"
 #include "client-tools/control/node_status.h"

@@ -1,10 +1,8 @@
 /* Judges the facts of `lockfs doctor`, without I/O. See doctor.h. */
-#include <assert.h>
 #include <errno.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 

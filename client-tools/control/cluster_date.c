@@ -2,10 +2,8 @@
 #include "cluster_date.h"
 
 #include <stdlib.h>
-#include <time.h>
 
 #include "client-tools/base/display.h"
-#include "fs/base/limits.h"
 
 enum { POLL_MS = 20 };
 

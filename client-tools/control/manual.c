@@ -2,15 +2,12 @@
 #include "manual.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "client-tools/base/syntax.h"
-#include "fs/base/machine_tags.h"
 #include "fs/base/text.h"
 #include "rows.h"
 

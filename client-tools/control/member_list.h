@@ -2,9 +2,6 @@
 #ifndef MEMBER_LIST_H
 #define MEMBER_LIST_H
 
-#include <stdbool.h>
-#include <stddef.h>
-
 #include "fs/base/json.h"
 #include "fs/base/limits.h"
 

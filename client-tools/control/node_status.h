@@ -4,7 +4,6 @@
 #define NODE_STATUS_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "fs/base/limits.h"
 #include "fs/base/machine_tags.h"

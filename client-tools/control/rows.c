@@ -13,8 +13,6 @@
 
 #include "client-tools/base/display.h"
 #include "client-tools/base/processes.h"
-#include "control_file.h"
-#include "fs/base/text.h"
 #include "fs/proc/proc.h"
 
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",

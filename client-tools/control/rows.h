@@ -2,9 +2,6 @@
 #ifndef ROWS_H
 #define ROWS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-
 #include "client-tools/base/fields.h"
 #include "fs/base/json.h"
 #include "fs/base/limits.h"

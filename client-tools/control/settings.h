@@ -2,9 +2,6 @@
 #ifndef SETTINGS_H
 #define SETTINGS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-
 #include "lock_path.h"
 
 /* Their names, without the dot, in the order in which they are set and shown. `lockfs status`

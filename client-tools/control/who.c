@@ -1,7 +1,6 @@
 /* Prints the holders of a lock. See who.h. */
 #include "who.h"
 
-#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client-tools/base/tool.h"
 #include "client-tools/control/record_lines.h"
 #include "client-tools/control/settings.h"
 

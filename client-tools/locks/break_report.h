@@ -3,9 +3,6 @@
 #ifndef BREAK_REPORT_H
 #define BREAK_REPORT_H
 
-#include <stddef.h>
-#include <stdint.h>
-
 #include "client-tools/control/mount_path.h"
 
 struct break_report {

@@ -1,6 +1,5 @@
 /* lockfs check: is the claim with this token held? */
 #include <errno.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "client-tools/control/lock_path.h"

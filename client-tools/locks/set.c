@@ -1,5 +1,4 @@
 /* lockfs set: changes settings of a lock. */
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

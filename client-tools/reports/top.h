@@ -6,10 +6,6 @@
 #ifndef TOP_H
 #define TOP_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "client-tools/control/lock_list.h"
 
 #define TOP_WIDTH_MAX 512

@@ -13,7 +13,6 @@
 
 #include "client-tools/base/processes.h"
 #include "client-tools/control/control_file.h"
-#include "client-tools/control/lock_path.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/subcommands.h"
 #include "top.h"

@@ -6,16 +6,13 @@
 #include <signal.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
-#include <unistd.h>
 
 #include "client-tools/base/processes.h"
 #include "fs/os/compat.h"
 #include "fs/os/datagram.h"
 #include "fs/proc/proc.h"
 #include "keeper_internal.h"
-#include "signals.h"
 
 static _Noreturn void keep(int socket, int launcher, pid_t parent,
                            const struct keeper_request *request);

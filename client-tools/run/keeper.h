@@ -23,7 +23,6 @@
 
 #include "client-tools/control/new_lock.h"
 #include "fs/base/limits.h"
-#include "fs/lockfs.h"
 #include "launcher.h"
 #include "schedule.h"
 

@@ -6,20 +6,15 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
-#include <time.h>
-#include <unistd.h>
 
 #include "client-tools/base/processes.h"
 #include "client-tools/control/manual.h"
-#include "client-tools/control/settings.h"
 #include "fs/proc/proc.h"
 #include "keeper_internal.h"
 #include "trust.h"

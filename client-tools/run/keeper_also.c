@@ -15,9 +15,7 @@
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
-#include "client-tools/control/settings.h"
 #include "fs/base/inode_numbers.h"
 #include "fs/os/datagram.h"
 #include "keeper_internal.h"

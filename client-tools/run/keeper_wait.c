@@ -6,11 +6,9 @@
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "client-tools/control/nesting.h"
 #include "keeper_internal.h"
-#include "signals.h"
 
 /* A script that ends by starting its successor in the background is gone before this is said. */
 #define REPORT_AFTER_CHECKS 10

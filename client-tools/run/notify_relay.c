@@ -10,7 +10,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "fs/os/notify.h"
 #include "fs/proc/proc.h"
 
 /* The most descriptors that Linux passes in one message. */

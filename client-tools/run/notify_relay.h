@@ -7,8 +7,6 @@
 #ifndef NOTIFY_RELAY_H
 #define NOTIFY_RELAY_H
 
-#include <stdbool.h>
-
 #include "fs/os/notify.h"
 
 /* The latest STATUS= of a service. */

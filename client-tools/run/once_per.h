@@ -13,9 +13,6 @@
 #ifndef ONCE_PER_H
 #define ONCE_PER_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
 #include "client-tools/base/period.h"
 
 #define PAUSE_NOT_GIVEN (-1)

@@ -7,7 +7,6 @@
 
 #include "client-tools/base/time_zone.h"
 #include "client-tools/subcommands.h"
-#include "fs/base/limits.h"
 #include "fs/base/text.h"
 #include "fs/os/compat.h"
 #include "standby.h"

@@ -2,7 +2,6 @@
 #ifndef RUN_OPTIONS_H
 #define RUN_OPTIONS_H
 
-#include "client-tools/base/tool.h"
 #include "fs/lockfs.h"
 #include "health_check.h"
 #include "keeper.h"

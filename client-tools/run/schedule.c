@@ -15,7 +15,6 @@
 #include "client-tools/control/record_lines.h"
 #include "client-tools/control/rows.h"
 #include "fs/base/hash.h"
-#include "fs/base/limits.h"
 #include "fs/base/reserved_names.h"
 #include "schedule_record.h"
 

@@ -8,7 +8,6 @@
 #ifndef STANDBY_H
 #define STANDBY_H
 
-#include <stdint.h>
 #include <sys/types.h>
 
 #include "notify_relay.h"

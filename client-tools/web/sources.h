@@ -8,8 +8,6 @@
 #define SOURCES_H
 
 #include <poll.h>
-#include <stdbool.h>
-#include <stdint.h>
 #include <sys/types.h>
 
 #include "fs/base/json.h"

@@ -7,8 +7,6 @@
 #define FS_BASE_MEMORY_H
 
 #include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include "hash.h"
 #include "span.h"

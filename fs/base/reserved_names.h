@@ -4,7 +4,6 @@
 #define FS_BASE_RESERVED_NAMES_H
 
 #include <stdbool.h>
-#include <stdint.h>
 
 #include "limits.h"
 #include "span.h"

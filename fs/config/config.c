@@ -1,7 +1,6 @@
 /* The options of the daemon, from its command line and its configuration files. See config.h. */
 #include "config.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -13,10 +12,6 @@
 #include <unistd.h>
 
 #include "config_file.h"
-#include "fs/base/defaults.h"
-#include "fs/base/limits.h"
-#include "fs/base/text.h"
-#include "fs/membership/peer_address.h"
 #include "fs/os/mounts.h"
 #include "fs/os/privilege.h"
 #include "fs/state/jobs/event_names.h"

@@ -5,11 +5,7 @@
 #ifndef FS_CONFIG_CONFIG_H
 #define FS_CONFIG_CONFIG_H
 
-#include <assert.h>
 #include <limits.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include "fs/base/defaults.h"
 #include "fs/base/exit_codes.h"

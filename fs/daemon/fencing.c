@@ -8,18 +8,15 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/param.h>
-#include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fs/base/exit_codes.h"
 #include "fs/fencer/fence_file.h"
 #include "fs/fencer/fencer_watch.h"
 #include "fs/mount/process.h"
 #include "fs/os/clock.h"
 #include "fs/os/compat.h"
 #include "fs/os/mounts.h"
-#include "fs/os/report.h"
 #include "fs/os/worker.h"
 #include "fs/supervisor/supervised.h"
 

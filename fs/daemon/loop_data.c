@@ -2,7 +2,6 @@
 #include <errno.h>
 
 #include "fs/base/no_cluster.h"
-#include "fs/os/report.h"
 #include "loop_internal.h"
 
 int loop__retry_while_busy(struct daemon *daemon, int (*step)(struct daemon *daemon))

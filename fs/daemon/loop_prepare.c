@@ -5,7 +5,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/os/report.h"
 #include "fs/store/cluster_file.h"
 #include "loop.h"
 #include "loop_internal.h"

@@ -6,7 +6,6 @@
 
 #include "fs/mount/proc_reader.h"
 #include "fs/os/privilege.h"
-#include "fs/os/report.h"
 #include "fs/proc/ability.h"
 #include "fs/state/jobs/event_names.h"
 #include "fs/supervisor/supervised.h"

@@ -12,7 +12,6 @@
 #include <sys/param.h>
 
 #include "fs/os/array.h"
-#include "fs/os/report.h"
 #include "fs/os/worker.h"
 #include "loop_internal.h"
 

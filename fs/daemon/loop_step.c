@@ -10,10 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/net/peer.h"
 #include "fs/os/clock.h"
-#include "fs/os/report.h"
-#include "fs/os/rtc.h"
 #include "fs/supervisor/supervised.h"
 #include "loop_internal.h"
 #include "notice.h"

@@ -2,12 +2,10 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "fs/os/lazy_memory.h"
-#include "fs/os/report.h"
 #include "fs/supervisor/supervised.h"
 #include "loop.h"
 #include "loop_internal.h"

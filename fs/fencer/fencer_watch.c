@@ -1,7 +1,6 @@
 /* See fencer_watch.h. */
 #include "fencer_watch.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>

@@ -10,7 +10,6 @@
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <stdio.h>
-#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <sys/wait.h>

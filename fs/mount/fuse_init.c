@@ -13,7 +13,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/proc/proc.h"
 #include "fuse_internal.h"
 
 /* An old linux/fuse.h lacks these flags. */

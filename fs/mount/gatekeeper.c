@@ -8,7 +8,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -18,7 +17,6 @@
 #include <sys/file.h>
 #include <sys/fsuid.h>
 #include <sys/mman.h>
-#include <sys/mount.h>
 #include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -31,7 +29,6 @@
 #include <unistd.h>
 
 #include "fs/base/limits.h"
-#include "fs/os/child.h"
 #include "fs/os/clock.h"
 #include "fs/os/compat.h"
 #include "fs/os/service.h"

@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
@@ -21,7 +20,6 @@
 
 #include "closed_directory.h"
 #include "dead_mount.h"
-#include "fs/base/defaults.h"
 #include "fs/os/compat.h"
 #include "fs/os/mounts.h"
 #include "fs/os/privilege.h"

@@ -7,10 +7,6 @@
 #ifndef FS_MOUNT_PROCESS_H
 #define FS_MOUNT_PROCESS_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include "fs/proc/proc.h"
 #include "fs/step/events.h"
 

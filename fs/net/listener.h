@@ -3,7 +3,6 @@
 #define FS_NET_LISTENER_H
 
 #include <netdb.h>
-#include <stddef.h>
 
 #include "fs/membership/peer_address.h"
 

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/os/report.h"
 #include "peer_frame.h"
 #include "peer_internal.h"
 

@@ -29,7 +29,6 @@
 #include "fs/membership/peer_options.h"
 #include "fs/membership/peer_ping.h"
 #include "invitation.h"
-#include "peer_key.h"
 #include "round_trip.h"
 
 enum { PEERS_BACKLOG = 256 };

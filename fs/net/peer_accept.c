@@ -14,8 +14,6 @@
 #include <unistd.h>
 
 #include "fs/os/clock.h"
-#include "fs/os/report.h"
-#include "fs/wire/format.h"
 #include "listener.h"
 #include "peer_internal.h"
 

@@ -3,17 +3,14 @@
  * order: when to connect, how a name becomes a connection, and the hello with its answer.
  */
 #include <assert.h>
-#include <errno.h>
 #include <inttypes.h>
 #include <netdb.h>
-#include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 
 #include "fs/base/memory.h"
-#include "fs/wire/format.h"
 #include "peer_internal.h"
 
 /* The first pause of a node that waits for its record to be committed; each further pause is longer

@@ -7,7 +7,6 @@
 #define FS_OS_MOUNTS_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "mountinfo.h"
 

@@ -3,7 +3,6 @@
 #define FS_OS_NOTIFY_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "datagram.h"
 

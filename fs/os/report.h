@@ -12,9 +12,7 @@
 #ifndef FS_OS_REPORT_H
 #define FS_OS_REPORT_H
 
-#include <stdbool.h>
 #include <stddef.h>
-#include <stdint.h>
 
 #include "fs/base/report_limit.h"
 

@@ -1,7 +1,6 @@
 /* See service.h. */
 #include "service.h"
 
-#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

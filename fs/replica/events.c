@@ -1,7 +1,6 @@
 /*
  * Turns the node's events into those of the consensus core: recovery, messages, the disk, timers.
  */
-#include <assert.h>
 #include <string.h>
 
 #include "replica_internal.h"

@@ -2,7 +2,6 @@
  * The entries that are kept in memory, and the next committed command, from memory or from disk.
  */
 #include <assert.h>
-#include <errno.h>
 #include <string.h>
 
 #include "replica_internal.h"

@@ -6,7 +6,6 @@
 #include <assert.h>
 #include <string.h>
 
-#include "fs/state/files/inodes.h"
 #include "fs/state/locks/manual_claims.h"
 #include "session_internal.h"
 

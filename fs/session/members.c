@@ -7,7 +7,6 @@
 
 #include <string.h>
 
-#include "fs/base/text.h"
 #include "session_internal.h"
 
 /* Between two steps of one change, such as the votes of two new members. */

@@ -4,7 +4,6 @@
 
 #include <assert.h>
 
-#include "fs/state/locks/manual_claims.h"
 #include "lock_table_internal.h"
 
 /* Keys */

@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/base/text.h"
 #include "lock_table_internal.h"
 
 /* Returns invitations_count if there is no such invitation. */

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "fs/base/sorted.h"
-#include "fs/base/text.h"
 #include "lock_table_internal.h"
 
 bool member_names_update(struct member_names *names, const struct lock_table *table)

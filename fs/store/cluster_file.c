@@ -8,7 +8,6 @@
 
 #include "disk.h"
 #include "disk_format.h"
-#include "fs/wire/format.h"
 
 enum { HEAD_BYTES = 20 };
 

@@ -5,8 +5,6 @@
 #ifndef FS_STORE_HOST_FILE_H
 #define FS_STORE_HOST_FILE_H
 
-#include <stdbool.h>
-
 #include "fs/os/machine.h"
 
 struct last_host {

@@ -24,9 +24,6 @@
 #ifndef FS_STORE_SNAPSHOT_FILE_H
 #define FS_STORE_SNAPSHOT_FILE_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 #include <sys/types.h>
 
 #include <uv.h>

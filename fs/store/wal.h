@@ -32,10 +32,6 @@
 #ifndef FS_STORE_WAL_H
 #define FS_STORE_WAL_H
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
 #include <uv.h>
 
 #include "fs/base/histogram.h"

@@ -1,5 +1,4 @@
 /* Appends records to batches in memory, and decides when the next batch is written. */
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 

@@ -1,7 +1,6 @@
 /* Segments and records of the log as bytes, see wal_internal.h. */
 #include "wal_internal.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>

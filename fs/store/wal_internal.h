@@ -39,9 +39,6 @@
 #define FS_STORE_WAL_INTERNAL_H
 
 #include <assert.h>
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
 
 #include <uv.h>
 

@@ -2,8 +2,6 @@
  * The segments of the log: which entries they contain, how much room is left, and making new ones
  * in advance.
  */
-#include <assert.h>
-#include <stdlib.h>
 
 #include "fs/os/array.h"
 #include "wal_internal.h"

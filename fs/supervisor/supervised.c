@@ -14,9 +14,7 @@
 #include "fs/os/compat.h"
 #include "fs/os/datagram.h"
 #include "fs/os/mounts.h"
-#include "fs/os/report.h"
 #include "reload.h"
-#include "supervision.h"
 
 static struct supervision supervision; /* its record is NULL with --alone */
 static int to_supervisor;

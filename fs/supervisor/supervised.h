@@ -2,8 +2,6 @@
 #ifndef FS_SUPERVISOR_SUPERVISED_H
 #define FS_SUPERVISOR_SUPERVISED_H
 
-#include <stdbool.h>
-#include <stdint.h>
 #include <uv.h>
 
 #include "supervision.h"

@@ -8,8 +8,6 @@
 
 #include <limits.h>
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdint.h>
 
 #include "fs/config/config.h"
 #include "fs/fencer/fencer_watch.h"

@@ -25,7 +25,6 @@
 #include "fs/os/clock.h"
 #include "fs/os/compat.h"
 #include "fs/os/datagram.h"
-#include "fs/os/report.h"
 #include "fs/os/service.h"
 #include "reload.h"
 #include "supervised.h"

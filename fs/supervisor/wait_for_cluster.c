@@ -16,7 +16,6 @@
 #include "fs/mount/guard.h"
 #include "fs/mount/refusing_mount.h"
 #include "fs/os/clock.h"
-#include "fs/os/report.h"
 #include "fs/os/service.h"
 #include "fs/store/cluster_file.h"
 #include "fs/store/data_dir.h"

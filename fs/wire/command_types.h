@@ -2,8 +2,6 @@
 #ifndef FS_WIRE_COMMAND_TYPES_H
 #define FS_WIRE_COMMAND_TYPES_H
 
-#include <stddef.h>
-
 #include "command.h"
 
 enum field_kind {

@@ -1,8 +1,6 @@
 /* Messages with a length prefix: see flat_codec.h. */
 #include "flat_codec.h"
 
-#include <assert.h>
-
 size_t flat_encode_delimited(const struct flat_message *type, const void *message, char *buffer,
                              size_t size)
 {

@@ -34,7 +34,6 @@
 #ifndef FS_STATE_FILES_INODES_H
 #define FS_STATE_FILES_INODES_H
 
-#include "fs/base/text.h"
 #include "fs/state/lock_table.h"
 
 struct inode_view {

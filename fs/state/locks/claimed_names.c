@@ -1,7 +1,6 @@
 /* The lock table: names that are claimed or waited for, and the contents of their files. */
 #include <assert.h>
 #include <errno.h>
-#include <stddef.h>
 
 #include "fs/state/lock_table_internal.h"
 
