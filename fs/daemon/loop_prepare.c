@@ -51,10 +51,8 @@ static enum exit_code prepare_init(struct daemon *daemon)
         returns = can_return(data_dir);
         data_dir_close(data_dir);
     }
-    if (!returns && why_no_init(daemon->config)) {
-        report_answer("%s", why_no_init(daemon->config));
-        return EXIT_UNAVAILABLE;
-    }
+    if (!returns && why_no_init(daemon->config))
+        return report_fatal(EXIT_UNAVAILABLE, "%s", why_no_init(daemon->config));
     if (loop__lock_data(daemon) != 0 ||
         (!returns && loop__start_membership(daemon, MEMBERSHIP_BEGIN) != 0))
         return EXIT_UNAVAILABLE;

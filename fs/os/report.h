@@ -63,6 +63,8 @@ void report_finish(void);
  * the daemon starts for the background, it also goes to syslog, because at boot nobody may read
  * stderr. */
 __attribute__((format(printf, 1, 2))) void report_answer(const char *format, ...);
+/* Explains a failure like report_answer(), and has the value `result`, such as an exit code. */
+#define report_fatal(result, ...) (report_answer(__VA_ARGS__), (result))
 
 /* Reports one line, unless that exceeds `limit`, which may be NULL. A message also reports how many
  * were left out before it. */

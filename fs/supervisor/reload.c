@@ -40,10 +40,8 @@ enum exit_code reload_ask(pid_t daemon)
     siginfo_t answer;
 
     /* SIGUSR2 ends most programs, and the number may be from a daemon that ended long ago. */
-    if (process_identify((uint32_t)daemon, &process) != 0 || !strstr(process.comm, "lockfsd")) {
-        report_answer("--reload: process %d is not a lockfsd", (int)daemon);
-        return EXIT_UNAVAILABLE;
-    }
+    if (process_identify((uint32_t)daemon, &process) != 0 || !strstr(process.comm, "lockfsd"))
+        return report_fatal(EXIT_UNAVAILABLE, "--reload: process %d is not a lockfsd", (int)daemon);
     sigemptyset(&signals);
     sigaddset(&signals, SIGNAL_ANSWER);
     sigprocmask(SIG_BLOCK, &signals, NULL);

@@ -565,13 +565,11 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
 
     if (!error && chdir("/") < 0)
         error = -errno;
-    if (error) {
-        report_answer("cannot start: %s", error == -EFBIG
-                                              ? "the file size limit is too low for the "
-                                                "supervisor: raise it (ulimit -f), or use --alone"
-                                              : strerror(-error));
-        return EXIT_UNAVAILABLE;
-    }
+    if (error)
+        return report_fatal(EXIT_UNAVAILABLE, "cannot start: %s",
+                            error == -EFBIG ? "the file size limit is too low for the "
+                                              "supervisor: raise it (ulimit -f), or use --alone"
+                                            : strerror(-error));
     supervision->channel = -1; /* it is not for the next supervisor */
     self.record = supervision->record;
     self.has_store = supervision->files[KEPT_LIFELINE] >= 0;

@@ -339,10 +339,8 @@ enum exit_code waiting_run(const struct config *config, char *argv[], void (*rea
 
     attempt.prepare = prepare;
     /* The name is read now, since an upgrade may replace the file. */
-    if (signals < 0 || readlink("/proc/self/exe", program, sizeof program - 1) < 0) {
-        report_answer("cannot start: %s", strerror(errno));
-        return EXIT_UNAVAILABLE;
-    }
+    if (signals < 0 || readlink("/proc/self/exe", program, sizeof program - 1) < 0)
+        return report_fatal(EXIT_UNAVAILABLE, "cannot start: %s", strerror(errno));
     struct fuse_session *mount = config->no_mount ? NULL : mount_refusing(config);
     const bool waits = mount || config->no_mount;
     reload_answer(reload_take_reloader(), waits ? EXIT_DONE : EXIT_FAILED);
