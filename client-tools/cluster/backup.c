@@ -29,21 +29,6 @@ const struct syntax backup_syntax = {
     .argument = "file",
 };
 
-static int save(const char *mount, const char *file);
-
-int backup_main(int argc, char *argv[])
-{
-    struct failure failure = {.code = 0};
-    char mount[PATH_MAX] = "";
-    const int code = syntax_parse(&backup_syntax, argc, argv, mount);
-
-    if (code >= 0)
-        return code;
-    if (mount_path_choose(mount, &failure) != 0)
-        return failure_print(&failure);
-    return save(mount, argv[optind]);
-}
-
 /* `.lockfs/backup` shows only what its node knows. The first read of `.lockfs/jobs` waits until the
  * node has applied all earlier commits. A lookup would wait only for those that concern its name
  * (rule C12). Returns 0 or a negative errno. */
@@ -178,4 +163,17 @@ static int save(const char *mount, const char *file)
         return 0;
     }
     return print_fatal(EXIT_SYSTEM, "%s: cannot write the backup: %s", file, strerror(-error));
+}
+
+int backup_main(int argc, char *argv[])
+{
+    struct failure failure = {.code = 0};
+    char mount[PATH_MAX] = "";
+    const int code = syntax_parse(&backup_syntax, argc, argv, mount);
+
+    if (code >= 0)
+        return code;
+    if (mount_path_choose(mount, &failure) != 0)
+        return failure_print(&failure);
+    return save(mount, argv[optind]);
 }

@@ -47,7 +47,22 @@ pid_t local_daemon_worker(const struct local_daemon *daemon)
     return read_file(path, text, sizeof text) > 0 && strstr(text, "lockfsd") ? (pid_t)pid : 0;
 }
 
-static const char *daemon_program(void);
+/* The lockfsd that was built or installed with this program. PATH often lacks its directory. */
+static const char *daemon_program(void)
+{
+    static const char *const places[] = {"lockfsd", "../sbin/lockfsd"};
+    static char path[PATH_MAX + 32];
+    char own[PATH_MAX] = "";
+
+    if (readlink("/proc/self/exe", own, sizeof own - 1) < 0)
+        return "lockfsd";
+    for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+        snprintf(path, sizeof path, "%.*s%s", (int)(base_name(own) - own), own, places[i]);
+        if (access(path, X_OK) == 0)
+            return path;
+    }
+    return "lockfsd";
+}
 
 /* Leaves `ret_line` as it is if there is no further line. */
 static void read_line(FILE *lines, char ret_line[PATH_MAX])
@@ -278,23 +293,6 @@ static int run_program(const char *const argv[], const char *input, int64_t time
     if (child < 0 || waitpid(child, &status, 0) < 0)
         return EXIT_SYSTEM;
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL_BASE + WTERMSIG(status);
-}
-
-/* The lockfsd that was built or installed with this program. PATH often lacks its directory. */
-static const char *daemon_program(void)
-{
-    static const char *const places[] = {"lockfsd", "../sbin/lockfsd"};
-    static char path[PATH_MAX + 32];
-    char own[PATH_MAX] = "";
-
-    if (readlink("/proc/self/exe", own, sizeof own - 1) < 0)
-        return "lockfsd";
-    for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
-        snprintf(path, sizeof path, "%.*s%s", (int)(base_name(own) - own), own, places[i]);
-        if (access(path, X_OK) == 0)
-            return path;
-    }
-    return "lockfsd";
 }
 
 /* Runs lockfsd with the daemon's arguments, then `option`, and then `more`, which NULL ends. */

@@ -21,125 +21,6 @@
 /* Returned within this file instead of EXIT_UNAVAILABLE if a directory has no `.limit`. */
 enum { NO_SETTINGS = -1 };
 
-static int split_file(const char *path, struct lock_path *lock_path, struct failure *ret_failure);
-static int split(const char *path, struct lock_path *lock_path, struct failure *ret_failure);
-static bool step_up(struct lock_path *lock_path);
-static int read_limit(const char *path, struct lock_path *lock_path, struct failure *ret_failure);
-
-static bool is_lockfs_root(const char *directory)
-{
-    struct location location;
-
-    return location_find(directory, &location) && location.path[0] == '\0';
-}
-
-static bool may_have_lock_above(int code)
-{
-    return code == NO_SETTINGS || code == EXIT_UNAVAILABLE;
-}
-
-static int find_directly(const char *path, struct lock_path *ret_lock_path,
-                         struct failure *ret_failure)
-{
-    struct lock_path lock_path = {.unlimited = false};
-    int code = split(path, &lock_path, ret_failure);
-
-    if (code == 0)
-        code = read_limit(path, &lock_path, ret_failure);
-    /* A directory without settings may be an ordinary one. Its lock is above it, and knows what is
-     * in it by paths. */
-    struct failure failure;
-    int above = code;
-    while (may_have_lock_above(above) && step_up(&lock_path))
-        above = read_limit(path, &lock_path, &failure);
-    /* Such a directory may have gone meanwhile. Its name is then the lock. */
-    if (above == EXIT_NO_LOCK && split_file(path, &lock_path, &failure) == 0)
-        above = read_limit(path, &lock_path, &failure);
-    if (above == 0 && lock_path.unlimited && !lock_path_is_reserved(&lock_path))
-        code = 0;
-    if (code == 0)
-        *ret_lock_path = lock_path;
-    return code;
-}
-
-/* Whether a path without symbolic links is in a bind mount of an ordinary directory or file. */
-static bool is_in_ordinary_part(const char *path)
-{
-    struct location location;
-    struct stat status;
-    char limit[PATH_MAX + sizeof "/.limit"];
-
-    if (!location_find(path, &location) || strcmp(location.point, location.whole) == 0)
-        return false;
-    snprintf(limit, sizeof limit, "%s/.limit", location.point);
-    return lstat(limit, &status) != 0 && (errno == ENOENT || errno == ENOTDIR) &&
-           lstat(location.point, &status) == 0;
-}
-
-int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct failure *ret_failure)
-{
-    struct lock_path lock_path = {.unlimited = true, .route = ROUTE_IN_PART};
-    struct failure failure;
-    char real[PATH_MAX];
-    char whole[PATH_MAX];
-    const int code = find_directly(path, ret_lock_path, ret_failure);
-
-    /* Other failures are not tried again, since each may have waited for a majority. */
-    if (code != NO_SETTINGS)
-        return code;
-    if (split(path, &lock_path, &failure) != 0 ||
-        !lock_path_join(&lock_path, lock_path.file, real, sizeof real) ||
-        !is_in_ordinary_part(real))
-        return ret_failure->code;
-    if (path_in_whole(real, whole)) {
-        if (find_directly(whole, &lock_path, ret_failure) != 0)
-            return ret_failure->code;
-        lock_path.route = ROUTE_BY_WHOLE;
-    } else if (!is_in_ordinary_part(lock_path.directory)) {
-        /* Only its directory could show that the file still has the name which others lock. */
-        return fail(
-            ret_failure, EXIT_UNAVAILABLE,
-            "%s: only this one file of a lockfs is mounted here; mount its directory instead",
-            path);
-    }
-    *ret_lock_path = lock_path;
-    return 0;
-}
-
-/* Whether the name of a lock path is on a lockfs, at any depth. */
-static bool is_on_lockfs(const char *path, struct lock_path lock_path)
-{
-    struct failure failure;
-    struct location location;
-
-    if (location_find(lock_path.directory, &location))
-        return true;
-    /* A chroot may have no /proc. */
-    int code = read_limit(path, &lock_path, &failure);
-    while (may_have_lock_above(code) && step_up(&lock_path))
-        code = read_limit(path, &lock_path, &failure);
-    return code == 0;
-}
-
-/* Turns the lock path of a directory into that of its name in the parent directory. */
-static bool step_up(struct lock_path *lock_path)
-{
-    char *slash = strrchr(lock_path->directory, '/');
-    char file[sizeof lock_path->file];
-    struct statfs filesystem;
-
-    if (slash == NULL || slash == lock_path->directory ||
-        (statfs(lock_path->directory, &filesystem) == 0 ? filesystem.f_type != FUSE_SUPER_MAGIC
-                                                        : errno != ENOENT) ||
-        snprintf(file, sizeof file, "%s%s%s", slash + 1, lock_path->file[0] != '\0' ? "/" : "",
-                 lock_path->file) >= (int)sizeof file)
-        return false;
-    strcpy(lock_path->file, file);
-    *slash = '\0';
-    lock_path->inode = 0;
-    return true;
-}
-
 /* Splits a path into directory and file. Only the directory is resolved, because the file need
  * not exist. */
 static int split_file(const char *path, struct lock_path *lock_path, struct failure *ret_failure)
@@ -165,39 +46,35 @@ static int split_file(const char *path, struct lock_path *lock_path, struct fail
     return 0;
 }
 
-static int split(const char *path, struct lock_path *lock_path, struct failure *ret_failure)
+static bool may_have_lock_above(int code)
 {
-    struct stat status;
-    struct failure failure;
+    return code == NO_SETTINGS || code == EXIT_UNAVAILABLE;
+}
 
-    if (path[0] == '\0')
-        return fail(ret_failure, EXIT_USAGE, "the path of a lock is empty");
-    int error = stat_by_lookup(AT_FDCWD, path, &status) == 0 ? 0 : errno;
-    const bool is_link = error == 0 && S_ISLNK(status.st_mode);
-    /* On a lockfs a symbolic link may be a lockfile, and is not followed. */
-    if (is_link && split_file(path, lock_path, &failure) == 0 && is_on_lockfs(path, *lock_path))
-        return 0;
-    lock_path->file[0] = '\0';
-    if (is_link || (error == 0 && S_ISDIR(status.st_mode)))
-        error = stat(path, &status) == 0 ? 0 : errno;
-    lock_path->was_looked_up = error == 0 || error == ENOENT;
-    if (error == ENOTCONN || error == ECONNABORTED)
-        return fail_by_errno(ret_failure, path, error);
-    /* With fs.protected_symlinks the kernel refuses to follow another user's link in a sticky
-     * directory, even for root. After a final slash, even the first lookup follows the link. */
-    if (error == EACCES && (is_link || path[strlen(path) - 1] == '/'))
-        return fail(ret_failure, EXIT_NO_PERMISSION, "%s: %s", path, strerror(error));
-    if (error == 0 && S_ISDIR(status.st_mode)) {
-        lock_path->inode = status.st_ino;
-        return realpath(path, lock_path->directory) != NULL
-                   ? 0
-                   : fail_by_errno(ret_failure, path, errno);
-    }
-    /* Other links to files are refused, because their target would exist only while it is held. */
-    if (is_link)
-        return fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: is a symbolic link; give the path of the lockfile itself", path);
-    return split_file(path, lock_path, ret_failure);
+/* Turns the lock path of a directory into that of its name in the parent directory. */
+static bool step_up(struct lock_path *lock_path)
+{
+    char *slash = strrchr(lock_path->directory, '/');
+    char file[sizeof lock_path->file];
+    struct statfs filesystem;
+
+    if (slash == NULL || slash == lock_path->directory ||
+        (statfs(lock_path->directory, &filesystem) == 0 ? filesystem.f_type != FUSE_SUPER_MAGIC
+                                                        : errno != ENOENT) ||
+        snprintf(file, sizeof file, "%s%s%s", slash + 1, lock_path->file[0] != '\0' ? "/" : "",
+                 lock_path->file) >= (int)sizeof file)
+        return false;
+    strcpy(lock_path->file, file);
+    *slash = '\0';
+    lock_path->inode = 0;
+    return true;
+}
+
+static bool is_lockfs_root(const char *directory)
+{
+    struct location location;
+
+    return location_find(directory, &location) && location.path[0] == '\0';
 }
 
 /* Whether its directory is `.lockfs` of a lockfs. */
@@ -277,6 +154,124 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
     if (length < 0)
         return fail_by_errno(ret_failure, path, error);
     lock_path->unlimited = strncmp(limit, "unlimited", strlen("unlimited")) == 0;
+    return 0;
+}
+
+/* Whether the name of a lock path is on a lockfs, at any depth. */
+static bool is_on_lockfs(const char *path, struct lock_path lock_path)
+{
+    struct failure failure;
+    struct location location;
+
+    if (location_find(lock_path.directory, &location))
+        return true;
+    /* A chroot may have no /proc. */
+    int code = read_limit(path, &lock_path, &failure);
+    while (may_have_lock_above(code) && step_up(&lock_path))
+        code = read_limit(path, &lock_path, &failure);
+    return code == 0;
+}
+
+static int split(const char *path, struct lock_path *lock_path, struct failure *ret_failure)
+{
+    struct stat status;
+    struct failure failure;
+
+    if (path[0] == '\0')
+        return fail(ret_failure, EXIT_USAGE, "the path of a lock is empty");
+    int error = stat_by_lookup(AT_FDCWD, path, &status) == 0 ? 0 : errno;
+    const bool is_link = error == 0 && S_ISLNK(status.st_mode);
+    /* On a lockfs a symbolic link may be a lockfile, and is not followed. */
+    if (is_link && split_file(path, lock_path, &failure) == 0 && is_on_lockfs(path, *lock_path))
+        return 0;
+    lock_path->file[0] = '\0';
+    if (is_link || (error == 0 && S_ISDIR(status.st_mode)))
+        error = stat(path, &status) == 0 ? 0 : errno;
+    lock_path->was_looked_up = error == 0 || error == ENOENT;
+    if (error == ENOTCONN || error == ECONNABORTED)
+        return fail_by_errno(ret_failure, path, error);
+    /* With fs.protected_symlinks the kernel refuses to follow another user's link in a sticky
+     * directory, even for root. After a final slash, even the first lookup follows the link. */
+    if (error == EACCES && (is_link || path[strlen(path) - 1] == '/'))
+        return fail(ret_failure, EXIT_NO_PERMISSION, "%s: %s", path, strerror(error));
+    if (error == 0 && S_ISDIR(status.st_mode)) {
+        lock_path->inode = status.st_ino;
+        return realpath(path, lock_path->directory) != NULL
+                   ? 0
+                   : fail_by_errno(ret_failure, path, errno);
+    }
+    /* Other links to files are refused, because their target would exist only while it is held. */
+    if (is_link)
+        return fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: is a symbolic link; give the path of the lockfile itself", path);
+    return split_file(path, lock_path, ret_failure);
+}
+
+static int find_directly(const char *path, struct lock_path *ret_lock_path,
+                         struct failure *ret_failure)
+{
+    struct lock_path lock_path = {.unlimited = false};
+    int code = split(path, &lock_path, ret_failure);
+
+    if (code == 0)
+        code = read_limit(path, &lock_path, ret_failure);
+    /* A directory without settings may be an ordinary one. Its lock is above it, and knows what is
+     * in it by paths. */
+    struct failure failure;
+    int above = code;
+    while (may_have_lock_above(above) && step_up(&lock_path))
+        above = read_limit(path, &lock_path, &failure);
+    /* Such a directory may have gone meanwhile. Its name is then the lock. */
+    if (above == EXIT_NO_LOCK && split_file(path, &lock_path, &failure) == 0)
+        above = read_limit(path, &lock_path, &failure);
+    if (above == 0 && lock_path.unlimited && !lock_path_is_reserved(&lock_path))
+        code = 0;
+    if (code == 0)
+        *ret_lock_path = lock_path;
+    return code;
+}
+
+/* Whether a path without symbolic links is in a bind mount of an ordinary directory or file. */
+static bool is_in_ordinary_part(const char *path)
+{
+    struct location location;
+    struct stat status;
+    char limit[PATH_MAX + sizeof "/.limit"];
+
+    if (!location_find(path, &location) || strcmp(location.point, location.whole) == 0)
+        return false;
+    snprintf(limit, sizeof limit, "%s/.limit", location.point);
+    return lstat(limit, &status) != 0 && (errno == ENOENT || errno == ENOTDIR) &&
+           lstat(location.point, &status) == 0;
+}
+
+int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct failure *ret_failure)
+{
+    struct lock_path lock_path = {.unlimited = true, .route = ROUTE_IN_PART};
+    struct failure failure;
+    char real[PATH_MAX];
+    char whole[PATH_MAX];
+    const int code = find_directly(path, ret_lock_path, ret_failure);
+
+    /* Other failures are not tried again, since each may have waited for a majority. */
+    if (code != NO_SETTINGS)
+        return code;
+    if (split(path, &lock_path, &failure) != 0 ||
+        !lock_path_join(&lock_path, lock_path.file, real, sizeof real) ||
+        !is_in_ordinary_part(real))
+        return ret_failure->code;
+    if (path_in_whole(real, whole)) {
+        if (find_directly(whole, &lock_path, ret_failure) != 0)
+            return ret_failure->code;
+        lock_path.route = ROUTE_BY_WHOLE;
+    } else if (!is_in_ordinary_part(lock_path.directory)) {
+        /* Only its directory could show that the file still has the name which others lock. */
+        return fail(
+            ret_failure, EXIT_UNAVAILABLE,
+            "%s: only this one file of a lockfs is mounted here; mount its directory instead",
+            path);
+    }
+    *ret_lock_path = lock_path;
     return 0;
 }
 

@@ -11,7 +11,28 @@
 /* The set-group-ID bit says that the members share the job, too (rule C25). */
 enum { MODE_OF_GROUP = 03775 };
 
-static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure);
+static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure)
+{
+    struct lock_path lock_path;
+    int code = lock_path_find(options->lock, &lock_path, ret_failure);
+
+    if (code == 0 && lock_path.file[0] != '\0')
+        code = fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: cannot create a lock directory inside a directory of ordinary files",
+                    options->lock);
+    for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
+        if (options->settings[i] != NULL)
+            code = setting_write(&lock_path, settings_names[i], options->settings[i], true,
+                                 ret_failure);
+    }
+    if (code == 0 && options->has_mode && chmod(lock_path.directory, options->mode) != 0)
+        code = fail(ret_failure, exit_code_of(errno), "--mode: %s", explain(errno));
+    if (code == 0 && options->group != NULL &&
+        (chown(lock_path.directory, 0, group) != 0 ||
+         chmod(lock_path.directory, MODE_OF_GROUP) != 0))
+        code = fail(ret_failure, exit_code_of(errno), "--group: %s", explain(errno));
+    return code;
+}
 
 /* A member cannot be the owner, since the others could not tell that lock from one that was made
  * to deceive them. */
@@ -79,29 +100,6 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
     int code = set_all(options, group, ret_failure);
     if (code != 0)
         remove_again(path);
-    return code;
-}
-
-static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure)
-{
-    struct lock_path lock_path;
-    int code = lock_path_find(options->lock, &lock_path, ret_failure);
-
-    if (code == 0 && lock_path.file[0] != '\0')
-        code = fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: cannot create a lock directory inside a directory of ordinary files",
-                    options->lock);
-    for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
-        if (options->settings[i] != NULL)
-            code = setting_write(&lock_path, settings_names[i], options->settings[i], true,
-                                 ret_failure);
-    }
-    if (code == 0 && options->has_mode && chmod(lock_path.directory, options->mode) != 0)
-        code = fail(ret_failure, exit_code_of(errno), "--mode: %s", explain(errno));
-    if (code == 0 && options->group != NULL &&
-        (chown(lock_path.directory, 0, group) != 0 ||
-         chmod(lock_path.directory, MODE_OF_GROUP) != 0))
-        code = fail(ret_failure, exit_code_of(errno), "--group: %s", explain(errno));
     return code;
 }
 

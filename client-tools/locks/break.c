@@ -95,53 +95,6 @@ struct breaking {
     char holder[400];   /* its command and its user */
 };
 
-static int take_away(int argc, char *argv[], bool force);
-static int revoke_claims(struct breaking *breaking);
-static int end_as_dead(struct breaking *breaking);
-static int wait_for_end(struct breaking *breaking);
-static int print_error(const struct breaking *breaking, int error);
-
-int release_main(int argc, char *argv[])
-{
-    return take_away(argc, argv, false);
-}
-
-int break_main(int argc, char *argv[])
-{
-    return take_away(argc, argv, true);
-}
-
-static int take_away(int argc, char *argv[], bool force)
-{
-    struct options options = {.path = "", .wait_ms = -1, .force = force};
-    struct breaking breaking = {.options = &options, .holders = -1};
-    struct failure failure = {.code = 0};
-    int code = syntax_parse(&break_syntax, argc, argv, &options);
-    if (code >= 0)
-        return code;
-    if (!options.force)
-        return refuse_usage(
-            argv[0], "only its holder can release a lock; to take it away, use 'lockfs break'");
-    options.path = argv[optind];
-    if (lock_path_find(options.path, &breaking.lock_path, &failure) != 0 ||
-        lock_path_refuse_reserved(options.path, &breaking.lock_path, &failure) != 0 ||
-        lock_path_refuse_many(options.path, &breaking.lock_path, &failure) != 0)
-        return failure_print(&failure);
-    int error = revoke_claims(&breaking);
-    break_report_revoked(&breaking.report);
-    if (error == 0 && options.dead)
-        error = end_as_dead(&breaking);
-    code = error == 0 ? wait_for_end(&breaking) : print_error(&breaking, error);
-    if (error == 0 && code == 0)
-        break_report_print(&breaking.report,
-                           breaking.count - breaking.manual_count + (breaking.lockfile != 0),
-                           breaking.tokens, breaking.count);
-    if (breaking.holders >= 0)
-        close(breaking.holders);
-    free(breaking.tokens);
-    return code;
-}
-
 /* Prints the message for a negative errno, and returns the exit code. */
 static int print_error(const struct breaking *breaking, int error)
 {
@@ -430,4 +383,45 @@ static int wait_for_end(struct breaking *breaking)
     if (error == 0 && has_told)
         print_message("%s: the lock is now broken", breaking->options->path);
     return error == 0 ? 0 : print_error(breaking, error);
+}
+
+static int take_away(int argc, char *argv[], bool force)
+{
+    struct options options = {.path = "", .wait_ms = -1, .force = force};
+    struct breaking breaking = {.options = &options, .holders = -1};
+    struct failure failure = {.code = 0};
+    int code = syntax_parse(&break_syntax, argc, argv, &options);
+    if (code >= 0)
+        return code;
+    if (!options.force)
+        return refuse_usage(
+            argv[0], "only its holder can release a lock; to take it away, use 'lockfs break'");
+    options.path = argv[optind];
+    if (lock_path_find(options.path, &breaking.lock_path, &failure) != 0 ||
+        lock_path_refuse_reserved(options.path, &breaking.lock_path, &failure) != 0 ||
+        lock_path_refuse_many(options.path, &breaking.lock_path, &failure) != 0)
+        return failure_print(&failure);
+    int error = revoke_claims(&breaking);
+    break_report_revoked(&breaking.report);
+    if (error == 0 && options.dead)
+        error = end_as_dead(&breaking);
+    code = error == 0 ? wait_for_end(&breaking) : print_error(&breaking, error);
+    if (error == 0 && code == 0)
+        break_report_print(&breaking.report,
+                           breaking.count - breaking.manual_count + (breaking.lockfile != 0),
+                           breaking.tokens, breaking.count);
+    if (breaking.holders >= 0)
+        close(breaking.holders);
+    free(breaking.tokens);
+    return code;
+}
+
+int release_main(int argc, char *argv[])
+{
+    return take_away(argc, argv, false);
+}
+
+int break_main(int argc, char *argv[])
+{
+    return take_away(argc, argv, true);
 }

@@ -70,12 +70,105 @@ int ls_main(int argc, char *argv[])
     return code != 0 ? code : listing.code;
 }
 
-static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
-                       const struct rows *waiters, const struct presence *presence);
-static size_t print_files(struct listing *listing, const struct lock_path *lock_path,
-                          const struct rows *holders, const struct rows *waiters);
+/* Prints a path with unprintable characters and backslashes escaped as \ooo. */
+static void print_path(const char *path)
+{
+    for (; *path != '\0'; path++) {
+        unsigned char c = (unsigned char)*path;
+        if (c < ' ' || c > '~' || c == '\\')
+            printf("\\%03o", c);
+        else
+            putchar(c);
+    }
+}
 
-static void list_below(struct listing *listing, const char *directory);
+static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
+                       const struct rows *waiters, const struct presence *presence)
+{
+    struct json *json = &listing->json;
+    char text[ROWS_WORDS_BYTES];
+
+    if (listing->as_json) {
+        json_open(json, NULL, '{');
+        json_string(json, "lock", path);
+        presence_print_json(json, presence);
+        rows_print_json(json, "holders", holders);
+        rows_print_json(json, "waiters", waiters);
+        json_close(json, '}');
+        return;
+    }
+    rows_describe(holders, waiters, presence, text, sizeof text);
+    print_path(path);
+    printf(": %s\n", text);
+}
+
+/* Prints the files at and below the lock path that have rows, and returns how many. */
+static size_t print_files(struct listing *listing, const struct lock_path *lock_path,
+                          const struct rows *holders, const struct rows *waiters)
+{
+    const size_t length = strlen(lock_path->file);
+    size_t count = 0;
+
+    for (struct file_rows rows = {.file = NULL}; rows_next_file(holders, waiters, &rows);) {
+        char name[4 * NAME_MAX + 1];
+        char path[PATH_MAX];
+        field_copy_decoded(name, sizeof name, rows.file);
+        if ((length > 0 && (strncmp(name, lock_path->file, length) != 0 ||
+                            (name[length] != '\0' && name[length] != '/'))) ||
+            !lock_path_join(lock_path, name, path, sizeof path))
+            continue;
+        struct presence presence = {.type = NULL};
+        struct lock_path named = *lock_path;
+        if (rows.holders.count == 0 &&
+            snprintf(named.file, sizeof named.file, "%s", name) < (int)sizeof named.file)
+            presence = lock_path_presence(&named);
+        print_lock(listing, path, &rows.holders, &rows.waiters, &presence);
+        count++;
+    }
+    return count;
+}
+
+/* Skips ordinary directories, whose locks were listed, and those removed meanwhile. */
+static void list_directory(struct listing *listing, const char *path)
+{
+    struct failure failure = {.code = 0};
+    struct lock_path lock_path;
+    const int code = lock_path_find(path, &lock_path, &failure);
+
+    if (code == 0 && lock_path.file[0] == '\0')
+        list(listing, &lock_path);
+    else if (code != 0 && code != EXIT_NO_LOCK)
+        listing->code = failure_print(&failure);
+}
+
+static int compare_entries(const struct dirent **a, const struct dirent **b)
+{
+    return strcmp((*a)->d_name, (*b)->d_name);
+}
+
+static int is_directory(const struct dirent *entry)
+{
+    return entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 &&
+           strcmp(entry->d_name, "..") != 0 && strcmp(entry->d_name, ".lockfs") != 0;
+}
+
+static void list_below(struct listing *listing, const char *directory)
+{
+    struct dirent **entries;
+    int count = scandir(directory, &entries, is_directory, compare_entries);
+
+    if (count < 0 && errno != ENOENT)
+        listing->code = print_errno(directory, errno);
+    for (int i = 0; i < count; i++) {
+        char path[PATH_MAX];
+        int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
+        free(entries[i]);
+        if (length < (int)sizeof path) /* no lock is deeper */
+            list_directory(listing, path);
+    }
+    if (count >= 0)
+        free(entries);
+}
 
 static bool may_read(const char *directory)
 {
@@ -125,19 +218,6 @@ static void list_by_control_files(struct listing *listing, const struct lock_pat
     /* One message is enough for a lock that may not be read. */
     if (!is_file && (error != -EACCES || may_read(path)))
         list_below(listing, path);
-}
-
-/* Skips ordinary directories, whose locks were listed, and those removed meanwhile. */
-static void list_directory(struct listing *listing, const char *path)
-{
-    struct failure failure = {.code = 0};
-    struct lock_path lock_path;
-    const int code = lock_path_find(path, &lock_path, &failure);
-
-    if (code == 0 && lock_path.file[0] == '\0')
-        list(listing, &lock_path);
-    else if (code != 0 && code != EXIT_NO_LOCK)
-        listing->code = failure_print(&failure);
 }
 
 /* A slash comes before all other characters, so that "a/b" comes before "a-b". */
@@ -209,91 +289,4 @@ static void list(struct listing *listing, const struct lock_path *lock_path)
     else
         list_by_control_files(listing, lock_path);
     lock_list_free(&tree);
-}
-
-static int compare_entries(const struct dirent **a, const struct dirent **b)
-{
-    return strcmp((*a)->d_name, (*b)->d_name);
-}
-
-static int is_directory(const struct dirent *entry)
-{
-    return entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 &&
-           strcmp(entry->d_name, "..") != 0 && strcmp(entry->d_name, ".lockfs") != 0;
-}
-
-static void list_below(struct listing *listing, const char *directory)
-{
-    struct dirent **entries;
-    int count = scandir(directory, &entries, is_directory, compare_entries);
-
-    if (count < 0 && errno != ENOENT)
-        listing->code = print_errno(directory, errno);
-    for (int i = 0; i < count; i++) {
-        char path[PATH_MAX];
-        int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
-        free(entries[i]);
-        if (length < (int)sizeof path) /* no lock is deeper */
-            list_directory(listing, path);
-    }
-    if (count >= 0)
-        free(entries);
-}
-
-/* Prints the files at and below the lock path that have rows, and returns how many. */
-static size_t print_files(struct listing *listing, const struct lock_path *lock_path,
-                          const struct rows *holders, const struct rows *waiters)
-{
-    const size_t length = strlen(lock_path->file);
-    size_t count = 0;
-
-    for (struct file_rows rows = {.file = NULL}; rows_next_file(holders, waiters, &rows);) {
-        char name[4 * NAME_MAX + 1];
-        char path[PATH_MAX];
-        field_copy_decoded(name, sizeof name, rows.file);
-        if ((length > 0 && (strncmp(name, lock_path->file, length) != 0 ||
-                            (name[length] != '\0' && name[length] != '/'))) ||
-            !lock_path_join(lock_path, name, path, sizeof path))
-            continue;
-        struct presence presence = {.type = NULL};
-        struct lock_path named = *lock_path;
-        if (rows.holders.count == 0 &&
-            snprintf(named.file, sizeof named.file, "%s", name) < (int)sizeof named.file)
-            presence = lock_path_presence(&named);
-        print_lock(listing, path, &rows.holders, &rows.waiters, &presence);
-        count++;
-    }
-    return count;
-}
-
-/* Prints a path with unprintable characters and backslashes escaped as \ooo. */
-static void print_path(const char *path)
-{
-    for (; *path != '\0'; path++) {
-        unsigned char c = (unsigned char)*path;
-        if (c < ' ' || c > '~' || c == '\\')
-            printf("\\%03o", c);
-        else
-            putchar(c);
-    }
-}
-
-static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
-                       const struct rows *waiters, const struct presence *presence)
-{
-    struct json *json = &listing->json;
-    char text[ROWS_WORDS_BYTES];
-
-    if (listing->as_json) {
-        json_open(json, NULL, '{');
-        json_string(json, "lock", path);
-        presence_print_json(json, presence);
-        rows_print_json(json, "holders", holders);
-        rows_print_json(json, "waiters", waiters);
-        json_close(json, '}');
-        return;
-    }
-    rows_describe(holders, waiters, presence, text, sizeof text);
-    print_path(path);
-    printf(": %s\n", text);
 }

@@ -46,44 +46,6 @@ const struct syntax status_syntax = {
     .argument_is_optional = true,
 };
 
-static int show_node(const char *path, char *text, const struct summary *summary, bool verbose);
-static int show_lock(const char *path, bool as_json, struct failure *ret_failure);
-
-int status_main(int argc, char *argv[])
-{
-    char mount[PATH_MAX];
-    struct failure failure = {.code = 0};
-    struct status_options options = {.as_json = false};
-    int code = syntax_parse(&status_syntax, argc, argv, &options);
-
-    if (code >= 0)
-        return code;
-    if (optind == argc && lock_path_find_mount(mount, sizeof mount, &failure) != 0)
-        return failure_print(&failure);
-    const char *given = optind < argc ? argv[optind] : mount;
-    char *text = NULL;
-    const int error = control_file_read(given, "status", &text);
-    if (error == -ENOLCK)
-        return print_fatal(EXIT_UNAVAILABLE,
-                           "%s: too many control files are open: this user's quota or a limit of "
-                           "lockfsd is reached; close some, and try again",
-                           given);
-    if (error == 0) {
-        struct node_status status;
-        struct summary summary;
-        if (!options.as_json)
-            summary_read(given, &text, &summary);
-        node_status_parse(text, &status);
-        code = show_node(given, text, options.as_json ? NULL : &summary, options.verbose);
-        free(text);
-        if (status.state != NODE_NO_CLUSTER)
-            return code;
-        return print_fatal(EXIT_UNAVAILABLE, NO_CLUSTER_REASON);
-    }
-    return show_lock(given, options.as_json, &failure) == 0 ? finish_output()
-                                                            : failure_print(&failure);
-}
-
 /* `text` has the "KEY VALUE" lines of .lockfs/status. Without a summary, JSON is printed. */
 static int show_node(const char *path, char *text, const struct summary *summary, bool verbose)
 {
@@ -126,40 +88,6 @@ struct lock {
     struct rows holders;
     struct rows waiters;
 };
-
-static int read_lock(const struct lock_path *lock_path, struct lock *lock,
-                     struct failure *ret_failure);
-static void print_lock(const struct lock *lock);
-static void print_lock_json(const struct lock *lock);
-
-static int show_lock(const char *path, bool as_json, struct failure *ret_failure)
-{
-    struct lock lock = {.last = ""};
-    struct lock_path lock_path;
-    int code = lock_path_find(path, &lock_path, ret_failure);
-
-    if (code == 0)
-        code = lock_path_refuse_reserved(path, &lock_path, ret_failure);
-    if (code == 0)
-        code = read_lock(&lock_path, &lock, ret_failure);
-    struct node_status status = {.state = NODE_UNREAD};
-    char *fences = code == 0 && lock.holders.count > 0 ? forecast_read(&lock_path) : NULL;
-    if (fences != NULL)
-        lock_path_read_status(&lock_path, &status);
-    const bool is_off = fences != NULL && !setting_may_fence(&lock_path);
-    have_answers();
-    forecast_make(&lock_path, fences, is_off, &status, &lock.holders);
-    free(fences);
-    for (size_t i = 0; i < lock.holders.count; i++)
-        row_find_openers(&lock_path, &lock.holders.rows[i]);
-    if (code == 0 && as_json)
-        print_lock_json(&lock);
-    else if (code == 0)
-        print_lock(&lock);
-    rows_free(&lock.holders);
-    rows_free(&lock.waiters);
-    return code;
-}
 
 static int read_lock(const struct lock_path *lock_path, struct lock *lock,
                      struct failure *ret_failure)
@@ -303,4 +231,68 @@ static void print_lock_json(const struct lock *lock)
     rows_print_json(&json, "holders", &lock->holders);
     rows_print_json(&json, "waiters", &lock->waiters);
     json_close(&json, '}');
+}
+
+static int show_lock(const char *path, bool as_json, struct failure *ret_failure)
+{
+    struct lock lock = {.last = ""};
+    struct lock_path lock_path;
+    int code = lock_path_find(path, &lock_path, ret_failure);
+
+    if (code == 0)
+        code = lock_path_refuse_reserved(path, &lock_path, ret_failure);
+    if (code == 0)
+        code = read_lock(&lock_path, &lock, ret_failure);
+    struct node_status status = {.state = NODE_UNREAD};
+    char *fences = code == 0 && lock.holders.count > 0 ? forecast_read(&lock_path) : NULL;
+    if (fences != NULL)
+        lock_path_read_status(&lock_path, &status);
+    const bool is_off = fences != NULL && !setting_may_fence(&lock_path);
+    have_answers();
+    forecast_make(&lock_path, fences, is_off, &status, &lock.holders);
+    free(fences);
+    for (size_t i = 0; i < lock.holders.count; i++)
+        row_find_openers(&lock_path, &lock.holders.rows[i]);
+    if (code == 0 && as_json)
+        print_lock_json(&lock);
+    else if (code == 0)
+        print_lock(&lock);
+    rows_free(&lock.holders);
+    rows_free(&lock.waiters);
+    return code;
+}
+
+int status_main(int argc, char *argv[])
+{
+    char mount[PATH_MAX];
+    struct failure failure = {.code = 0};
+    struct status_options options = {.as_json = false};
+    int code = syntax_parse(&status_syntax, argc, argv, &options);
+
+    if (code >= 0)
+        return code;
+    if (optind == argc && lock_path_find_mount(mount, sizeof mount, &failure) != 0)
+        return failure_print(&failure);
+    const char *given = optind < argc ? argv[optind] : mount;
+    char *text = NULL;
+    const int error = control_file_read(given, "status", &text);
+    if (error == -ENOLCK)
+        return print_fatal(EXIT_UNAVAILABLE,
+                           "%s: too many control files are open: this user's quota or a limit of "
+                           "lockfsd is reached; close some, and try again",
+                           given);
+    if (error == 0) {
+        struct node_status status;
+        struct summary summary;
+        if (!options.as_json)
+            summary_read(given, &text, &summary);
+        node_status_parse(text, &status);
+        code = show_node(given, text, options.as_json ? NULL : &summary, options.verbose);
+        free(text);
+        if (status.state != NODE_NO_CLUSTER)
+            return code;
+        return print_fatal(EXIT_UNAVAILABLE, NO_CLUSTER_REASON);
+    }
+    return show_lock(given, options.as_json, &failure) == 0 ? finish_output()
+                                                            : failure_print(&failure);
 }

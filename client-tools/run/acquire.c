@@ -175,85 +175,6 @@ static int next_answer(struct acquisition *acquisition, struct timeouts *timeout
     return got > 0 ? 0 : fail_for_lateness(acquisition, verdict, ret_failure);
 }
 
-static int acquire(struct acquisition *acquisition, struct failure *ret_failure);
-static int give_up(struct acquisition *acquisition, const struct failure *failure);
-
-/* A pause between attempts follows the wall clock, which may leap forward. */
-static void sleep_as_decided(struct acquisition *acquisition)
-{
-    const struct job_start *job = acquisition->job;
-    const int64_t end_ms = job->decided.steady_ms + job->decision.sleep_ms;
-    const int64_t wall_end_ms = job->decided.wall_ms + job->decision.sleep_ms;
-
-    obey_signals(acquisition);
-    while (now_ms() < end_ms && clock_wall_ms() < wall_end_ms) {
-        signals_await(acquisition->signals, MIN(end_ms, now_ms() + PERIOD_POLL_MS));
-        obey_signals(acquisition);
-    }
-}
-
-/* Says why a job sleeps, unless it has said the same before. */
-static void warn_of_sleep(struct acquisition *acquisition, enum once_per_reason before,
-                          const struct failure *failure)
-{
-    const struct decision *decision = &acquisition->job->decision;
-    const bool verbose = acquisition->options.verbose;
-
-    if (decision->reason == before)
-        return;
-    if (verbose && decision->reason == REASON_OUTAGE)
-        print_message("%s; retrying", failure->text);
-    else if (verbose && decision->reason == REASON_PAUSE)
-        print_message(
-            "%s: attempt %u of %u begins in %s, on this node unless another one starts it first",
-            acquisition->options.lock, acquisition->job->state.attempt,
-            acquisition->job->state.rules.attempts,
-            display_duration(decision->sleep_ms + 500).text);
-    /* A lockfile stays for ever if its holder has ended. */
-    else if (decision->reason != REASON_NONE &&
-             (verbose || acquisition->job->report.facts.holder == HOLDER_LOCKFILE))
-        warn_of_waiting(acquisition, verbose);
-}
-
-/* Like acquire_or_retry(), for a job with a period. It follows the steps in once_per.h. */
-static int acquire_for_job(struct acquisition *acquisition)
-{
-    struct options *options = &acquisition->options;
-    struct job_start *job = acquisition->job;
-    const int64_t wait_ms = options->wait_ms;
-    enum once_per_reason slept_for = REASON_NONE;
-
-    acquisition->end_ms = job->state.timeout_ms;
-    for (;;) {
-        struct failure failure = {.code = 0};
-        options->wait_ms = job_start_may_queue(job) ? wait_ms : WAIT_NOT;
-        const int code = acquire(acquisition, &failure);
-        if (code < 0)
-            return code;
-        keeper_stop(&acquisition->keeper);
-        if (acquisition->miss == MISS_ENDLESS) {
-            failure_print(&failure);
-            return code == EXIT_NOT_ACQUIRED ? EXIT_NOT_DONE : code;
-        }
-        const bool has_timed_out =
-            code == EXIT_NOT_ACQUIRED && options->wait_ms != WAIT_NOT && !job_start_may_queue(job);
-        if (acquisition->miss == MISS_OUTDATED ||
-            (acquisition->miss == MISS_FAILED && has_timed_out))
-            continue;
-        if (acquisition->miss == MISS_FAILED) {
-            const bool is_held = code == EXIT_NOT_ACQUIRED && job->state.period.end != 0;
-            if (!is_held && !job_start_is_outage(job, options, &failure))
-                return give_up(acquisition, &failure);
-            job_start_decides(job, is_held ? ONCE_PER_HELD : ONCE_PER_OUTAGE, ACTION_SLEEP);
-        }
-        if (job->decision.action == ACTION_GIVE_UP)
-            return job_start_give_up(job, options, awaited_path(acquisition), &failure);
-        warn_of_sleep(acquisition, slept_for, &failure);
-        slept_for = job->decision.reason;
-        sleep_as_decided(acquisition);
-    }
-}
-
 /* Returns false if a job with a period has decided not to proceed after this message. */
 static bool proceeds(struct acquisition *acquisition, enum once_per_event event,
                      const struct keeper_message *message)
@@ -266,76 +187,6 @@ static bool proceeds(struct acquisition *acquisition, enum once_per_event event,
         return true;
     acquisition->miss = MISS_DECIDED;
     return false;
-}
-
-static int acquire_with_retries(struct acquisition *acquisition)
-{
-    struct options *options = &acquisition->options;
-    char told[sizeof((struct failure *)NULL)->text] = "";
-
-    if (acquisition->job != NULL) {
-        const int code = acquire_for_job(acquisition);
-        child_discard(&acquisition->reporter);
-        if (code >= 0)
-            remove_new_lock(acquisition);
-        return code;
-    }
-    acquisition->end_ms = options->wait_ms < 0 ? INT64_MAX : now_ms() + options->wait_ms;
-    for (;;) {
-        struct failure failure = {.code = 0};
-        int code = acquire(acquisition, &failure);
-        /* --retry-every applies to a missing daemon, a missing majority, or a name that a lockfile
-         * has taken. */
-        const int64_t pause_ms =
-            code == EXIT_UNAVAILABLE || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
-        const int64_t next_ms = now_ms() + pause_ms;
-        if (code < 0) {
-            child_discard(&acquisition->reporter);
-            return code;
-        }
-        keeper_stop(&acquisition->keeper);
-        if (acquisition->miss == MISS_OUTDATED)
-            continue;
-        /* The same holder may have got the lock since the keeper's last check. */
-        if (options->manual != NULL && options->wait_ms > 0 && code == EXIT_NOT_ACQUIRED &&
-            now_ms() >= acquisition->end_ms) {
-            options->wait_ms = WAIT_NOT;
-            continue;
-        }
-        if (pause_ms == 0 || next_ms >= acquisition->end_ms) {
-            child_discard(&acquisition->reporter);
-            code = give_up(acquisition, &failure);
-            remove_new_lock(acquisition);
-            return code;
-        }
-        if (options->verbose && strcmp(told, failure.text) != 0)
-            print_message("%s; retrying", failure.text);
-        strcpy(told, failure.text);
-        /* A lockfile has the name, and stays for ever if its holder has ended. */
-        if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
-            acquisition->reporter == 0)
-            warn_of_waiting(acquisition, false);
-        while (now_ms() < next_ms) {
-            signals_await(acquisition->signals, next_ms);
-            obey_signals(acquisition);
-        }
-    }
-}
-
-/* Root may be trying the command line of a user, who must be able to lock what that leaves behind.
- * So only the umask of a script or service that records no job keeps a new lock private. */
-int acquire_or_retry(struct acquisition *acquisition)
-{
-    const struct options *options = &acquisition->options;
-    const bool may_be_trial =
-        geteuid() == 0 && options->slots == 0 &&
-        (options->schedule.records || options->manual != NULL || isatty(STDIN_FILENO));
-    const mode_t mask = umask(0777);
-
-    umask(may_be_trial ? mask & ~(mode_t)(S_IRGRP | S_IROTH) : mask);
-    const int code = acquire_with_retries(acquisition);
-    umask(mask);
-    return code;
 }
 
 static struct timeouts timeouts_to_acquire(const struct acquisition *acquisition)
@@ -407,7 +258,96 @@ static bool await_period(struct acquisition *acquisition, time_t begin)
     return true;
 }
 
-static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure);
+/* Another user's file may be read only, which is enough for flock(2). */
+static int open_as_allowed(const char *path, int flags, mode_t mode)
+{
+    flags |= O_CLOEXEC | O_NOCTTY | O_NOFOLLOW;
+    const int fd = open(path, flags | O_RDWR, mode);
+
+    return fd < 0 && errno == EACCES ? open(path, flags | O_RDONLY, mode) : fd;
+}
+
+/* With fs.protected_regular the kernel refuses O_CREAT on another user's file, even to root. */
+static int open_or_create(const char *path, bool may_exist, mode_t mode)
+{
+    int fd = may_exist ? open_as_allowed(path, 0, 0) : -1;
+
+    if (fd >= 0 || (may_exist && errno != ENOENT))
+        return fd;
+    /* A file that a failure left behind would keep out whoever uses its name as a lockfile. */
+    fd = may_exist ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
+                   : open_as_allowed(path, O_CREAT, mode);
+    if (fd >= 0 || errno != EACCES)
+        return fd;
+    fd = open_as_allowed(path, 0, 0); /* somebody may have made it meanwhile */
+    if (fd < 0 && errno == ENOENT)
+        errno = EACCES;
+    return fd;
+}
+
+/* Whether a name that could not be opened is a lockfile, or was one that has gone since. */
+static bool was_lockfile(const struct lock_path *lock_path, const char *path, int error)
+{
+    struct rows holders = {.text = NULL};
+    struct stat before;
+    struct stat after;
+
+    if (lstat(path, &before) != 0 || (error != EACCES && S_ISREG(before.st_mode)))
+        return error != EACCES;
+    const bool is_listed = rows_read(lock_path, "holders", &holders) == 0 && holders.count > 0 &&
+                           row_is_lockfile(holders.rows);
+    rows_free(&holders);
+    return is_listed || lstat(path, &after) != 0 || after.st_ino != before.st_ino;
+}
+
+static int fail_to_open(const struct acquisition *acquisition, const char *path, int error,
+                        struct failure *ret_failure)
+{
+    if (error != EACCES && error != EISDIR && error != ELOOP)
+        return fail_by_errno(ret_failure, path, error);
+    if (was_lockfile(&acquisition->lock_path, path, error))
+        return fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
+    if (error != EACCES)
+        return fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: this %s cannot be locked; give the path of a file", path,
+                    error == EISDIR ? "directory" : "symbolic link");
+    return fail(ret_failure, EXIT_NO_PERMISSION,
+                "%s: permission denied: you need %s, which its owner can grant with chmod",
+                acquisition->options.lock,
+                access(path, F_OK) == 0 ? "read permission on the file"
+                                        : "write permission on the lock's directory");
+}
+
+static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure)
+{
+    struct lock_path *lock_path = &acquisition->lock_path;
+    char path[PATH_MAX];
+    char host[HOST_NAME_MAX + 1] = "host";
+
+    if (lock_path->file[0] != '\0' && acquisition->options.name != NULL)
+        return fail(ret_failure, EXIT_USAGE, "--name needs a lock directory, and %s is not one",
+                    acquisition->options.lock);
+    if (acquisition->options.name != NULL) {
+        strcpy(lock_path->file, acquisition->options.name);
+    } else if (lock_path->file[0] == '\0') {
+        gethostname(host, sizeof host - 1);
+        for (char *c = host; *c != '\0'; c++)
+            *c = *c == '/' ? '_' : *c;
+        snprintf(lock_path->file, sizeof lock_path->file, "%.64s.%d",
+                 host[0] == '.' ? "host" : host, (int)getpid());
+    }
+    if (lock_path_is_reserved(lock_path))
+        return fail(ret_failure, acquisition->options.name != NULL ? EXIT_USAGE : EXIT_NO_LOCK,
+                    "%s: the name '%s' is reserved; choose another name", acquisition->options.lock,
+                    lock_path->file);
+    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
+        return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", acquisition->options.lock,
+                    explain(ENAMETOOLONG));
+    /* The sticky bit lets a new file go with its manual claim (rule C27). */
+    const bool is_sticky = lock_path->unlimited && acquisition->options.manual != NULL;
+    *ret_fd = open_or_create(path, lock_path->unlimited, is_sticky ? S_ISVTX | 0666 : 0666);
+    return *ret_fd >= 0 ? 0 : fail_to_open(acquisition, path, errno, ret_failure);
+}
 
 /* Opens the next lock of --also, which the keeper has found at `lock_path`, and passes it on.
  * Returns false after a failure. */
@@ -521,97 +461,6 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     return code;
 }
 
-/* Another user's file may be read only, which is enough for flock(2). */
-static int open_as_allowed(const char *path, int flags, mode_t mode)
-{
-    flags |= O_CLOEXEC | O_NOCTTY | O_NOFOLLOW;
-    const int fd = open(path, flags | O_RDWR, mode);
-
-    return fd < 0 && errno == EACCES ? open(path, flags | O_RDONLY, mode) : fd;
-}
-
-/* With fs.protected_regular the kernel refuses O_CREAT on another user's file, even to root. */
-static int open_or_create(const char *path, bool may_exist, mode_t mode)
-{
-    int fd = may_exist ? open_as_allowed(path, 0, 0) : -1;
-
-    if (fd >= 0 || (may_exist && errno != ENOENT))
-        return fd;
-    /* A file that a failure left behind would keep out whoever uses its name as a lockfile. */
-    fd = may_exist ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
-                   : open_as_allowed(path, O_CREAT, mode);
-    if (fd >= 0 || errno != EACCES)
-        return fd;
-    fd = open_as_allowed(path, 0, 0); /* somebody may have made it meanwhile */
-    if (fd < 0 && errno == ENOENT)
-        errno = EACCES;
-    return fd;
-}
-
-/* Whether a name that could not be opened is a lockfile, or was one that has gone since. */
-static bool was_lockfile(const struct lock_path *lock_path, const char *path, int error)
-{
-    struct rows holders = {.text = NULL};
-    struct stat before;
-    struct stat after;
-
-    if (lstat(path, &before) != 0 || (error != EACCES && S_ISREG(before.st_mode)))
-        return error != EACCES;
-    const bool is_listed = rows_read(lock_path, "holders", &holders) == 0 && holders.count > 0 &&
-                           row_is_lockfile(holders.rows);
-    rows_free(&holders);
-    return is_listed || lstat(path, &after) != 0 || after.st_ino != before.st_ino;
-}
-
-static int fail_to_open(const struct acquisition *acquisition, const char *path, int error,
-                        struct failure *ret_failure)
-{
-    if (error != EACCES && error != EISDIR && error != ELOOP)
-        return fail_by_errno(ret_failure, path, error);
-    if (was_lockfile(&acquisition->lock_path, path, error))
-        return fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
-    if (error != EACCES)
-        return fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: this %s cannot be locked; give the path of a file", path,
-                    error == EISDIR ? "directory" : "symbolic link");
-    return fail(ret_failure, EXIT_NO_PERMISSION,
-                "%s: permission denied: you need %s, which its owner can grant with chmod",
-                acquisition->options.lock,
-                access(path, F_OK) == 0 ? "read permission on the file"
-                                        : "write permission on the lock's directory");
-}
-
-static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure)
-{
-    struct lock_path *lock_path = &acquisition->lock_path;
-    char path[PATH_MAX];
-    char host[HOST_NAME_MAX + 1] = "host";
-
-    if (lock_path->file[0] != '\0' && acquisition->options.name != NULL)
-        return fail(ret_failure, EXIT_USAGE, "--name needs a lock directory, and %s is not one",
-                    acquisition->options.lock);
-    if (acquisition->options.name != NULL) {
-        strcpy(lock_path->file, acquisition->options.name);
-    } else if (lock_path->file[0] == '\0') {
-        gethostname(host, sizeof host - 1);
-        for (char *c = host; *c != '\0'; c++)
-            *c = *c == '/' ? '_' : *c;
-        snprintf(lock_path->file, sizeof lock_path->file, "%.64s.%d",
-                 host[0] == '.' ? "host" : host, (int)getpid());
-    }
-    if (lock_path_is_reserved(lock_path))
-        return fail(ret_failure, acquisition->options.name != NULL ? EXIT_USAGE : EXIT_NO_LOCK,
-                    "%s: the name '%s' is reserved; choose another name", acquisition->options.lock,
-                    lock_path->file);
-    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
-        return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", acquisition->options.lock,
-                    explain(ENAMETOOLONG));
-    /* The sticky bit lets a new file go with its manual claim (rule C27). */
-    const bool is_sticky = lock_path->unlimited && acquisition->options.manual != NULL;
-    *ret_fd = open_or_create(path, lock_path->unlimited, is_sticky ? S_ISVTX | 0666 : 0666);
-    return *ret_fd >= 0 ? 0 : fail_to_open(acquisition, path, errno, ret_failure);
-}
-
 /* Waits for the process of who_print_in_child(), and returns its exit status. If it does not exit
  * in time, prints that and returns an exit code for that. */
 static int reporter_ended(struct acquisition *acquisition)
@@ -679,4 +528,150 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
         return failure_print(failure);
     const int code = print_who(acquisition, options->verbose ? WHO_ALL : WHO_LASTING);
     return code == EXIT_NOT_ACQUIRED ? options->held_code : code;
+}
+
+/* A pause between attempts follows the wall clock, which may leap forward. */
+static void sleep_as_decided(struct acquisition *acquisition)
+{
+    const struct job_start *job = acquisition->job;
+    const int64_t end_ms = job->decided.steady_ms + job->decision.sleep_ms;
+    const int64_t wall_end_ms = job->decided.wall_ms + job->decision.sleep_ms;
+
+    obey_signals(acquisition);
+    while (now_ms() < end_ms && clock_wall_ms() < wall_end_ms) {
+        signals_await(acquisition->signals, MIN(end_ms, now_ms() + PERIOD_POLL_MS));
+        obey_signals(acquisition);
+    }
+}
+
+/* Says why a job sleeps, unless it has said the same before. */
+static void warn_of_sleep(struct acquisition *acquisition, enum once_per_reason before,
+                          const struct failure *failure)
+{
+    const struct decision *decision = &acquisition->job->decision;
+    const bool verbose = acquisition->options.verbose;
+
+    if (decision->reason == before)
+        return;
+    if (verbose && decision->reason == REASON_OUTAGE)
+        print_message("%s; retrying", failure->text);
+    else if (verbose && decision->reason == REASON_PAUSE)
+        print_message(
+            "%s: attempt %u of %u begins in %s, on this node unless another one starts it first",
+            acquisition->options.lock, acquisition->job->state.attempt,
+            acquisition->job->state.rules.attempts,
+            display_duration(decision->sleep_ms + 500).text);
+    /* A lockfile stays for ever if its holder has ended. */
+    else if (decision->reason != REASON_NONE &&
+             (verbose || acquisition->job->report.facts.holder == HOLDER_LOCKFILE))
+        warn_of_waiting(acquisition, verbose);
+}
+
+/* Like acquire_or_retry(), for a job with a period. It follows the steps in once_per.h. */
+static int acquire_for_job(struct acquisition *acquisition)
+{
+    struct options *options = &acquisition->options;
+    struct job_start *job = acquisition->job;
+    const int64_t wait_ms = options->wait_ms;
+    enum once_per_reason slept_for = REASON_NONE;
+
+    acquisition->end_ms = job->state.timeout_ms;
+    for (;;) {
+        struct failure failure = {.code = 0};
+        options->wait_ms = job_start_may_queue(job) ? wait_ms : WAIT_NOT;
+        const int code = acquire(acquisition, &failure);
+        if (code < 0)
+            return code;
+        keeper_stop(&acquisition->keeper);
+        if (acquisition->miss == MISS_ENDLESS) {
+            failure_print(&failure);
+            return code == EXIT_NOT_ACQUIRED ? EXIT_NOT_DONE : code;
+        }
+        const bool has_timed_out =
+            code == EXIT_NOT_ACQUIRED && options->wait_ms != WAIT_NOT && !job_start_may_queue(job);
+        if (acquisition->miss == MISS_OUTDATED ||
+            (acquisition->miss == MISS_FAILED && has_timed_out))
+            continue;
+        if (acquisition->miss == MISS_FAILED) {
+            const bool is_held = code == EXIT_NOT_ACQUIRED && job->state.period.end != 0;
+            if (!is_held && !job_start_is_outage(job, options, &failure))
+                return give_up(acquisition, &failure);
+            job_start_decides(job, is_held ? ONCE_PER_HELD : ONCE_PER_OUTAGE, ACTION_SLEEP);
+        }
+        if (job->decision.action == ACTION_GIVE_UP)
+            return job_start_give_up(job, options, awaited_path(acquisition), &failure);
+        warn_of_sleep(acquisition, slept_for, &failure);
+        slept_for = job->decision.reason;
+        sleep_as_decided(acquisition);
+    }
+}
+
+static int acquire_with_retries(struct acquisition *acquisition)
+{
+    struct options *options = &acquisition->options;
+    char told[sizeof((struct failure *)NULL)->text] = "";
+
+    if (acquisition->job != NULL) {
+        const int code = acquire_for_job(acquisition);
+        child_discard(&acquisition->reporter);
+        if (code >= 0)
+            remove_new_lock(acquisition);
+        return code;
+    }
+    acquisition->end_ms = options->wait_ms < 0 ? INT64_MAX : now_ms() + options->wait_ms;
+    for (;;) {
+        struct failure failure = {.code = 0};
+        int code = acquire(acquisition, &failure);
+        /* --retry-every applies to a missing daemon, a missing majority, or a name that a lockfile
+         * has taken. */
+        const int64_t pause_ms =
+            code == EXIT_UNAVAILABLE || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
+        const int64_t next_ms = now_ms() + pause_ms;
+        if (code < 0) {
+            child_discard(&acquisition->reporter);
+            return code;
+        }
+        keeper_stop(&acquisition->keeper);
+        if (acquisition->miss == MISS_OUTDATED)
+            continue;
+        /* The same holder may have got the lock since the keeper's last check. */
+        if (options->manual != NULL && options->wait_ms > 0 && code == EXIT_NOT_ACQUIRED &&
+            now_ms() >= acquisition->end_ms) {
+            options->wait_ms = WAIT_NOT;
+            continue;
+        }
+        if (pause_ms == 0 || next_ms >= acquisition->end_ms) {
+            child_discard(&acquisition->reporter);
+            code = give_up(acquisition, &failure);
+            remove_new_lock(acquisition);
+            return code;
+        }
+        if (options->verbose && strcmp(told, failure.text) != 0)
+            print_message("%s; retrying", failure.text);
+        strcpy(told, failure.text);
+        /* A lockfile has the name, and stays for ever if its holder has ended. */
+        if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
+            acquisition->reporter == 0)
+            warn_of_waiting(acquisition, false);
+        while (now_ms() < next_ms) {
+            signals_await(acquisition->signals, next_ms);
+            obey_signals(acquisition);
+        }
+    }
+}
+
+/* Root may be trying the command line of a user, who must be able to lock what that leaves behind.
+ * So only the umask of a script or service that records no job keeps a new lock private. */
+int acquire_or_retry(struct acquisition *acquisition)
+{
+    const struct options *options = &acquisition->options;
+    const bool may_be_trial =
+        geteuid() == 0 && options->slots == 0 &&
+        (options->schedule.records || options->manual != NULL || isatty(STDIN_FILENO));
+    const mode_t mask = umask(0777);
+
+    umask(may_be_trial ? mask & ~(mode_t)(S_IRGRP | S_IROTH) : mask);
+    const int code = acquire_with_retries(acquisition);
+    umask(mask);
+    return code;
 }

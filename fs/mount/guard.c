@@ -36,45 +36,15 @@
  * gives it no meaning for a directory. */
 #define MODE_EARLY S_ISUID
 
-static int resolve(const char *mount_point, char *ret_path, struct mount_stack *ret_stack,
-                   char *message, size_t message_size);
 static int read_stack(const char *path, struct mount_stack *ret_stack, char *message,
-                      size_t message_size);
-static bool is_guard(const struct mount_entry *entry);
-static bool is_lockfs(const struct mount_entry *entry);
-static int lockfs_probe(const char *path);
-static int refuse_mounted(const char *path, const struct mount_entry *entry, char *message,
-                          size_t message_size);
-static int check_directory(const char *path, bool covered, char *message, size_t message_size);
-
-int mount_point_prepare(const char *mount_point, char *message, size_t message_size)
+                      size_t message_size)
 {
-    char path[PATH_MAX];
-    struct mount_stack stack;
-    size_t dead = 0;
+    int error = mounts_on(path, ret_stack);
 
-    int error = resolve(mount_point, path, &stack, message, message_size);
-    for (;; error = read_stack(path, &stack, message, message_size)) {
-        if (error != 0)
-            return error;
-        const struct mount_entry *top = mounts_top(&stack);
-        if (top == NULL || is_guard(top))
-            break;
-        if (!is_lockfs(top) || lockfs_probe(path) != -ENOTCONN)
-            return refuse_mounted(path, top, message, message_size);
-        error = mounts_detach(path);
-        if (error != 0)
-            return describe_error(
-                message, message_size, error,
-                "%s: cannot unmount what a dead lockfsd has left there: %s (as its user: "
-                "fusermount3 -u %s)",
-                path, strerror(-error), path);
-        dead++;
-    }
-    message[0] = '\0';
-    if (dead > 0)
-        snprintf(message, message_size, "%s: unmounted what a dead lockfsd had left there", path);
-    return check_directory(path, stack.count > 0, message, message_size);
+    if (error != 0)
+        return describe_error(message, message_size, error,
+                              "%s: cannot tell what is mounted there: %s", path, strerror(-error));
+    return 0;
 }
 
 /* Finds the real path of the mount point, and what is mounted there. */
@@ -93,17 +63,6 @@ static int resolve(const char *mount_point, char *ret_path, struct mount_stack *
         return describe_error(message, message_size, -EBUSY,
                               "%s: the root directory cannot be a mount point", mount_point);
     return read_stack(ret_path, ret_stack, message, message_size);
-}
-
-static int read_stack(const char *path, struct mount_stack *ret_stack, char *message,
-                      size_t message_size)
-{
-    int error = mounts_on(path, ret_stack);
-
-    if (error != 0)
-        return describe_error(message, message_size, error,
-                              "%s: cannot tell what is mounted there: %s", path, strerror(-error));
-    return 0;
 }
 
 static bool is_guard(const struct mount_entry *entry)
@@ -177,34 +136,6 @@ static int refuse_mounted(const char *path, const struct mount_entry *entry, cha
                           entry->source, entry->type);
 }
 
-static int directory_below(const char *path, bool covered);
-static int check_empty(int directory, const char *path, bool covered, char *message,
-                       size_t message_size);
-
-/* Checks that the mount point, below all mounts, is an empty directory. `covered` means that
- * something is mounted on it. */
-static int check_directory(const char *path, bool covered, char *message, size_t message_size)
-{
-    struct stat status;
-    if (stat(path, &status) != 0)
-        return describe_error(message, message_size, -errno, "%s: cannot be a mount point: %s",
-                              path, strerror(errno));
-    if (!S_ISDIR(status.st_mode))
-        return describe_error(message, message_size, -ENOTDIR, "%s: is not a directory", path);
-
-    int directory = directory_below(path, covered);
-    if (directory < 0 && covered)
-        return 0; /* it cannot be inspected, and the guard on top of it is empty */
-    if (directory == -EACCES && directory_is_closed(path))
-        return 0; /* closed_directory_mount() inspects it */
-    if (directory < 0)
-        return describe_error(message, message_size, directory, "%s: cannot be read: %s", path,
-                              strerror(-directory));
-    const int error = check_empty(directory, path, covered, message, message_size);
-    close(directory);
-    return error;
-}
-
 static int check_empty(int directory, const char *path, bool covered, char *message,
                        size_t message_size)
 {
@@ -252,9 +183,136 @@ static int directory_below(const char *path, bool covered)
     return error != 0 ? error : fd;
 }
 
-static int set_immutable(int directory, bool immutable, bool *ret_changed);
-static int mount_guard(const char *path, char *message, size_t message_size);
-static int close_directory(int directory, const char *path, char *message, size_t message_size);
+/* Checks that the mount point, below all mounts, is an empty directory. `covered` means that
+ * something is mounted on it. */
+static int check_directory(const char *path, bool covered, char *message, size_t message_size)
+{
+    struct stat status;
+    if (stat(path, &status) != 0)
+        return describe_error(message, message_size, -errno, "%s: cannot be a mount point: %s",
+                              path, strerror(errno));
+    if (!S_ISDIR(status.st_mode))
+        return describe_error(message, message_size, -ENOTDIR, "%s: is not a directory", path);
+
+    int directory = directory_below(path, covered);
+    if (directory < 0 && covered)
+        return 0; /* it cannot be inspected, and the guard on top of it is empty */
+    if (directory == -EACCES && directory_is_closed(path))
+        return 0; /* closed_directory_mount() inspects it */
+    if (directory < 0)
+        return describe_error(message, message_size, directory, "%s: cannot be read: %s", path,
+                              strerror(-directory));
+    const int error = check_empty(directory, path, covered, message, message_size);
+    close(directory);
+    return error;
+}
+
+int mount_point_prepare(const char *mount_point, char *message, size_t message_size)
+{
+    char path[PATH_MAX];
+    struct mount_stack stack;
+    size_t dead = 0;
+
+    int error = resolve(mount_point, path, &stack, message, message_size);
+    for (;; error = read_stack(path, &stack, message, message_size)) {
+        if (error != 0)
+            return error;
+        const struct mount_entry *top = mounts_top(&stack);
+        if (top == NULL || is_guard(top))
+            break;
+        if (!is_lockfs(top) || lockfs_probe(path) != -ENOTCONN)
+            return refuse_mounted(path, top, message, message_size);
+        error = mounts_detach(path);
+        if (error != 0)
+            return describe_error(
+                message, message_size, error,
+                "%s: cannot unmount what a dead lockfsd has left there: %s (as its user: "
+                "fusermount3 -u %s)",
+                path, strerror(-error), path);
+        dead++;
+    }
+    message[0] = '\0';
+    if (dead > 0)
+        snprintf(message, message_size, "%s: unmounted what a dead lockfsd had left there", path);
+    return check_directory(path, stack.count > 0, message, message_size);
+}
+
+/* Returns a negative errno if the filesystem lacks the flag, or the change is not permitted. */
+static int set_immutable(int directory, bool immutable, bool *ret_changed)
+{
+    unsigned int flags = 0; /* an int, whatever the name of the ioctl says */
+
+    if (ioctl(directory, FS_IOC_GETFLAGS, &flags) != 0)
+        return -errno;
+    unsigned int wanted =
+        immutable ? flags | FS_IMMUTABLE_FL : flags & ~(unsigned int)FS_IMMUTABLE_FL;
+    bool change = wanted != flags;
+    if (change && ioctl(directory, FS_IOC_SETFLAGS, &wanted) != 0)
+        return -errno;
+    *ret_changed = change;
+    return 0;
+}
+
+static int mount_guard(const char *path, char *message, size_t message_size)
+{
+    const unsigned long flags = MS_RDONLY | MS_NODEV | MS_NOSUID | MS_NOEXEC;
+
+    /* Without /dev/fuse or fsopen(2), a tmpfs at least keeps locks from being local ones. */
+    if (dead_mount_make(GUARD_SOURCE, path) ||
+        mount(GUARD_SOURCE, path, "tmpfs", flags, "size=4k,nr_inodes=2,mode=0755") == 0)
+        return 0;
+    int error = -errno;
+    if (error == -EPERM)
+        return describe_error(
+            message, message_size, error,
+            "%s: permission to mount is needed to guard the mount point against locks taken "
+            "while lockfsd is not running; to run without the guard, pass --unguarded",
+            path);
+    return describe_error(message, message_size, error, "%s: cannot mount the guard: %s", path,
+                          strerror(-error));
+}
+
+/* Returns the mode of a closed directory on which nothing is mounted, or -1. */
+static int closed_mode(const char *path)
+{
+    struct mount_stack stack;
+    struct stat status;
+
+    if (mounts_on(path, &stack) != 0 || stack.count > 0 || !directory_is_closed(path) ||
+        lstat(path, &status) != 0)
+        return -1;
+    return (int)(status.st_mode & (CLOSED_GUARD_MODE | MODE_EARLY));
+}
+
+/* Lays the guard of an ordinary user. `directory` is negative if it could not be opened. */
+static int close_directory(int directory, const char *path, char *message, size_t message_size)
+{
+    struct stat status;
+    const int mode = closed_mode(path);
+
+    if (mode >= 0 && chmod(path, (mode_t)mode | CLOSED_GUARD_MODE) == 0)
+        return 0;
+    if (directory < 0 || fstat(directory, &status) != 0 ||
+        fchmod(directory, CLOSED_GUARD_MODE | (status.st_mode & MODE_EARLY)) != 0)
+        return describe_error(
+            message, message_size, -EPERM,
+            "%s: only root and its owner can guard the mount point against locks taken "
+            "while lockfsd is not running; to run without the guard, pass --unguarded",
+            path);
+    /* A file may have come since the first check. Some filesystems ignore modes. */
+    int error = check_empty(directory, path, false, message, message_size);
+    struct stat now;
+    if (error == 0 && (fstat(directory, &now) != 0 || (now.st_mode & 0777)))
+        error = describe_error(
+            message, message_size, -EPERM,
+            "%s: its filesystem has no permissions, so only root can guard it; to run "
+            "without the guard, pass --unguarded",
+            path);
+    if (error != 0)
+        fchmod(directory, status.st_mode & 07777);
+    fsync(directory);
+    return error;
+}
 
 int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_t message_size)
 {
@@ -306,88 +364,11 @@ out:
     return error;
 }
 
-/* Returns a negative errno if the filesystem lacks the flag, or the change is not permitted. */
-static int set_immutable(int directory, bool immutable, bool *ret_changed)
-{
-    unsigned int flags = 0; /* an int, whatever the name of the ioctl says */
-
-    if (ioctl(directory, FS_IOC_GETFLAGS, &flags) != 0)
-        return -errno;
-    unsigned int wanted =
-        immutable ? flags | FS_IMMUTABLE_FL : flags & ~(unsigned int)FS_IMMUTABLE_FL;
-    bool change = wanted != flags;
-    if (change && ioctl(directory, FS_IOC_SETFLAGS, &wanted) != 0)
-        return -errno;
-    *ret_changed = change;
-    return 0;
-}
-
-static int mount_guard(const char *path, char *message, size_t message_size)
-{
-    const unsigned long flags = MS_RDONLY | MS_NODEV | MS_NOSUID | MS_NOEXEC;
-
-    /* Without /dev/fuse or fsopen(2), a tmpfs at least keeps locks from being local ones. */
-    if (dead_mount_make(GUARD_SOURCE, path) ||
-        mount(GUARD_SOURCE, path, "tmpfs", flags, "size=4k,nr_inodes=2,mode=0755") == 0)
-        return 0;
-    int error = -errno;
-    if (error == -EPERM)
-        return describe_error(
-            message, message_size, error,
-            "%s: permission to mount is needed to guard the mount point against locks taken "
-            "while lockfsd is not running; to run without the guard, pass --unguarded",
-            path);
-    return describe_error(message, message_size, error, "%s: cannot mount the guard: %s", path,
-                          strerror(-error));
-}
-
-/* Returns the mode of a closed directory on which nothing is mounted, or -1. */
-static int closed_mode(const char *path)
-{
-    struct mount_stack stack;
-    struct stat status;
-
-    if (mounts_on(path, &stack) != 0 || stack.count > 0 || !directory_is_closed(path) ||
-        lstat(path, &status) != 0)
-        return -1;
-    return (int)(status.st_mode & (CLOSED_GUARD_MODE | MODE_EARLY));
-}
-
 static bool is_closed_guard(const char *path)
 {
     const int mode = closed_mode(path);
 
     return mode >= 0 && (mode & CLOSED_GUARD_MODE);
-}
-
-/* Lays the guard of an ordinary user. `directory` is negative if it could not be opened. */
-static int close_directory(int directory, const char *path, char *message, size_t message_size)
-{
-    struct stat status;
-    const int mode = closed_mode(path);
-
-    if (mode >= 0 && chmod(path, (mode_t)mode | CLOSED_GUARD_MODE) == 0)
-        return 0;
-    if (directory < 0 || fstat(directory, &status) != 0 ||
-        fchmod(directory, CLOSED_GUARD_MODE | (status.st_mode & MODE_EARLY)) != 0)
-        return describe_error(
-            message, message_size, -EPERM,
-            "%s: only root and its owner can guard the mount point against locks taken "
-            "while lockfsd is not running; to run without the guard, pass --unguarded",
-            path);
-    /* A file may have come since the first check. Some filesystems ignore modes. */
-    int error = check_empty(directory, path, false, message, message_size);
-    struct stat now;
-    if (error == 0 && (fstat(directory, &now) != 0 || (now.st_mode & 0777)))
-        error = describe_error(
-            message, message_size, -EPERM,
-            "%s: its filesystem has no permissions, so only root can guard it; to run "
-            "without the guard, pass --unguarded",
-            path);
-    if (error != 0)
-        fchmod(directory, status.st_mode & 07777);
-    fsync(directory);
-    return error;
 }
 
 bool guard_is_there(const char *mount_point)
@@ -495,8 +476,26 @@ bool guard_has_served(const char *mount_point)
     return !(mode & MODE_EARLY) && guard_is_there(mount_point);
 }
 
+/* Returns -EBUSY if anything but guards is mounted there. */
 static int refuse_removal(const char *path, const struct mount_stack *stack, char *message,
-                          size_t message_size);
+                          size_t message_size)
+{
+    for (size_t i = stack->count; i > 0; i--) {
+        const struct mount_entry *entry = &stack->entries[i - 1];
+        if (is_guard(entry))
+            continue;
+        if (!is_lockfs(entry))
+            return refuse_mounted(path, entry, message, message_size);
+        bool dead = i == stack->count && lockfs_probe(path) == -ENOTCONN;
+        return describe_error(message, message_size, -EBUSY,
+                              dead
+                                  ? "%s: the mount of a dead lockfsd covers the guard: first %s %s"
+                                  : "%s: a lockfs is mounted on the guard: first stop its lockfsd, "
+                                    "or %s %s",
+                              path, geteuid() == 0 ? "umount" : "fusermount3 -u", path);
+    }
+    return 0;
+}
 
 int guard_remove(const char *mount_point, char *message, size_t message_size)
 {
@@ -554,25 +553,4 @@ out:
     if (directory >= 0)
         close(directory);
     return error;
-}
-
-/* Returns -EBUSY if anything but guards is mounted there. */
-static int refuse_removal(const char *path, const struct mount_stack *stack, char *message,
-                          size_t message_size)
-{
-    for (size_t i = stack->count; i > 0; i--) {
-        const struct mount_entry *entry = &stack->entries[i - 1];
-        if (is_guard(entry))
-            continue;
-        if (!is_lockfs(entry))
-            return refuse_mounted(path, entry, message, message_size);
-        bool dead = i == stack->count && lockfs_probe(path) == -ENOTCONN;
-        return describe_error(message, message_size, -EBUSY,
-                              dead
-                                  ? "%s: the mount of a dead lockfsd covers the guard: first %s %s"
-                                  : "%s: a lockfs is mounted on the guard: first stop its lockfsd, "
-                                    "or %s %s",
-                              path, geteuid() == 0 ? "umount" : "fusermount3 -u", path);
-    }
-    return 0;
 }

@@ -11,7 +11,20 @@
 #include "peer_internal.h"
 
 static int open_all(struct peers *peers, const struct peers_options *options, char *message,
-                    size_t size);
+                    size_t size)
+{
+    int error = peer__accept_open(peers, options, message, size);
+    for (size_t i = 0; !error && i < options->peers_count; i++) {
+        const struct peer_endpoint *option = &options->peers[i];
+        error = peers_connect(peers, option);
+        if (error == -EINVAL)
+            snprintf(message, size, "node %llu (%s) has no port", (unsigned long long)option->id,
+                     option->address.host);
+        else if (error)
+            snprintf(message, size, "%s", uv_strerror(error));
+    }
+    return error;
+}
 
 int peers_open(uv_loop_t *loop, const struct peers_options *options,
                const struct peers_handler *handler, void *context, char *message, size_t size,
@@ -43,22 +56,6 @@ int peers_open(uv_loop_t *loop, const struct peers_options *options,
         peers_close(peers);
     else
         *ret_peers = peers;
-    return error;
-}
-
-static int open_all(struct peers *peers, const struct peers_options *options, char *message,
-                    size_t size)
-{
-    int error = peer__accept_open(peers, options, message, size);
-    for (size_t i = 0; !error && i < options->peers_count; i++) {
-        const struct peer_endpoint *option = &options->peers[i];
-        error = peers_connect(peers, option);
-        if (error == -EINVAL)
-            snprintf(message, size, "node %llu (%s) has no port", (unsigned long long)option->id,
-                     option->address.host);
-        else if (error)
-            snprintf(message, size, "%s", uv_strerror(error));
-    }
     return error;
 }
 

@@ -19,8 +19,28 @@
 /* As many links in a row as the kernel follows. */
 #define LINKS_MAX 40
 
-static void strip_end(char *path);
-static int join(char *buffer, const char *directory, const char *name);
+/* Takes slashes and "." off the end. */
+static void strip_end(char *path)
+{
+    size_t len = strlen(path);
+
+    for (;;) {
+        while (len > 1 && path[len - 1] == '/')
+            len--;
+        if (len < 2 || path[len - 1] != '.' || path[len - 2] != '/')
+            break;
+        len--;
+    }
+    path[len] = '\0';
+}
+
+static int join(char *buffer, const char *directory, const char *name)
+{
+    const char *slash = strcmp(directory, "/") == 0 ? "" : "/";
+
+    return snprintf(buffer, PATH_MAX, "%s%s%s", directory, slash, name) < PATH_MAX ? 0
+                                                                                   : -ENAMETOOLONG;
+}
 
 int mounts_resolve(const char *path, char *ret_path)
 {
@@ -78,29 +98,6 @@ int mounts_resolve(const char *path, char *ret_path)
         }
     }
     return -ELOOP;
-}
-
-/* Takes slashes and "." off the end. */
-static void strip_end(char *path)
-{
-    size_t len = strlen(path);
-
-    for (;;) {
-        while (len > 1 && path[len - 1] == '/')
-            len--;
-        if (len < 2 || path[len - 1] != '.' || path[len - 2] != '/')
-            break;
-        len--;
-    }
-    path[len] = '\0';
-}
-
-static int join(char *buffer, const char *directory, const char *name)
-{
-    const char *slash = strcmp(directory, "/") == 0 ? "" : "/";
-
-    return snprintf(buffer, PATH_MAX, "%s%s%s", directory, slash, name) < PATH_MAX ? 0
-                                                                                   : -ENAMETOOLONG;
 }
 
 /* The mount that contains the parent directory of `path`. */

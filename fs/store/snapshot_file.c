@@ -26,7 +26,113 @@ enum {
     CHILD_NICE = 5,
 };
 
-static void begin(struct snapshot_writer *writer, const struct node *node);
+__attribute__((format(printf, 2, 3))) static void give_up(struct snapshot_writer *writer,
+                                                          const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(writer->why, sizeof writer->why, format, arguments);
+    va_end(arguments);
+    snapshot_file__finish(writer, SNAPSHOT__GIVE_UP);
+}
+
+/* Writes the snapshot into the reserve file, if there is one. */
+static int write_current(struct snapshot_writer *writer, const struct node *node, const char *path)
+{
+    const struct disk *disk = writer->disk;
+    struct snapshot_file__path reserve = snapshot_file__reserve_path(writer->directory);
+
+    int error = disk->rename(disk->context, reserve.text, path);
+    if (error && error != -ENOENT)
+        return error;
+    return snapshot_file__write(&writer->output, disk, path, node, writer->current.index,
+                                writer->current.term);
+}
+
+static void free_child(uv_handle_t *handle)
+{
+    struct snapshot_file__child *child = handle->data;
+    close(child->pidfd);
+    free(child);
+}
+
+static void on_child_end(uv_poll_t *poll, int status, int events)
+{
+    struct snapshot_file__child *child = poll->data;
+    struct snapshot_writer *writer = child->writer;
+    int code = 0;
+    (void)status;
+    (void)events;
+
+    pid_t pid = waitpid(child->pid, &code, WNOHANG);
+    if (pid == 0)
+        return;
+    bool known = pid == child->pid;
+    writer->child = NULL;
+    uv_close((uv_handle_t *)poll, free_child);
+    struct snapshot_file__path path =
+        snapshot_file__path(writer->directory, writer->current.index, ".new");
+    if (!known)
+        give_up(writer, "it is unknown how the process that wrote it ended");
+    else if (WIFSIGNALED(code))
+        give_up(writer, "the process that wrote it was ended by signal %d", WTERMSIG(code));
+    else if (WEXITSTATUS(code))
+        give_up(writer, "%s: %s", path.text, strerror(WEXITSTATUS(code)));
+    else
+        snapshot_file__finish_written(writer);
+}
+
+static int watch(struct snapshot_writer *writer, pid_t pid)
+{
+    struct snapshot_file__child *child = calloc(1, sizeof *child);
+    int error = child ? 0 : -ENOMEM;
+    int pidfd = -1;
+
+    if (!error && (pidfd = sys_pidfd_open(pid, 0)) < 0)
+        error = -errno;
+    if (!error)
+        error = uv_poll_init(writer->loop, &child->poll, pidfd);
+    if (error) {
+        if (pidfd >= 0)
+            close(pidfd);
+        free(child);
+        kill(pid, SIGKILL);
+        waitpid(pid, NULL, 0);
+        return error;
+    }
+    child->poll.data = child;
+    child->pidfd = pidfd;
+    child->pid = pid;
+    child->writer = writer;
+    writer->child = child;
+    error = uv_poll_start(&child->poll, UV_READABLE, on_child_end);
+    assert(!error);
+    return 0;
+}
+
+static void begin(struct snapshot_writer *writer, const struct node *node)
+{
+    struct snapshot_file__path path =
+        snapshot_file__path(writer->directory, writer->current.index, ".new");
+
+    writer->stage = SNAPSHOT__WRITING;
+    if (writer->options.in_process) {
+        int error = write_current(writer, node, path.text);
+        if (error)
+            give_up(writer, "%s: %s", path.text, strerror(-error));
+        else
+            snapshot_file__finish_written(writer);
+        return;
+    }
+    const pid_t pid = child_fork(writer->options.fork ? writer->options.fork : fork, -1);
+    if (pid == 0) {
+        setpriority(PRIO_PROCESS, 0, CHILD_NICE); /* a failure does no harm */
+        _exit(-write_current(writer, node, path.text));
+    }
+    const int error = pid < 0 ? pid : watch(writer, pid);
+    if (error)
+        give_up(writer, "cannot start a process for it: %s", strerror(-error));
+}
 
 int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
                          const struct snapshot_options *options, const struct snapshot_info *last,
@@ -141,118 +247,6 @@ uint64_t snapshot_writer_room(const struct snapshot_writer *writer)
 bool snapshot_writer_room_grows(const struct snapshot_writer *writer)
 {
     return writer->reserve_bytes && !writer->reserve_retry_at_ms;
-}
-
-__attribute__((format(printf, 2, 3))) static void give_up(struct snapshot_writer *writer,
-                                                          const char *format, ...)
-{
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(writer->why, sizeof writer->why, format, arguments);
-    va_end(arguments);
-    snapshot_file__finish(writer, SNAPSHOT__GIVE_UP);
-}
-
-static int watch(struct snapshot_writer *writer, pid_t pid);
-
-/* Writes the snapshot into the reserve file, if there is one. */
-static int write_current(struct snapshot_writer *writer, const struct node *node, const char *path)
-{
-    const struct disk *disk = writer->disk;
-    struct snapshot_file__path reserve = snapshot_file__reserve_path(writer->directory);
-
-    int error = disk->rename(disk->context, reserve.text, path);
-    if (error && error != -ENOENT)
-        return error;
-    return snapshot_file__write(&writer->output, disk, path, node, writer->current.index,
-                                writer->current.term);
-}
-
-static void begin(struct snapshot_writer *writer, const struct node *node)
-{
-    struct snapshot_file__path path =
-        snapshot_file__path(writer->directory, writer->current.index, ".new");
-
-    writer->stage = SNAPSHOT__WRITING;
-    if (writer->options.in_process) {
-        int error = write_current(writer, node, path.text);
-        if (error)
-            give_up(writer, "%s: %s", path.text, strerror(-error));
-        else
-            snapshot_file__finish_written(writer);
-        return;
-    }
-    const pid_t pid = child_fork(writer->options.fork ? writer->options.fork : fork, -1);
-    if (pid == 0) {
-        setpriority(PRIO_PROCESS, 0, CHILD_NICE); /* a failure does no harm */
-        _exit(-write_current(writer, node, path.text));
-    }
-    const int error = pid < 0 ? pid : watch(writer, pid);
-    if (error)
-        give_up(writer, "cannot start a process for it: %s", strerror(-error));
-}
-
-static void on_child_end(uv_poll_t *poll, int status, int events);
-
-static int watch(struct snapshot_writer *writer, pid_t pid)
-{
-    struct snapshot_file__child *child = calloc(1, sizeof *child);
-    int error = child ? 0 : -ENOMEM;
-    int pidfd = -1;
-
-    if (!error && (pidfd = sys_pidfd_open(pid, 0)) < 0)
-        error = -errno;
-    if (!error)
-        error = uv_poll_init(writer->loop, &child->poll, pidfd);
-    if (error) {
-        if (pidfd >= 0)
-            close(pidfd);
-        free(child);
-        kill(pid, SIGKILL);
-        waitpid(pid, NULL, 0);
-        return error;
-    }
-    child->poll.data = child;
-    child->pidfd = pidfd;
-    child->pid = pid;
-    child->writer = writer;
-    writer->child = child;
-    error = uv_poll_start(&child->poll, UV_READABLE, on_child_end);
-    assert(!error);
-    return 0;
-}
-
-static void free_child(uv_handle_t *handle)
-{
-    struct snapshot_file__child *child = handle->data;
-    close(child->pidfd);
-    free(child);
-}
-
-static void on_child_end(uv_poll_t *poll, int status, int events)
-{
-    struct snapshot_file__child *child = poll->data;
-    struct snapshot_writer *writer = child->writer;
-    int code = 0;
-    (void)status;
-    (void)events;
-
-    pid_t pid = waitpid(child->pid, &code, WNOHANG);
-    if (pid == 0)
-        return;
-    bool known = pid == child->pid;
-    writer->child = NULL;
-    uv_close((uv_handle_t *)poll, free_child);
-    struct snapshot_file__path path =
-        snapshot_file__path(writer->directory, writer->current.index, ".new");
-    if (!known)
-        give_up(writer, "it is unknown how the process that wrote it ended");
-    else if (WIFSIGNALED(code))
-        give_up(writer, "the process that wrote it was ended by signal %d", WTERMSIG(code));
-    else if (WEXITSTATUS(code))
-        give_up(writer, "%s: %s", path.text, strerror(WEXITSTATUS(code)));
-    else
-        snapshot_file__finish_written(writer);
 }
 
 void snapshot_writer_close(struct snapshot_writer *writer)

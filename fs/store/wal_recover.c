@@ -38,41 +38,6 @@ struct recovery {
     struct wal__summary stored; /* merged from all segments */
 };
 
-static int list_segments(struct recovery *recovery);
-static int remove_leftovers(struct recovery *recovery);
-static int open_segments(struct recovery *recovery);
-static int scan(struct recovery *recovery);
-static int check_snapshot(struct recovery *recovery);
-static int repair(struct recovery *recovery);
-static int hand_over(struct recovery *recovery);
-
-int wal__recover(struct wal *wal, char *message, size_t message_size)
-{
-    struct recovery recovery = {
-        .wal = wal,
-        .message = message,
-        .message_size = message_size,
-        .window = {.file = -1},
-    };
-    int error = list_segments(&recovery);
-    if (!error && wal->access == WAL_READ_WRITE)
-        error = remove_leftovers(&recovery);
-    if (!error)
-        error = open_segments(&recovery);
-    if (!error && wal->segments_count)
-        error = scan(&recovery);
-    if (!error)
-        error = check_snapshot(&recovery);
-    if (!error && wal->segments_count && wal->access == WAL_READ_WRITE)
-        error = repair(&recovery);
-    if (!error)
-        error = hand_over(&recovery);
-    disk_window_close(&recovery.window);
-    free(recovery.numbers);
-    free(recovery.leftovers);
-    return error;
-}
-
 /* A call failed. Returns `error`. */
 static int refuse_call(struct recovery *recovery, const char *what, const char *path, int error)
 {
@@ -169,18 +134,6 @@ static int remove_leftovers(struct recovery *recovery)
 
 /* Headers */
 
-static int open_segment(struct recovery *recovery, uint64_t number);
-
-static int open_segments(struct recovery *recovery)
-{
-    for (size_t i = 0; i < recovery->numbers_count; i++) {
-        int error = open_segment(recovery, recovery->numbers[i]);
-        if (error)
-            return error;
-    }
-    return 0;
-}
-
 /* Points the window at a segment. */
 static int look_at(struct recovery *recovery, size_t segment)
 {
@@ -257,38 +210,17 @@ static int open_segment(struct recovery *recovery, uint64_t number)
     return 0;
 }
 
-/* Reading record after record */
-
-static int find_next(struct recovery *recovery, struct wal__record *ret_record);
-static int take(struct recovery *recovery, const struct wal__record *record);
-static int check_tail(struct recovery *recovery);
-
-/* Reads all valid records, and leaves the position for the next append in `wal`. */
-static int scan(struct recovery *recovery)
+static int open_segments(struct recovery *recovery)
 {
-    struct wal *wal = recovery->wal;
-    struct wal__record record;
-    int found;
-
-    int error = look_at(recovery, 0);
-    if (error)
-        return error;
-    if (wal->segments[0].number > 1) {
-        found =
-            wal__record_at(&recovery->window, recovery->mark, WAL__SEGMENT_HEADER_BYTES, &record);
-        if (found > 0)
-            wal->number = record.number;
-    }
-    while ((found = find_next(recovery, &record)) > 0) {
-        error = take(recovery, &record);
+    for (size_t i = 0; i < recovery->numbers_count; i++) {
+        int error = open_segment(recovery, recovery->numbers[i]);
         if (error)
             return error;
     }
-    if (found < 0)
-        return refuse_read(recovery, wal->segment, found);
-    wal__merge_summary(&wal->summary, &recovery->stored);
-    return check_tail(recovery);
+    return 0;
 }
+
+/* Reading record after record */
 
 /* Whether a record with a valid checksum is the next one of the log. */
 static bool continues(const struct recovery *recovery, const struct wal__record *record)
@@ -395,28 +327,6 @@ static int take(struct recovery *recovery, const struct wal__record *record)
 
 /* Telling a torn last batch from lost data */
 
-static int search_later(struct recovery *recovery, size_t segment, uint64_t offset);
-static int refuse_lost(struct recovery *recovery);
-
-static int check_tail(struct recovery *recovery)
-{
-    const struct wal *wal = recovery->wal;
-    if (wal->access == WAL_READ_IN_USE)
-        return 0;
-    for (size_t i = wal->segment; i < wal->segments_count; i++) {
-        int found = look_at(recovery, i);
-        if (found)
-            return found;
-        found = search_later(recovery, i,
-                             i == wal->segment ? wal->offset : (uint64_t)WAL__SEGMENT_HEADER_BYTES);
-        if (found < 0)
-            return refuse_read(recovery, i, found);
-        if (found)
-            return refuse_lost(recovery);
-    }
-    return 0;
-}
-
 /* Returns 1 if the segment has a record of a later batch, which proves that the missing record was
  * once durable. Without a mark no record can be recognized, so any nonzero byte counts. */
 static int search_later(struct recovery *recovery, size_t segment, uint64_t offset)
@@ -473,6 +383,52 @@ static int refuse_lost(struct recovery *recovery)
     return refuse_damage(recovery, wal->segment, wal->offset, what);
 }
 
+static int check_tail(struct recovery *recovery)
+{
+    const struct wal *wal = recovery->wal;
+    if (wal->access == WAL_READ_IN_USE)
+        return 0;
+    for (size_t i = wal->segment; i < wal->segments_count; i++) {
+        int found = look_at(recovery, i);
+        if (found)
+            return found;
+        found = search_later(recovery, i,
+                             i == wal->segment ? wal->offset : (uint64_t)WAL__SEGMENT_HEADER_BYTES);
+        if (found < 0)
+            return refuse_read(recovery, i, found);
+        if (found)
+            return refuse_lost(recovery);
+    }
+    return 0;
+}
+
+/* Reads all valid records, and leaves the position for the next append in `wal`. */
+static int scan(struct recovery *recovery)
+{
+    struct wal *wal = recovery->wal;
+    struct wal__record record;
+    int found;
+
+    int error = look_at(recovery, 0);
+    if (error)
+        return error;
+    if (wal->segments[0].number > 1) {
+        found =
+            wal__record_at(&recovery->window, recovery->mark, WAL__SEGMENT_HEADER_BYTES, &record);
+        if (found > 0)
+            wal->number = record.number;
+    }
+    while ((found = find_next(recovery, &record)) > 0) {
+        error = take(recovery, &record);
+        if (error)
+            return error;
+    }
+    if (found < 0)
+        return refuse_read(recovery, wal->segment, found);
+    wal__merge_summary(&wal->summary, &recovery->stored);
+    return check_tail(recovery);
+}
+
 /* A snapshot made here covers entries that were durable here, and the log must still have the last
  * of them. After a received snapshot the log may end anywhere, but must exist and leave no gap. */
 static bool fits_snapshot(const struct recovery *recovery)
@@ -510,31 +466,6 @@ static int check_snapshot(struct recovery *recovery)
 
 /* Repair: making the valid records durable, and erasing all that follows them */
 
-static int repair_segment(struct recovery *recovery, size_t at);
-
-static int repair(struct recovery *recovery)
-{
-    struct wal *wal = recovery->wal;
-    size_t first = recovery->batch_number ? recovery->batch_segment : wal->segment;
-
-    for (size_t i = first; i < wal->segments_count; i++) {
-        struct wal__path path = wal__path(wal->directory, wal->segments[i].number, "");
-        int file = wal->disk->open(wal->disk->context, path.text, O_RDWR);
-        if (file < 0)
-            return refuse_call(recovery, "open this file of the log for writing", path.text, file);
-        wal->segments[i].file = file;
-        if (wal->was_left_durable && wal->segments[i].mark)
-            continue;
-        int error = look_at(recovery, i);
-        if (error)
-            return error;
-        error = repair_segment(recovery, i);
-        if (error)
-            return refuse_call(recovery, "repair this file of the log", path.text, error);
-    }
-    return 0;
-}
-
 /* After a kill or a failed write, the page cache may show records or zeros that are not on the
  * disk. So the last batch is always written again, and so are the zeros wherever a further batch
  * could have been. */
@@ -543,43 +474,6 @@ static bool may_hide_torn_batch(const struct recovery *recovery, size_t segment)
     const struct wal *wal = recovery->wal;
     uint64_t rest = wal->segments[wal->segment].size - wal->offset;
     return segment == wal->segment || (segment == wal->segment + 1 && rest < WAL__RECORD_BYTES_MAX);
-}
-
-static int rewrite(struct recovery *recovery, int file, uint64_t offset, uint64_t end);
-static int zero_what_is_not(struct recovery *recovery, int file, uint64_t offset, uint64_t end,
-                            bool *ret_changed);
-
-static int repair_segment(struct recovery *recovery, size_t at)
-{
-    const struct wal *wal = recovery->wal;
-    const struct disk *disk = wal->disk;
-    struct wal__segment *segment = &wal->segments[at];
-    bool changed = false;
-    int error = 0;
-
-    if (!segment->mark) {
-        error = disk_draw_id(&segment->mark);
-        if (!error)
-            error = wal__write_header(disk, segment->file, segment);
-        changed = true;
-    }
-    if (!error && recovery->batch_number && at == recovery->batch_segment) {
-        error = rewrite(recovery, segment->file, recovery->batch_offset, segment->end);
-        changed = true;
-    }
-    /* The summary, too, may be in the page cache only, or may lack the last batch. */
-    if (!error && at == wal->segment)
-        error = wal__write_summary(disk, segment, &wal->summary);
-    if (!error && at >= wal->segment) {
-        if (may_hide_torn_batch(recovery, at)) {
-            error = wal__write_zeros(disk, segment->file, segment->end, segment->size);
-            changed = true;
-        } else {
-            error =
-                zero_what_is_not(recovery, segment->file, segment->end, segment->size, &changed);
-        }
-    }
-    return error || !changed ? error : disk->sync(disk->context, segment->file);
 }
 
 static int rewrite(struct recovery *recovery, int file, uint64_t offset, uint64_t end)
@@ -618,6 +512,62 @@ static int zero_what_is_not(struct recovery *recovery, int file, uint64_t offset
     return 0;
 }
 
+static int repair_segment(struct recovery *recovery, size_t at)
+{
+    const struct wal *wal = recovery->wal;
+    const struct disk *disk = wal->disk;
+    struct wal__segment *segment = &wal->segments[at];
+    bool changed = false;
+    int error = 0;
+
+    if (!segment->mark) {
+        error = disk_draw_id(&segment->mark);
+        if (!error)
+            error = wal__write_header(disk, segment->file, segment);
+        changed = true;
+    }
+    if (!error && recovery->batch_number && at == recovery->batch_segment) {
+        error = rewrite(recovery, segment->file, recovery->batch_offset, segment->end);
+        changed = true;
+    }
+    /* The summary, too, may be in the page cache only, or may lack the last batch. */
+    if (!error && at == wal->segment)
+        error = wal__write_summary(disk, segment, &wal->summary);
+    if (!error && at >= wal->segment) {
+        if (may_hide_torn_batch(recovery, at)) {
+            error = wal__write_zeros(disk, segment->file, segment->end, segment->size);
+            changed = true;
+        } else {
+            error =
+                zero_what_is_not(recovery, segment->file, segment->end, segment->size, &changed);
+        }
+    }
+    return error || !changed ? error : disk->sync(disk->context, segment->file);
+}
+
+static int repair(struct recovery *recovery)
+{
+    struct wal *wal = recovery->wal;
+    size_t first = recovery->batch_number ? recovery->batch_segment : wal->segment;
+
+    for (size_t i = first; i < wal->segments_count; i++) {
+        struct wal__path path = wal__path(wal->directory, wal->segments[i].number, "");
+        int file = wal->disk->open(wal->disk->context, path.text, O_RDWR);
+        if (file < 0)
+            return refuse_call(recovery, "open this file of the log for writing", path.text, file);
+        wal->segments[i].file = file;
+        if (wal->was_left_durable && wal->segments[i].mark)
+            continue;
+        int error = look_at(recovery, i);
+        if (error)
+            return error;
+        error = repair_segment(recovery, i);
+        if (error)
+            return refuse_call(recovery, "repair this file of the log", path.text, error);
+    }
+    return 0;
+}
+
 /* Passing the recovered records to the owner */
 
 static int hand_over(struct recovery *recovery)
@@ -644,4 +594,31 @@ static int hand_over(struct recovery *recovery)
         }
     }
     return 0;
+}
+
+int wal__recover(struct wal *wal, char *message, size_t message_size)
+{
+    struct recovery recovery = {
+        .wal = wal,
+        .message = message,
+        .message_size = message_size,
+        .window = {.file = -1},
+    };
+    int error = list_segments(&recovery);
+    if (!error && wal->access == WAL_READ_WRITE)
+        error = remove_leftovers(&recovery);
+    if (!error)
+        error = open_segments(&recovery);
+    if (!error && wal->segments_count)
+        error = scan(&recovery);
+    if (!error)
+        error = check_snapshot(&recovery);
+    if (!error && wal->segments_count && wal->access == WAL_READ_WRITE)
+        error = repair(&recovery);
+    if (!error)
+        error = hand_over(&recovery);
+    disk_window_close(&recovery.window);
+    free(recovery.numbers);
+    free(recovery.leftovers);
+    return error;
 }
