@@ -304,16 +304,10 @@ int lock_path_stat(const struct lock_path *lock_path, const char *name, struct s
 
 bool lock_path_is_reserved(const struct lock_path *lock_path)
 {
-    static const char *const names[] = {"token",    "last",   "holders", "waiters", ".limit",
-                                        ".release", ".delay", ".ttl",    ".lockfs"};
+    const struct span name = {lock_path->file, strlen(lock_path->file)};
 
-    if (lock_path->file[0] == '.' && !lock_path->unlimited)
-        return true;
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(lock_path->file, names[i]) == 0)
-            return true;
-    }
-    return false;
+    return (name.data[0] == '.' && !lock_path->unlimited) ||
+           names_control(NAMES_ROOT, name) != CONTROL_NONE;
 }
 
 int lock_path_refuse_reserved(const char *path, const struct lock_path *lock_path,

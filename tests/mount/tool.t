@@ -231,7 +231,7 @@ def reserved(node):
     os.mkdir(lock)
     for args, wanted in ((("--name", "token", lock), 64), (("--name", ".x", lock), 64),
                          ((lock + "/holders",), 66), ((lock + "/.x",), 66),
-                         ((node.path("token"),), 66)):
+                         ((node.path("token"),), 66), ((node.path(".fence"),), 66)):
         result = lockfs("run", "--try", *args, "--", "true")
         t.same((result.returncode, "reserved" in result.stderr), (wanted, True),
                "run refuses the reserved name in %s: %s" %
