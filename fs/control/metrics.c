@@ -93,7 +93,7 @@ static void add_peer_counters(const struct node_edge_counts *edge, struct text *
     add_counter(text, "lockfs_peer_messages_sent_total", "Messages sent to other nodes.", NULL,
                 edge->peer_messages_sent);
     add_counter(text, "lockfs_peer_bytes_sent_total",
-                "Bytes received from other nodes, including framing.", NULL, edge->peer_bytes_sent);
+                "Bytes sent to other nodes, including framing.", NULL, edge->peer_bytes_sent);
     add_counter(text, "lockfs_peer_writes_total",
                 "System calls that sent messages; one call can carry several.", NULL,
                 edge->peer_writes);
