@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "fs/store/wal_internal.h"
+#include "run_length.h"
 #include "tap.h"
 #include "wal_rig.h"
 
@@ -63,8 +64,7 @@ bool wal_inspect_files(struct powerless_disk *disk, const char *directory, uint6
 bool wal_inspect_disks(const char *name, uint64_t starts_default, const uint64_t *starts,
                        bool (*one_disk)(uint64_t seed))
 {
-    const char *text = getenv(name);
-    const uint64_t wanted = text ? strtoull(text, NULL, 0) : starts_default;
+    const uint64_t wanted = run_length(name, starts_default);
     const uint64_t seed = rig_seed();
     bool good = true;
     tap_note("SEED=%llu", (unsigned long long)seed);

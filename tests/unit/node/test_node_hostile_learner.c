@@ -10,6 +10,7 @@
 #include "fs/wire/peer_codec.h"
 #include "tests/lib/learner_scene.h"
 #include "tests/lib/random_below.h"
+#include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"
 
 #define NAME(text)                                                                                 \
@@ -612,7 +613,6 @@ static void test_at_random(uint64_t rounds)
 int main(void)
 {
     const char *seed = getenv("SEED");
-    const char *rounds = getenv("ROUNDS");
     random_state = seed ? strtoull(seed, NULL, 10) : (uint64_t)time(NULL);
     tap_note("SEED=%" PRIu64, random_state);
     random_state = random_state * 2 + 1;
@@ -630,6 +630,6 @@ int main(void)
     test_raft_messages();
     test_false_leader();
     test_digests();
-    test_at_random(rounds ? strtoull(rounds, NULL, 10) : 20);
+    test_at_random(run_length("ROUNDS", 20));
     return tap_done();
 }

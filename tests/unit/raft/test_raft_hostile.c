@@ -17,6 +17,7 @@
 
 #include "tests/lib/raft_lone.h"
 #include "tests/lib/rng.h"
+#include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"
 
 enum {
@@ -320,8 +321,7 @@ int main(void)
 {
     const struct rlimit no_core = {0, 0};
     const char *given = getenv("SEED");
-    const char *runs_text = getenv("RUNS");
-    const int runs = runs_text != NULL ? atoi(runs_text) : RUNS;
+    const int runs = (int)run_length("RUNS", RUNS);
     uint64_t seed = given != NULL ? strtoull(given, NULL, 0)
                                   : (uint64_t)time(NULL) * 1000003 + (uint64_t)getpid();
     int bad = 0;

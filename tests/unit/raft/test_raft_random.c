@@ -14,6 +14,7 @@
 
 #include "tests/lib/raft_cluster.h"
 #include "tests/lib/rng.h"
+#include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"
 
 enum {
@@ -322,8 +323,7 @@ static bool run_seed(uint64_t seed)
 int main(void)
 {
     const char *given = getenv("SEED");
-    const char *runs_text = getenv("RUNS");
-    const int runs = runs_text != NULL ? atoi(runs_text) : RUNS;
+    const int runs = (int)run_length("RUNS", RUNS);
     uint64_t seed = given != NULL ? strtoull(given, NULL, 0)
                                   : (uint64_t)time(NULL) * 1000003 + (uint64_t)getpid();
     int bad = 0;

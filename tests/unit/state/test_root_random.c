@@ -9,6 +9,7 @@
 #include "fs/state/saving/snapshot.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
+#include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"
 
 enum { RUNS = 40, STEPS = 400, DIGEST_STEPS = 10, HANDLES = 6 };
@@ -294,7 +295,7 @@ int main(void)
     const uint64_t seed = text ? strtoull(text, NULL, 10) : (uint64_t)time(NULL);
     const char *wrong = NULL;
     tap_note("SEED=%llu", (unsigned long long)seed);
-    for (uint64_t i = 1; i <= RUNS && !wrong; i++) {
+    for (uint64_t i = 1; i <= run_length("RUNS", RUNS) && !wrong; i++) {
         uint64_t digests[2];
         wrong = run(seed * RUNS + i, true, &digests[0]);
         if (!wrong)

@@ -14,6 +14,7 @@
 #include "tests/lib/naive_model.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/random_commands.h"
+#include "tests/lib/run_length.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 
@@ -530,7 +531,7 @@ int main(void)
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     uint64_t seed = from_environment("SEED", (uint64_t)now.tv_sec * 1000003 + now.tv_nsec);
-    uint64_t rounds = from_environment("ROUNDS", ROUNDS);
+    uint64_t rounds = run_length("ROUNDS", ROUNDS);
     tap_note("SEED=%" PRIu64 " ROUNDS=%" PRIu64, seed, rounds);
     random_state = seed | 1;
 

@@ -19,6 +19,7 @@
 #include "fs/store/wal.h"
 #include "tests/lib/node_fixture.h"
 #include "tests/lib/powerless_disk.h"
+#include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"
 
 enum { SLOTS = 16, LOCKS = 6, CUTS = 1200, CUTS_PER_DISK = 15, HELD_MAX = 64 };
@@ -562,9 +563,8 @@ static struct machine run(uint64_t cuts, bool lying, uint64_t *ret_cuts, uint64_
 int main(void)
 {
     const char *seed_text = getenv("SEED");
-    const char *cuts_text = getenv("CUTS");
     uint64_t seed = seed_text ? strtoull(seed_text, NULL, 0) : uv_hrtime();
-    uint64_t cuts = cuts_text ? strtoull(cuts_text, NULL, 0) : CUTS;
+    uint64_t cuts = run_length("CUTS", CUTS);
     tap_note("SEED=%llu CUTS=%llu", (unsigned long long)seed, (unsigned long long)cuts);
     random_state = seed | 1;
     setenv("UV_THREADPOOL_SIZE", "1", 1); /* the same order of calls for the same seed */

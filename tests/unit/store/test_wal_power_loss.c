@@ -2,6 +2,7 @@
  * The log on disk under loss of power, kills and failed writes, at random points, those in the
  * middle of recovery included. SEED replays a run, POINTS says how many points there are.
  */
+#include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"
 #include "tests/lib/wal_rig.h"
 
@@ -126,12 +127,11 @@ static bool one_disk(uint64_t seed, uint64_t points, struct counts *counts)
 
 int main(void)
 {
-    const char *points_text = getenv("POINTS");
     struct counts counts = {0};
     bool good = true;
 
     uint64_t seed = rig_seed();
-    uint64_t points = points_text ? strtoull(points_text, NULL, 0) : POINTS_DEFAULT;
+    uint64_t points = run_length("POINTS", POINTS_DEFAULT);
     tap_note("SEED=%llu", (unsigned long long)seed);
 
     for (uint64_t disk = 0; counts.points < points && good; disk++)
