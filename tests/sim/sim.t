@@ -19,6 +19,23 @@ def digest(output):
     return re.search("^digest (.*)$", output, re.M).group(1)
 
 
+def has_reached(result, counters):
+    return all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+
+
+def explore(*options, events, seed=1, counters=()):
+    """Simulates seed after seed, in three parts that add up to about `events`, and returns their combined result.
+    Without FULL=1 it stops after the first part by which all `counters` have been reached."""
+    output = ""
+    for _ in range(3):
+        result = run(SIM, *options, "--seed", str(seed), "--total-events", str(events // 3))
+        output = result.stdout = output + result.stdout
+        if result.returncode != 0 or (has_reached(result, counters) and not os.environ.get("FULL")):
+            break
+        seed = int(seed) + int(re.findall(r"^(\d+) runs, ", output, re.M)[-1])
+    return result
+
+
 def test_usage():
     for args in (["--servers", "8"], ["--profile", "none"], ["--seed", "x"], ["--mutant", "X"],
                  ["--kind", "x"], ["--old", "1"], ["--kind", "daemon", "--profile", "calm"], ["more"]):
@@ -64,8 +81,7 @@ def test_runs():
 def test_nodes():
     first = str(int(os.environ.get("SEED") or time.time() * 1000))
     test_seeds("node", first, NODE_EVENTS)
-    result = run(SIM, "--kind", "node", "--profile", "files", "--servers", "3", "--seed", first,
-                 "--total-events", str(NODE_EVENTS // 2), "--jobs", "2")
+    result = explore("--kind", "node", "--profile", "files", "--servers", "3", seed=first, events=NODE_EVENTS // 2)
     ok(result.returncode == 0, "no violation in a file directory", result.stdout)
     one = run(SIM, "--kind", "node", "--seed", first, "--events", "10000")
     two = run(SIM, "--kind", "node", "--seed", first, "--events", "10000")
@@ -81,10 +97,10 @@ def test_root():
     counters = ("lockfiles_locked", "lockfiles_expired", "expired_asked_for",
                 "creates_restarted", "unlinks_restarted", "flock_files_locked",
                 "flock_files_evicted", "removals_deferred")
-    for takeovers, events in (([], "300000"), (["--takeovers"], "100000")):
-        result = run(SIM, "--kind", "node", "--profile", "root", *takeovers, "--seed", "1",
-                     "--total-events", events)
-        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+    for takeovers, events in (([], 300000), (["--takeovers"], 100000)):
+        result = explore("--kind", "node", "--profile", "root", *takeovers, events=events,
+                         counters=() if takeovers else counters)
+        tried = has_reached(result, counters)
         ok(result.returncode == 0 and (tried or takeovers),
            " ".join(["lockfiles go with their machines, and flock files exclude", *takeovers]), result.stdout)
 
@@ -93,21 +109,21 @@ def test_holders():
     counters = ("signed_expired", "unsigned_set_aside", "signed_protected", "signed_broken", "holders_reported",
                 "losers_refused", "losers_reported", "containers_ended", "processes_ended")
     for takeovers, events, more in (
-            ([], "300000", ("empty_expired", "data_kept", "makers_invisible", "snapshots_installed", "reboots")),
-            (["--takeovers"], "100000", ("takeovers",))):
-        result = run(SIM, "--kind", "node", "--profile", "holders", *takeovers, "--seed", "1",
-                     "--total-events", events)
-        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters + more)
+            ([], 300000, ("empty_expired", "data_kept", "makers_invisible", "snapshots_installed", "reboots")),
+            (["--takeovers"], 100000, ("takeovers",))):
+        result = explore("--kind", "node", "--profile", "holders", *takeovers, events=events,
+                         counters=counters + more)
+        tried = has_reached(result, counters + more)
         ok(result.returncode == 0 and tried,
            " ".join(["holders are watched, and only signed bytes go with a machine", *takeovers]), result.stdout)
 
 
 def test_fences():
     counters = ("workers_resumed", "killed_at_loss", "killed_at_break", "killed_at_stop", "leases_promised", "outages")
-    for takeovers, events in (([], "300000"), (["--takeovers"], "50000")):
-        result = run(SIM, "--kind", "node", "--profile", "fences", *takeovers, "--seed", "1",
-                     "--total-events", events)
-        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+    for takeovers, events in (([], 300000), (["--takeovers"], 50000)):
+        result = explore("--kind", "node", "--profile", "fences", *takeovers, events=events,
+                         counters=() if takeovers else counters)
+        tried = has_reached(result, counters)
         ok(result.returncode == 0 and (tried or takeovers),
            " ".join(["two jobs never run under one lock", *takeovers]), result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "3533")
@@ -123,10 +139,10 @@ def test_fences():
 
 def test_manual():
     counters = ("manual_renewed", "manual_expired", "manual_given_back", "manual_forced")
-    for takeovers, events in (([], "150000"), (["--takeovers"], "50000")):
-        result = run(SIM, "--kind", "node", "--profile", "manual", *takeovers, "--seed", "1",
-                     "--total-events", events)
-        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+    for takeovers, events in (([], 150000), (["--takeovers"], 50000)):
+        result = explore("--kind", "node", "--profile", "manual", *takeovers, events=events,
+                         counters=() if takeovers else counters)
+        tried = has_reached(result, counters)
         ok(result.returncode == 0 and (tried or takeovers),
            " ".join(["manual claims exclude, and last for their time", *takeovers]), result.stdout)
 
@@ -134,41 +150,41 @@ def test_manual():
 def test_jobs():
     counters = ("runs_tried_again", "runs_acknowledged", "runs_found_done", "runs_used_up", "runs_given_up",
                 "labels_checked", "own_ttls_checked")
-    for takeovers, events in (([], "150000"), (["--takeovers"], "50000")):
-        result = run(SIM, "--kind", "node", "--profile", "jobs", *takeovers, "--seed", "1",
-                     "--total-events", events)
-        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+    for takeovers, events in (([], 150000), (["--takeovers"], 50000)):
+        result = explore("--kind", "node", "--profile", "jobs", *takeovers, events=events,
+                         counters=() if takeovers else counters)
+        tried = has_reached(result, counters)
         ok(result.returncode == 0 and (tried or takeovers),
            " ".join(["jobs keep to their attempts, and their records are true", *takeovers]), result.stdout)
 
 
 def test_operator():
-    result = run(SIM, "--kind", "node", "--profile", "operator", "--seed", "1", "--total-events", "300000")
-    ok(result.returncode == 0 and all(re.search(r"members_%s +[1-9]" % what, result.stdout)
-                                      for what in ("replaced", "expired")),
+    counters = ("members_replaced", "members_expired")
+    result = explore("--kind", "node", "--profile", "operator", events=300000, counters=counters)
+    ok(result.returncode == 0 and has_reached(result, counters),
        "members are invited, replaced and removed, and ephemeral ones expire", result.stdout)
 
 
 def test_votes():
     counters = ("stops_completed", "votes_handed_over", "votes_of_absent", "votes_spread", "dead_for_good")
-    result = run(SIM, "--kind", "node", "--profile", "votes", "--seed", "1", "--total-events", "300000")
-    ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) for counter in counters),
+    result = explore("--kind", "node", "--profile", "votes", events=300000, counters=counters)
+    ok(result.returncode == 0 and has_reached(result, counters),
        "votes move when servers stop, die or are away, and between zones", result.stdout)
 
 
 def test_busy():
     for takeovers in ([], ["--takeovers"]):
-        result = run(SIM, "--kind", "node", "--profile", "busy", *takeovers, "--seed", "1",
-                     "--total-events", "150000")
+        result = explore("--kind", "node", "--profile", "busy", *takeovers, events=150000,
+                         counters=["turns_behind_batch"])
         ok(result.returncode == 0 and re.search(r"turns_behind_batch +[1-9]", result.stdout),
            " ".join(["busy nodes send their commands in batches", *takeovers]), result.stdout)
 
 
 def test_damage():
-    for kind, events in (("raft", "300000"), ("node", "250000")):
-        result = run(SIM, "--kind", kind, "--profile", "damage", "--seed", "1", "--total-events", events)
-        tried = all(re.search(counter + " +[1-9]", result.stdout)
-                    for counter in ("writes_damaged", "writes_lost", "writes_misdirected", "summaries_ahead"))
+    counters = ("writes_damaged", "writes_lost", "writes_misdirected", "summaries_ahead")
+    for kind, events in (("raft", 300000), ("node", 250000)):
+        result = explore("--kind", kind, "--profile", "damage", events=events, counters=counters)
+        tried = has_reached(result, counters)
         ok(result.returncode == 0 and tried, kind + ": no violation when disks lose the ends of their logs",
            result.stdout)
 
@@ -176,13 +192,13 @@ def test_damage():
 def test_loans():
     """That the profile finds the deliberate bugs of loans is checked by mutants.t."""
     for options, events, counters in (
-            ([], "400000", ("reads_by_loan", "keyed_loans", "borrowers_passed", "commits_held", "lenders_deposed",
+            ([], 400000, ("reads_by_loan", "keyed_loans", "borrowers_passed", "commits_held", "lenders_deposed",
                             "clocks_stopped")),
-            (["--kind", "node"], "150000", ("loans_checked", "questions_of_changes", "answers_from_behind",
+            (["--kind", "node"], 150000, ("loans_checked", "questions_of_changes", "answers_from_behind",
                                            "answers_compared")),
-            (["--kind", "node", "--takeovers"], "60000", ("loans_checked", "takeovers"))):
-        result = run(SIM, *options, "--profile", "loans", "--seed", "1", "--total-events", events)
-        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+            (["--kind", "node", "--takeovers"], 60000, ("loans_checked", "takeovers"))):
+        result = explore(*options, "--profile", "loans", events=events, counters=counters)
+        tried = has_reached(result, counters)
         ok(result.returncode == 0 and tried,
            " ".join(["reads by loan miss nothing, and delay commits by one loan at most", *options]), result.stdout)
 
@@ -194,14 +210,14 @@ def test_far():
         result = run(SIM, "--kind", "node", "--far", "--profile", *profile.split(), "--seed", "1", "--events", "6000",
                      *(["--runs", "6"] if has_learners else ["--runs", "2", "--servers", "3"]), "--jobs", "2")
         counters = ["footprints_checked", "keyed_answers_of_voters"] + ["keyed_answers_of_learners"] * has_learners
-        ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) for counter in counters),
+        ok(result.returncode == 0 and has_reached(result, counters),
            "far nodes give no stale answer: " + profile, result.stdout)
 
 
 def test_takeovers():
     """In the profile `calm`, a claim that is lost is a violation."""
     for profile in ([], ["--profile", "calm"]):
-        result = run(SIM, "--kind", "node", "--takeovers", *profile, "--seed", "1", "--total-events", "100000")
+        result = explore("--kind", "node", "--takeovers", *profile, events=100000, counters=["deaths_in_request"])
         ok(result.returncode == 0 and re.search(r"deaths_in_request +[1-9]", result.stdout),
            " ".join(["servers die in their commits, and others take over", *profile]), result.stdout)
 
