@@ -1,6 +1,6 @@
 /*
- * The actions that a step returns: messages, commits and writes. This file also tracks the writes
- * that are not durable yet, because no message may be sent while term and vote are among them.
+ * Builds the actions that a step returns: messages, commits and disk writes. This file also tracks
+ * the writes in flight, because no message may be sent until the current term and vote are durable.
  */
 #include "internal.h"
 
@@ -24,7 +24,7 @@ struct raft_message *raft__send(struct raft *raft, enum raft_message_type type, 
     return message;
 }
 
-/* The last entry that will be durable when all present writes are. */
+/* Returns the last entry that will be durable once all writes in flight have completed. */
 static uint64_t covered_by_all(const struct raft *raft)
 {
     const struct raft__writes *writes = &raft->writes;
@@ -60,7 +60,8 @@ void raft__persist_state(struct raft *raft, struct raft_actions *actions)
     if (!raft->state_changed)
         return;
     raft->state_changed = false;
-    /* The log may already have entries whose write follows. */
+    /* This write makes no further entries durable. The log in memory may already be longer, but the
+     * write for those entries comes next. */
     raft->state_write = issue_write(raft, covered_by_all(raft));
     action = raft__add_action(actions, RAFT_ACTION_PERSIST_STATE);
     action->persist_state.write = raft->state_write;
@@ -74,7 +75,7 @@ void raft__persist_entries(struct raft *raft, uint64_t first, const struct raft_
     struct raft_action *action;
 
     assert(first >= 1 && first <= raft->log.last && first > raft->commit);
-    /* A term is written before any entry of it. */
+    /* A term must reach the disk before any of its entries. */
     raft__persist_state(raft, actions);
     action = raft__add_action(actions, RAFT_ACTION_PERSIST_ENTRIES);
     action->persist_entries.write = issue_write(raft, raft->log.last);
@@ -92,8 +93,8 @@ void raft__persist_reset(struct raft *raft, struct raft_actions *actions)
     action->persist_reset.term = raft->log.base_term;
 }
 
-/* Writes of removed entries that are still under way no longer make anything durable, since other
- * entries with the same indexes may overwrite them. */
+/* Writes of the removed entries may still be in flight. Their completion must not mark those
+ * indexes as durable, because different entries may have taken their place. */
 void raft__truncate(struct raft *raft, uint64_t last)
 {
     assert(last >= raft->commit);

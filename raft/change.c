@@ -1,9 +1,9 @@
 /*
- * Which changes of the configuration a leader accepts (thesis 4).
+ * Decides which configuration changes a leader accepts (thesis 4).
  *
- * One change adds or removes at most one voter, so the majorities before and after it share a
- * voter. No change is made before an entry of the leader's own term is committed. Otherwise two
- * leaders could each change a configuration that the other does not know (Ongaro, raft-dev, July
+ * A change adds or removes at most one voter, so any majority before it overlaps any majority after
+ * it. A leader also accepts no change until an entry of its own term is committed. Otherwise two
+ * leaders could each make a change that the other does not know about (Ongaro, raft-dev, July
  * 2015).
  */
 #include "internal.h"
@@ -86,7 +86,8 @@ enum raft_error raft__propose_change(struct raft *raft, const struct raft_change
     raft__append(raft, 1, &entry, actions);
     if (raft->heartbeat_deadline_ms == UINT64_MAX)
         raft->heartbeat_deadline_ms = raft->now_ms;
-    /* With fewer voters, a majority may already have entries that were waiting. */
+    /* With fewer voters the quorum may be smaller, so entries that were waiting may now be
+     * committed. */
     raft__advance_commit(raft, actions);
     return RAFT_OK;
 }

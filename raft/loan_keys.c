@@ -1,10 +1,11 @@
 /*
- * The keys of keyed loans (rules L10 to L12 of loans.c): which ones a leader has lent to each
- * server, and whether the next entry may change one of them.
+ * Tracks the keys of keyed read leases on the leader. Such a lease lets a distant server read some
+ * parts of the state locally. If the write set of the next entry contains a leased key, its commit
+ * must wait for the leaseholder (rules L10 to L12 in loans.c).
  *
- * A key that has made a commit wait is barred: it is lent to nobody until others have left it
- * alone for a while. So where a far server and another one use the same thing, the far one asks for
- * each read, and the other one does not wait for each change.
+ * A key that has delayed a commit is barred: it is not leased again until other servers have
+ * stopped changing it for a while. So if a distant server and another one use the same key, the
+ * distant one asks the leader for each read, and the other one's writes stay fast.
  */
 #include "internal.h"
 
@@ -13,7 +14,8 @@ static struct raft__lent_key *row_of(struct raft *raft, const struct raft__peer 
     return raft->lent_keys[peer - raft->peers];
 }
 
-/* The position of a key in the row of a peer; `keys_count` if it is not there. */
+/* Returns the position of `key` among the peer's leased keys, or `keys_count` if it is not
+ * there. */
 static uint32_t find(const struct raft *raft, const struct raft__peer *peer, uint32_t key)
 {
     const struct raft__lent_key *row = raft->lent_keys[peer - raft->peers];
@@ -32,7 +34,7 @@ uint64_t raft__key_lent_until_ms(const struct raft *raft, const struct raft__pee
     return at < peer->loan.keys_count ? raft->lent_keys[peer - raft->peers][at].until_ms : 0;
 }
 
-/* Bars */
+/* Barred keys */
 
 static struct raft__bar *bar_of(struct raft *raft, uint32_t key)
 {
@@ -51,7 +53,8 @@ static void bar(struct raft *raft, uint32_t key, uint64_t borrower)
     *bar_of(raft, key) = (struct raft__bar){until_ms, borrower, key};
 }
 
-/* The borrower's own changes do not count, or a key that it uses would never come back to it. */
+/* Extends the bar on each barred key that the entry changes. Changes by the former leaseholder do
+ * not count, or it would never regain a key that only it uses. */
 static void extend_bars(struct raft *raft, const struct raft_footprint *footprint)
 {
     for (uint32_t i = 0; i < footprint->count; i++) {
@@ -61,7 +64,7 @@ static void extend_bars(struct raft *raft, const struct raft_footprint *footprin
     }
 }
 
-/* Comparing */
+/* Comparing the write set with the leased keys */
 
 static void compare(struct raft *raft, struct raft__peer *peer)
 {
@@ -96,7 +99,7 @@ void raft__take_footprint(struct raft *raft, const struct raft_footprint *footpr
             compare(raft, &raft->peers[i]);
 }
 
-/* Lending */
+/* Granting keys */
 
 static void forget_expired(struct raft *raft, struct raft__peer *peer)
 {
@@ -109,8 +112,8 @@ static void forget_expired(struct raft *raft, struct raft__peer *peer)
     peer->loan.keys_count = kept;
 }
 
-/* Keys of earlier loans stay until their own end, since the borrower uses them until the new loan
- * arrives. */
+/* The keys of earlier leases are kept until they expire, because the leaseholder uses them until
+ * the new lease arrives. */
 bool raft__lend_keys(struct raft *raft, struct raft__peer *peer, const struct raft_keys *keys,
                      uint64_t until_ms)
 {

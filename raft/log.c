@@ -1,7 +1,7 @@
 /*
- * The log as the core knows it: the term of each index, without the entries. Terms never decrease
- * along a log (thesis 3.5), so it is a short list of runs. Entries that a snapshot covers are
- * removed from its front (thesis 5.1).
+ * Stores the term of each log index; the caller stores the entries themselves. Terms never decrease
+ * along a log (thesis 3.5), so this is a short list of runs, each covering the consecutive entries
+ * of one term. Entries that a snapshot covers are removed from the front (thesis 5.1).
  */
 #include <string.h>
 
@@ -47,7 +47,7 @@ uint64_t raft__log_last_term(const struct raft__log *log)
     return log->runs_count == 0 ? log->base_term : log->runs[log->runs_count - 1].term;
 }
 
-/* The run of an entry of the log: the last one that begins at or before `index`. */
+/* Finds the run that contains `index`, by binary search. */
 static size_t find_run(const struct raft__log *log, uint64_t index)
 {
     size_t low = 0;
@@ -80,7 +80,7 @@ void raft__log_compact(struct raft__log *log, uint64_t index)
     gone = find_run(log, index);
     log->base = index;
     log->base_term = log->runs[gone].term;
-    /* The run of `index` itself goes with its last entry. */
+    /* Also drop the run that contains `index`, if that was its last entry. */
     if (index == log->last ||
         (gone + 1 < log->runs_count && log->runs[gone + 1].first == index + 1))
         gone++;

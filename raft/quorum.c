@@ -1,4 +1,4 @@
-/* Majorities of the voters of the latest configuration (thesis 3.4, 4.1). */
+/* Computes majorities among the voters of the latest configuration (thesis 3.4, 4.1). */
 #include "internal.h"
 
 static size_t majority(const struct raft *raft)
@@ -33,7 +33,7 @@ uint64_t raft__majority_reached_with(const struct raft *raft,
                                      uint64_t (*get)(const struct raft *, size_t),
                                      const struct raft__peer *ahead)
 {
-    uint64_t sorted[RAFT_VOTERS_MAX] = {0}; /* descending */
+    uint64_t sorted[RAFT_VOTERS_MAX] = {0}; /* in descending order */
 
     for (size_t count = 0; count < raft->voters_count; count++) {
         const size_t i = raft->voters[count];

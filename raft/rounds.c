@@ -1,12 +1,13 @@
 /*
- * Rounds of heartbeats, and the lease that a leader has when a majority has answered a round
- * (thesis 6.4.1).
+ * Heartbeat rounds and the leader lease. The leader numbers each round of heartbeats. Once a quorum
+ * has answered a round, no other server can be elected for a while, so the leader may answer reads
+ * locally (thesis 6.4.1).
  */
 #include "internal.h"
 
-/* A round of heartbeats has a number that is never used again in the term, and a time from before
- * its first message is sent. A round for reads goes to voters only. Learners cannot confirm it, and
- * since each of them causes reads, the messages would grow with the square of their number. */
+/* Starts a round with a new number, and records the time before its first message is sent. A round
+ * for reads goes only to voters. Learners cannot confirm it, and since each learner also causes
+ * reads, including them would make the traffic grow with the square of their number. */
 void raft__begin_round(struct raft *raft, bool voters_only)
 {
     raft->round++;
@@ -28,16 +29,17 @@ uint64_t raft__confirmed_round(const struct raft *raft)
     return raft__majority_reached(raft, round_of);
 }
 
-/* In a transfer the receiver may be elected by voters that have just received a message from this
- * leader, at any later time. So the leader has no lease for the rest of the term. */
+/* After TIMEOUT_NOW, the target of the leadership transfer can be elected at any time, even by
+ * voters that have just heard from this leader. So the leader has no lease for the rest of the
+ * term. */
 static bool leases_are_good(const struct raft *raft)
 {
     return raft__knows_commit(raft) && !raft->transfer_sent;
 }
 
-/* Each voter of a majority has received a message from this leader after the round began, and votes
- * for nobody until election_ms have passed on its own clock. The lease counts from a time before
- * the first message of the round was sent. */
+/* Returns when the leader lease ends. Each voter of a quorum has received a message from this
+ * leader after the round began, and votes for nobody until election_ms have passed on its own
+ * clock. The lease counts from a time before the first message of the round was sent. */
 uint64_t raft__lease_until_ms(const struct raft *raft)
 {
     uint64_t reached;

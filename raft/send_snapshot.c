@@ -1,13 +1,15 @@
 /*
- * How a leader sends its snapshot (thesis 5.3): in chunks, of which a window is under way at a
- * time. The receiver takes them in order, and answers each with the offset that it needs next.
+ * Sends the leader's snapshot to a peer (thesis 5.3), with a sliding window of chunks. The receiver
+ * accepts chunks in order, and answers each with the offset that it needs next.
  *
- * All other messages to the receiver wait behind the window, so its size follows the speed of the
- * link and of the receiver: it holds what they take in one round trip and one heartbeat interval.
+ * All other messages to the receiver queue up behind the chunks in flight. So the window adapts to
+ * the link and the receiver: it holds as much as they can handle in one round trip plus one
+ * heartbeat interval.
  */
 #include "internal.h"
 
-/* Forgets the chunks that are under way, and what is known of the link. */
+/* Restarts the transfer at `offset`, forgetting the chunks in flight and the measured speed of the
+ * link. */
 static void resume_at(struct raft__outgoing *outgoing, uint64_t offset)
 {
     outgoing->offset = outgoing->next = offset;
@@ -35,7 +37,7 @@ bool raft__has_room_for_chunk(const struct raft *raft, const struct raft__peer *
     return outgoing->next - outgoing->offset < (uint64_t)outgoing->window * raft->chunk_bytes;
 }
 
-/* While chunks are under way, a heartbeat is a chunk without bytes. */
+/* While chunks are in flight, an empty chunk serves as the heartbeat. */
 void raft__send_chunk(struct raft *raft, struct raft__peer *peer, struct raft_actions *actions)
 {
     struct raft__outgoing *outgoing = &peer->outgoing;
@@ -65,9 +67,9 @@ void raft__send_chunk(struct raft *raft, struct raft__peer *peer, struct raft_ac
     }
 }
 
-/* A whole window has arrived in `took_ms`. The window grows by steps, because a link may let a
- * short burst pass faster than a long one. A receiver that has dropped the snapshot repeatedly, as
- * for lack of space, gets it slowly. */
+/* Adjusts the window after a full one was acknowledged in `took_ms`. It grows gradually, because a
+ * link may carry a short burst faster than a long one. A receiver that keeps discarding the
+ * snapshot, perhaps for lack of space, gets one chunk at a time. */
 static void resize_window(const struct raft *raft, struct raft__outgoing *outgoing,
                           uint64_t took_ms)
 {
@@ -94,8 +96,8 @@ void raft__on_chunk_answered(const struct raft *raft, struct raft__peer *peer,
 
     if (outgoing->index != message->snapshot_reply.index)
         return;
-    /* The answer to a heartbeat that followed the last chunk shows that no chunk is under way any
-     * more. Only such an answer may lower the acknowledged offset, because any other may be
+    /* A reply to a heartbeat that was sent after the last chunk shows that no chunk is in flight
+     * any more. Only such a reply may lower the acknowledged offset, because any other may be
      * outdated. */
     if (message->snapshot_reply.round > outgoing->round && needed < outgoing->next) {
         if (needed < outgoing->offset && outgoing->setbacks < RAFT_SETBACKS_MAX)
@@ -105,14 +107,15 @@ void raft__on_chunk_answered(const struct raft *raft, struct raft__peer *peer,
     }
     if (needed < outgoing->offset)
         return;
-    /* All chunks behind a lost one are rejected. After the first rejection the window is 1, so the
-     * others cause nothing. */
+    /* The receiver rejects all chunks after a lost one. The first rejection shrinks the window to
+     * 1, so the following ones do not restart the transfer again. */
     if (needed > outgoing->next || (message->snapshot_reply.rejected && outgoing->window > 1)) {
         resume_at(outgoing, needed);
         return;
     }
     outgoing->offset = needed;
-    /* A transfer that begins again and again is no progress. */
+    /* Only a new highest offset counts as progress, so that a transfer that keeps restarting is
+     * seen as stuck. */
     if (needed > peer->stored_offset) {
         peer->stored_offset = needed;
         peer->stored_ms = raft->now_ms;

@@ -1,16 +1,16 @@
 /*
- * A busy leader sends new entries at once only to the servers that it needs: those that completed
- * the last majority, and those where a caller waits. The others are spared: they get one message in
- * `thrifty_delay_ms`, and so write to their disks once for many entries. This is the "thrifty" mode
- * of Moraru, Andersen and Kaminsky, "There is more consensus in egalitarian parliaments" (2013).
+ * A busy leader sends new entries at once only to the servers that it needs: those that formed the
+ * last quorum, and those where a client waits. The others are "spared": they get one batch per
+ * `thrifty_delay_ms`, and so sync their disks less often. This is the thrifty mode of Moraru,
+ * Andersen and Kaminsky, "There is more consensus in egalitarian parliaments" (2013).
  *
- * Raft allows any delay of messages, so safety does not depend on this file. If a needed server
- * stalls, a spared one completes the majority `thrifty_delay_ms` later, and is needed from then on.
+ * Raft tolerates any message delay, so safety does not depend on this file. If a needed server
+ * stalls, a spared one completes the quorum `thrifty_delay_ms` later and takes its place.
  */
 #include "internal.h"
 
-/* Whether all entries that `peer` lacks were proposed as quiet, and are fewer than a full
- * message. */
+/* Whether the entries that `peer` lacks may be held back: the caller allowed that for all of them
+ * (`quiet`), and they do not yet fill a message. */
 static bool can_wait(const struct raft *raft, const struct raft__peer *peer)
 {
     return peer->progress == RAFT__REPLICATE && raft->last_not_quiet < peer->next &&
