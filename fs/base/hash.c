@@ -1,4 +1,4 @@
-/* See hash.h. */
+/* Hash functions: the MurmurHash3 finalizer, FNV-1a and SipHash-2-4. */
 #include "hash.h"
 
 /* The finalizer of MurmurHash3 (Appleby, public domain constants). */

@@ -1,7 +1,8 @@
-/* Durations, see histogram.h. */
+/* Histograms of durations, and their output in the Prometheus text format. */
 #include "histogram.h"
 
-/* From a write to a fast disk to a backup that holds a lock over night. */
+/* The upper bounds of the buckets. They cover everything from a write to a fast disk to a backup
+ * that holds a lock overnight. */
 static const struct {
     uint64_t us;
     const char *seconds;

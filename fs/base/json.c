@@ -1,10 +1,10 @@
-/* Writes JSON. See json.h. */
+/* A streaming JSON writer that works in a buffer supplied by the caller. */
 #include "json.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* What is kept free for punctuation, a number or one escaped character. */
+/* The buffer space that is always kept free for punctuation, a number or one escaped character. */
 enum { SPARE_BYTES = 32 };
 
 static inline bool make_room(struct json *json, size_t bytes)

@@ -1,4 +1,7 @@
-/* How the daemon and the tool explain an EPERM that root gets on a learner (rule C24). */
+/*
+ * Learners are not fully trusted, so even root gets EPERM for some operations there (rule C24). The
+ * daemon and the tool both explain that with this text.
+ */
 #ifndef FS_BASE_LEARNER_REFUSAL_H
 #define FS_BASE_LEARNER_REFUSAL_H
 

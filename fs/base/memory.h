@@ -1,7 +1,10 @@
 /*
- * Memory for the pure part. All of it is allocated from one block at the start. Objects refer to
- * each other by slot numbers (uint32_t, 0 for none), so the same events lead to the same bytes on
- * every node.
+ * Fixed-capacity containers for the pure core, which must not call malloc(3): slabs, lists, hash
+ * tables and byte strings.
+ *
+ * All memory is carved out of one block at startup by the `_layout` functions. Objects refer to
+ * each other by slot number (a uint32_t, where 0 means none) rather than by pointer, so the same
+ * events produce the same bytes on every node.
  */
 #ifndef FS_BASE_MEMORY_H
 #define FS_BASE_MEMORY_H
@@ -11,36 +14,37 @@
 #include "hash.h"
 #include "span.h"
 
-/* Allocates consecutively from a block of memory. If `base` is NULL it only counts, so a layout
- * function runs once to find the size and once to place the objects. */
+/* A bump allocator. If `base` is NULL, it only adds up sizes. A layout function therefore runs
+ * twice: once to compute the size of the block, and once to place the objects in it. */
 struct arena {
     char *base;
     size_t used;
 };
 
-/* 16-byte aligned; NULL while counting. */
+/* Returns 16-byte aligned memory, or NULL if the arena is only adding up sizes. */
 void *arena_take(struct arena *arena, size_t bytes);
 
-/* Notes that an item of a mirrored array may change: see mirror.h. NULL is allowed. */
+/* Marks an item as dirty, so that the next commit copies it to the checkpoint (mirror.h). Does
+ * nothing if `array` is NULL. */
 struct mirror_array;
 void mirror_mark(struct mirror_array *array, uint32_t item);
 
-/* Items of one size. */
+/* A pool of equally sized items, addressed by slot numbers from 1 to `capacity`. */
 struct slab {
     char *items;
-    struct mirror_array *mirrored; /* NULL: it has no mirror */
-    uint64_t *visits;              /* counts each access to an item; NULL: they are not counted */
-    uint64_t secret;               /* see range_tree.h */
+    struct mirror_array *mirrored; /* NULL if the slab is not part of a checkpoint */
+    uint64_t *visits;              /* incremented on each access to an item, unless NULL */
+    uint64_t secret;               /* randomizes the shape of range trees (range_tree.h) */
     uint32_t item_bytes;
     uint32_t capacity;
     uint32_t used;
-    uint32_t touched; /* slots that were ever used; memory after them was never written */
+    uint32_t touched; /* the highest slot ever used; memory beyond it was never written */
     uint32_t free_head;
 };
 
 void slab_layout(struct slab *slab, struct arena *arena, size_t item_bytes, uint32_t capacity);
 
-/* Returns a zeroed item, or 0 if all are in use. */
+/* Allocates a zeroed item and returns its slot, or 0 if the slab is full. slab_give() frees it. */
 uint32_t slab_take(struct slab *slab);
 void slab_give(struct slab *slab, uint32_t slot);
 
@@ -53,12 +57,12 @@ static inline void *slab_at(const struct slab *slab, uint32_t slot)
     return slab->items + (size_t)slot * slab->item_bytes;
 }
 
-/* Like slab_at(), but faster, for a slab with `visits` and without a mirror whose items are of this
- * type. */
+/* A faster slab_at() for items of a known type. The slab must have a `visits` counter, and must not
+ * be part of a checkpoint. */
 #define SLAB_ITEM(type, slab, slot) (++*(slab)->visits, (type *)(void *)(slab)->items + (slot))
 
-/* Doubly linked lists through items of a slab. `offset` is the position of a struct link in the
- * item. */
+/* Intrusive doubly linked lists of slab items. In the functions below, `offset` is the offset of
+ * the struct link within the item. */
 struct link {
     uint32_t prev;
     uint32_t next;
@@ -70,31 +74,32 @@ struct list {
 };
 
 void list_append(const struct slab *slab, size_t offset, struct list *list, uint32_t slot);
-/* Inserts after `before`, which is in the list; 0: at the head. */
+/* Inserts `slot` after the list element `before`, or at the head if `before` is 0. */
 void list_insert(const struct slab *slab, size_t offset, struct list *list, uint32_t before,
                  uint32_t slot);
 void list_remove(const struct slab *slab, size_t offset, struct list *list, uint32_t slot);
 
-/* Hash tables through items of a slab, with chains and linear hashing (Litwin 1980): they grow and
- * shrink by one bucket at a time, so no step takes long, and a small table touches little memory.
- * `offset` is the position of a struct chain in the item. */
+/* An index is an intrusive, chained hash table of slab items. It uses linear hashing (Litwin 1980)
+ * to grow and shrink by one bucket at a time, so no operation takes long and a small table touches
+ * little memory. `offset` is the offset of the struct chain within the item. */
 struct chain {
     uint32_t next;
     uint32_t hash;
 };
 
-/* For tables in which many items may have the same hash. Removing one does not search the chain. */
+/* A doubly linked chain, for tables in which many items may have the same hash. An item can be
+ * removed without searching its bucket. */
 struct shared_chain {
     struct chain chain;
-    uint32_t before; /* 0: the first of its bucket */
+    uint32_t before; /* the previous item, or 0 for the first in its bucket */
 };
 
-/* The number of bucket heads that a mirror treats as one item. */
+/* The number of bucket heads that a checkpoint treats as one item. */
 enum { INDEX_HEADS_OF_ITEM = 2 };
 
 struct index {
     uint32_t *heads;
-    struct mirror_array *mirrored; /* NULL: it has no mirror */
+    struct mirror_array *mirrored; /* NULL if the index is not part of a checkpoint */
     uint32_t buckets;
     uint32_t buckets_max;
     uint32_t count;
@@ -104,7 +109,7 @@ struct index {
 };
 
 void index_layout(struct index *index, struct arena *arena, const struct slab *slab, size_t offset);
-/* `offset` is the position of a struct shared_chain. */
+/* Like index_layout(), for items that have a struct shared_chain at `offset`. */
 void index_layout_shared(struct index *index, struct arena *arena, const struct slab *slab,
                          size_t offset);
 /* Removes all items. */
@@ -114,25 +119,25 @@ void index_clear(struct index *index);
 void index_expect(struct index *index, uint64_t count);
 void index_add(struct index *index, uint64_t hash, uint32_t slot);
 void index_remove(struct index *index, uint64_t hash, uint32_t slot);
-/* The items that may have this hash, one after another; 0 at the end. */
+/* Iterate over the bucket for `hash`, and return 0 at its end. The caller must compare the keys. */
 uint32_t index_first(const struct index *index, uint64_t hash);
 uint32_t index_next(const struct index *index, uint32_t slot);
-/* The item whose uint64_t at `key_offset` is `key`, and that was added with hash_number(key); 0:
- * there is none. */
+/* Returns the slot of the item whose uint64_t at `key_offset` equals `key`, or 0. The item must
+ * have been added with hash_number(key). */
 uint32_t index_find(const struct index *index, size_t key_offset, uint64_t key);
 
-/* Byte strings, such as names and contents, as chains of small chunks. There is no fragmentation,
- * so whether a string fits does not depend on earlier ones. The owner keeps the head and the
- * length; the head of an empty string is 0. */
+/* Byte strings, such as names and file contents, are stored as linked lists of small chunks. This
+ * avoids fragmentation, so whether a string fits does not depend on the history of allocations. The
+ * caller keeps the string's first slot (`head`, 0 if empty) and its length. */
 enum {
-    CHUNK_DATA_BYTES = 28,     /* of a chunk for names and contents */
-    CHUNK_COMMAND_BYTES = 124, /* of one for commands: most need only one, which is faster */
+    CHUNK_DATA_BYTES = 28,     /* the payload of a chunk for names and contents */
+    CHUNK_COMMAND_BYTES = 124, /* larger for commands, so that most need only one chunk */
 };
 
-/* `data_bytes` is one of those two; `capacity` counts chunks. */
+/* Lays out a slab of `capacity` chunks. `data_bytes` is CHUNK_DATA_BYTES or CHUNK_COMMAND_BYTES. */
 void chunks_layout(struct slab *chunks, struct arena *arena, size_t data_bytes, uint64_t capacity);
-/* Changes the length. Added bytes are zero. Returns false, without any change, if there are not
- * enough chunks. */
+/* Truncates a string or extends it with zeros. Returns false, and changes nothing, if there are not
+ * enough free chunks. */
 bool chunks_resize(struct slab *chunks, uint32_t *head, size_t old_len, size_t new_len);
 void chunks_write(const struct slab *chunks, uint32_t head, size_t offset, struct span data);
 void chunks_read(const struct slab *chunks, uint32_t head, size_t offset, char *buffer, size_t len);

@@ -1,4 +1,8 @@
-/* The image of a mirror, how it is written, and how it is loaded. See mirror.h. */
+/*
+ * Writes and loads the image of a checkpoint: a copy of registered values and arrays, in memory
+ * that outlives the process. A commit copies the items that are marked as dirty, and keeps an undo
+ * log so that the next process can roll back an interrupted commit.
+ */
 #include "mirror.h"
 
 #include <assert.h>
@@ -8,8 +12,9 @@
 
 /* These numbers and the three structures below are the format of the image. */
 enum { FORMAT = 1, ARRAYS = 128, VALUES = 256, FIELDS = 768 };
-/* The words of an image: its checksum, for each array the number of items up to the last one that
- * was ever written, the values, the arrays, and the undo log. */
+/* Positions in the image's array of 64-bit words. It contains the checksum, the extent of each
+ * array (the number of items up to the last one ever written), the single values, the arrays, and
+ * finally the undo log. */
 enum {
     SUM_AT = 0,
     EXTENTS_AT = 1,
@@ -17,17 +22,17 @@ enum {
     ARRAYS_AT = VALUES_AT + VALUES
 };
 
-/* A value, or a member of the items of an array. */
+/* Describes a single value, or one struct member of an array's items. */
 struct field {
-    uint64_t name;   /* a hash */
-    uint32_t offset; /* in the item; for a value, its number */
+    uint64_t name;   /* a hash of the scope and the name */
+    uint32_t offset; /* a member's offset in its item, or a single value's index */
     uint16_t bytes;
-    uint16_t array; /* ARRAYS: it is a value */
+    uint16_t array; /* the index of the array, or ARRAYS for a single value */
 };
 
 struct layout {
     uint64_t format;
-    uint64_t constants; /* a hash */
+    uint64_t constants; /* a hash of all numbers passed to mirror_add_constant() */
     uint64_t undo_at;
     uint32_t arrays_count;
     uint32_t fields_count;
@@ -42,14 +47,15 @@ struct layout {
 struct mirror_image {
     struct layout layout;
     uint64_t layout_sum;
-    uint64_t undo_count; /* of pairs: the position of a word, and what it was before */
+    uint64_t undo_count; /* entries in the undo log; each is a word's position and its old value */
     uint64_t words[];
 };
 
-/* A value of `undo_count`: the commit under way cannot be undone. */
+/* Stored in `undo_count` when the undo log is full, so that the current commit cannot be undone. */
 #define UNDO_OVERFLOW UINT64_MAX
 
-/* If more items are marked than are listed, a commit searches the bits of all arrays. */
+/* The first LISTED dirty items are kept in a list. If there are more, a commit scans the bitmaps of
+ * all arrays. */
 enum { LISTED = 4096, MARK_WORDS = LIMIT_MIRROR_ITEMS / 64 };
 
 enum { CACHE_LINE_BYTES = 64 };
@@ -58,9 +64,9 @@ struct mirror_array {
     struct mirror *mirror;
     char *items;
     uint64_t *marks; /* a bit for each item that may have changed since the last commit */
-    uint32_t end;    /* no item from here on was ever marked */
+    uint32_t end;    /* one past the highest item that was ever marked */
     uint32_t number;
-    const char *copies; /* of the items, in the image; NULL before the first commit */
+    const char *copies; /* the array's copy in the image; NULL before the first commit */
     size_t item_bytes;
 };
 
@@ -99,10 +105,11 @@ struct mirror *mirror_init(void *memory)
     return mirror;
 }
 
-/* What is mirrored */
+/* Registering data */
 
-/* Indexes use the same hash function. So a build with another hash function recognizes no name, and
- * refuses the image. */
+/* Hashes a name with the same function that the indexes use. A build with a different hash
+ * function, which could not use the saved indexes, thus recognizes no name and refuses the
+ * image. */
 static uint64_t name_of(const char *scope, const char *name)
 {
     return hash_bytes(hash_bytes(0, scope, strlen(scope)), name, strlen(name));
@@ -165,7 +172,8 @@ struct mirror_array *mirror_add_array(struct mirror *mirror, const char *name, v
 void mirror_add_slab(struct mirror *mirror, const char *name, struct slab *slab,
                      const struct mirror_member *members)
 {
-    /* In a free item, the first four bytes name the next free one. */
+    /* The first four bytes of a free item link it into the free list, so a member must cover
+     * them. */
     assert(!members || (members->offset == 0 && members->bytes >= sizeof slab->free_head));
     slab->mirrored =
         mirror_add_array(mirror, name, slab->items, slab->item_bytes, slab->capacity + 1, members);
@@ -192,7 +200,7 @@ void mirror_add_constant(struct mirror *mirror, uint64_t number)
     mirror->layout.constants = hash_bytes(mirror->layout.constants, &number, sizeof number);
 }
 
-/* Marks */
+/* Tracking dirty items */
 
 static uint64_t bit_of(uint32_t item)
 {
@@ -212,7 +220,8 @@ void mirror_mark(struct mirror_array *array, uint32_t item)
         mirror->listed[mirror->marked].item = item;
     }
     mirror->marked++;
-    /* Otherwise most of a commit's time is spent waiting for the memory that it compares. */
+    /* Prefetch the item and its copy. Otherwise a commit spends most of its time on cache misses
+     * while it compares them. */
     for (size_t at = 0; array->copies && at < array->item_bytes + CACHE_LINE_BYTES - 8;
          at += CACHE_LINE_BYTES) {
         __builtin_prefetch(array->items + item * array->item_bytes + at, 1);
@@ -260,7 +269,7 @@ static bool is_zero(const char *bytes, size_t len)
     return !bytes[0] && memcmp(bytes, bytes + 1, len - 1) == 0;
 }
 
-/* Writing */
+/* Writing an image */
 
 size_t mirror_image_size(const struct mirror *mirror)
 {
@@ -274,8 +283,8 @@ void mirror_observe(struct mirror *mirror, void (*wrote)(void *context), void *c
     mirror->context = context;
 }
 
-/* Only the compiler must keep the order of these writes: nobody reads before the process is dead.
- */
+/* Writes one word of the image. `volatile` is enough to keep the writes in order, because nobody
+ * reads them until this process is dead. */
 static inline void store(const struct mirror *mirror, volatile uint64_t *word, uint64_t value)
 {
     *word = value;
@@ -290,7 +299,8 @@ static uint64_t weight_of(uint64_t at)
     return at == SUM_AT ? 0 : (2 * at + 1) * UINT64_C(0x9e3779b97f4a7c15);
 }
 
-/* Writes those of `count` words that differ from the image's, from position `at` on. */
+/* Copies `count` words to position `at` of the image. Unchanged words are skipped, and the others
+ * are first saved in the undo log. */
 static inline void put_words(struct mirror *mirror, uint64_t at, const char *from, size_t count)
 {
     struct mirror_image *image = mirror->image;
@@ -327,7 +337,8 @@ static void put_item(struct mirror *mirror, uint32_t array, uint32_t item)
     const char *from = item_at(mirror, array, item);
     const size_t bytes = item_bytes_of(&mirror->layout, array);
     uint64_t at = position_of(&mirror->layout, array, item);
-    /* Even reading a page of the image would make the kernel provide it. */
+    /* Skip zero items beyond the extent: merely reading their page in the image would make the
+     * kernel allocate it. */
     if (item >= words[EXTENTS_AT + array]) {
         if (is_zero(from, bytes))
             return;
@@ -374,7 +385,7 @@ void mirror_commit(struct mirror *mirror, struct mirror_image *image)
     take_marked(mirror, put_item);
     if (mirror->sum != image->words[SUM_AT])
         put(mirror, SUM_AT, mirror->sum);
-    /* This write commits. */
+    /* Emptying the undo log is the commit point. */
     *(volatile uint64_t *)&image->undo_count = 0;
     if (!mirror->logs_undo) {
         image->layout = mirror->layout;
@@ -385,7 +396,7 @@ void mirror_commit(struct mirror *mirror, struct mirror_image *image)
     }
 }
 
-/* Reading */
+/* Reading an image */
 
 static bool has_layout(const struct mirror_image *image, size_t size)
 {
@@ -406,7 +417,7 @@ bool mirror_can_load(const struct mirror *mirror, const struct mirror_image *ima
             return false;
         if (ours->array == ARRAYS)
             continue;
-        /* The first member must stay the first: see mirror_add_slab(). */
+        /* The first member must remain first, because it holds the link of a slab's free list. */
         if ((theirs->offset == 0 && ours->offset != 0) ||
             mirror->layout.arrays[ours->array].count < image->layout.arrays[theirs->array].count)
             return false;
@@ -428,8 +439,8 @@ bool mirror_recover(struct mirror_image *image, size_t size)
     if (!has_layout(image, size) ||
         image->undo_count > ((size - sizeof *image) / 8 - layout->undo_at) / 2)
         return false;
-    /* The undo log is not cleared, so a process that dies here leaves the same work to the next
-     * one. */
+    /* The undo log is left intact, so that the next process can repeat the rollback if this one
+     * dies. */
     for (uint64_t i = image->undo_count; i > 0; i--) {
         const uint64_t *undo = &image->words[layout->undo_at + 2 * (i - 1)];
         if (undo[0] >= layout->undo_at)
@@ -463,7 +474,8 @@ static void clear_item(struct mirror *mirror, uint32_t array, uint32_t item)
     memset(item_at(mirror, array, item), 0, item_bytes_of(&mirror->layout, array));
 }
 
-/* `array` is the number that the array has in the image. */
+/* Loads one array, member by member. `array` is its index in the image, which may differ from its
+ * index in this build. */
 static void load_array(struct mirror *mirror, const struct mirror_image *image, uint32_t array)
 {
     const struct layout *layout = &image->layout;

@@ -1,23 +1,25 @@
-/* How a machine that belongs to no cluster answers (rule B8). The daemon and the tool share this.
+/*
+ * A machine that belongs to no cluster refuses all locks rather than granting them locally (rule
+ * B8). These are the error, states and messages that the daemon and the tool use for it.
  */
 #ifndef FS_BASE_NO_CLUSTER_H
 #define FS_BASE_NO_CLUSTER_H
 
 #include <errno.h>
 
-/* No other answer of lockfs has this number. Its text is "Machine is not on the network". */
+/* lockfs uses this errno for nothing else. strerror(3) gives "Machine is not on the network". */
 #define NO_CLUSTER_ERROR ENONET
 
-/* The `state` in .lockfs/status. */
+/* The value of `state` in .lockfs/status on a machine without a cluster. */
 #define NO_CLUSTER_STATE "no_cluster"
 
-/* The `join` in .lockfs/status of such a machine. The key is absent if no join has begun. */
-#define JOIN_TRYING     "trying"     /* the daemon has an invitation, and no answer yet */
-#define JOIN_REFUSED    "refused"    /* its last attempt was refused, and its log says why */
+/* The values of `join` in .lockfs/status. The key is absent if no join has begun. */
+#define JOIN_TRYING     "trying"     /* the daemon has a join token, but no reply yet */
+#define JOIN_REFUSED    "refused"    /* the last attempt was refused; the daemon's log says why */
 #define JOIN_UNFINISHED "unfinished" /* `lockfs join` still runs, or has failed */
-#define JOIN_REPLACING  "replacing"  /* likewise for `restore`, `recover` or `join --force` */
+#define JOIN_REPLACING  "replacing"  /* `restore`, `recover` or `join --force` is unfinished */
 
-/* What the operator of a node whose data cannot be used any more is told to do. */
+/* Advice for the operator of a node whose data is no longer usable. */
 #define REJOIN_ADVICE                                                                              \
     "run 'lockfs member replace NAME' on another voter, and then 'lockfs join --force "            \
     "JOIN_TOKEN' on this node"

@@ -1,4 +1,4 @@
-/* Each user's share of a limited resource. See quota.h. */
+/* Counts how much of a limited resource each user has, and decides whether a user may take more. */
 #include "quota.h"
 
 #include <assert.h>
@@ -7,7 +7,7 @@
 
 struct user {
     uint32_t uid;
-    uint32_t used; /* never 0 */
+    uint32_t used; /* the entry is freed when this drops to 0 */
     struct chain by_uid;
 };
 
@@ -93,7 +93,8 @@ void quota_give(struct quota *quota, uint32_t uid, uint32_t count)
         quota->used_by_root -= count;
         return;
     }
-    /* Whatever the user took while `users` was full was counted in `used_by_crowd`. */
+    /* Anything that the user allocated while the `users` table was full was charged to the shared
+     * counter `used_by_crowd`, so the remainder is subtracted there. */
     const uint32_t own = slot ? user_at(quota, slot)->used : 0;
     const uint32_t of_own = own < count ? own : count;
     assert(quota->used_by_crowd >= count - of_own);

@@ -1,4 +1,4 @@
-/* Ranges of bytes in search trees. */
+/* Interval trees of byte ranges, implemented as treaps of slab items. */
 #include "range_tree.h"
 
 #include <assert.h>
@@ -48,7 +48,8 @@ static void sum_up(const struct slab *slab, enum range_tree tree, uint32_t slot)
         reach_of(node, node_at(slab, tree, node->right));
 }
 
-/* Everything in `left` is before everything in `right`. */
+/* Joins two trees and returns the new root. All ranges in `left` must sort before those in
+ * `right`. */
 static uint32_t merge(const struct slab *slab, enum range_tree tree, uint32_t left, uint32_t right)
 {
     if (!left || !right)

@@ -1,8 +1,10 @@
 /*
- * Ranges of bytes in search trees. These are treaps (Aragon and Seidel 1989) whose priorities are
- * hashes of slot numbers and the slab's `secret`, and whose nodes store the last byte of their
- * subtrees. Finding an overlapping range takes a logarithmic number of steps. Which ranges are
- * found does not depend on their slots, but the order of those that begin at the same byte does.
+ * Interval trees of byte ranges, which find an overlapping range in logarithmic time.
+ *
+ * The trees are treaps (Aragon and Seidel 1989). A node's priority is a hash of its slot number and
+ * the slab's `secret`, and each node stores the highest end of any range in its subtree. Slot
+ * numbers do not affect which ranges a search finds, but do determine the order of ranges with the
+ * same start.
  */
 #ifndef FS_BASE_RANGE_TREE_H
 #define FS_BASE_RANGE_TREE_H
@@ -11,20 +13,20 @@
 
 /* The trees that one range can be in at the same time. */
 enum range_tree {
-    RANGE_OF_QUEUE, /* everything held of a resource */
-    RANGE_OF_OWNER, /* what one owner holds of a file */
+    RANGE_OF_QUEUE, /* all ranges that are held on one resource */
+    RANGE_OF_OWNER, /* the ranges that one owner holds on a file */
     RANGE_TREES,
 };
 
 struct range_node {
-    uint64_t end_max; /* in the subtree */
+    uint64_t end_max; /* the highest `end` in this subtree */
     uint64_t exclusive_end_max;
     uint32_t left;
     uint32_t right;
-    bool any_exclusive; /* in the subtree */
+    bool any_exclusive; /* whether this subtree contains an exclusive range */
 };
 
-/* The first part of an item of a slab. It must not change while it is in a tree. */
+/* Must be the first member of its slab item, and must not be changed while it is in a tree. */
 struct range {
     uint64_t start;
     uint64_t end; /* inclusive */
@@ -35,8 +37,8 @@ struct range {
 void ranges_insert(const struct slab *slab, enum range_tree tree, uint32_t *root, uint32_t slot);
 void ranges_remove(const struct slab *slab, enum range_tree tree, uint32_t *root, uint32_t slot);
 
-/* The next range after `slot` (0: the first), in order of start, that overlaps `start` to `end`;
- * with `exclusive_only`, only exclusive ones. 0 at the end. */
+/* Returns the next range after `slot` that overlaps [start, end], in order of start, or 0 if there
+ * is none. Pass slot 0 to get the first. With `exclusive_only`, shared ranges are skipped. */
 uint32_t ranges_next(const struct slab *slab, enum range_tree tree, uint32_t root, uint32_t slot,
                      uint64_t start, uint64_t end, bool exclusive_only);
 

@@ -1,3 +1,4 @@
+/* A fixed-size cache: a hash table for lookups, and a list that orders the items for eviction. */
 #include "recent.h"
 
 static const size_t in_order = offsetof(struct recent, in_order);

@@ -1,5 +1,7 @@
-/* A table that keeps the items which were put into it last, and forgets the oldest one when it is
- * full. Each item begins with a struct recent. */
+/*
+ * A fixed-size cache with 64-bit keys. When it is full, it evicts the item that was least recently
+ * put. Each item must begin with a struct recent.
+ */
 #ifndef FS_BASE_RECENT_H
 #define FS_BASE_RECENT_H
 
@@ -20,7 +22,8 @@ struct recent_table {
 void recent_layout(struct recent_table *table, struct arena *arena, size_t item_bytes,
                    uint32_t capacity);
 
-/* `name` is a string literal. The items are mirrored as bytes. */
+/* Registers the table with a checkpoint, which copies the items as opaque bytes. `name` must be a
+ * string literal. */
 #define RECENT_MIRROR(table, mirror, name)                                                         \
     do {                                                                                           \
         mirror_add_slab(mirror, name ".items", &(table)->items, NULL);                             \
@@ -29,12 +32,12 @@ void recent_layout(struct recent_table *table, struct arena *arena, size_t item_
     } while (0)
 
 bool recent_has(const struct recent_table *table, uint64_t key);
-/* Returns the item with this key without making it newer, or NULL. */
+/* Returns the item with this key, or NULL. The eviction order does not change. */
 void *recent_get(const struct recent_table *table, uint64_t key);
-/* Returns the item with this key, which is now the newest. An item that is made for it is zeroed.
- */
+/* Returns the item with this key, and marks it as the newest. If there is none, a zeroed item is
+ * created. */
 void *recent_put(struct recent_table *table, uint64_t key);
-/* Does nothing if no item has this key. */
+/* Removes the item with this key, if there is one. */
 void recent_forget(struct recent_table *table, uint64_t key);
 
 #endif

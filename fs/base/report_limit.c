@@ -1,4 +1,4 @@
-/* A token bucket. See report_limit.h. */
+/* Limits the rate of log messages with a token bucket. */
 #include "report_limit.h"
 
 bool report_limit_take(struct report_limit *limit, uint64_t now_ms, uint64_t *ret_left_out)

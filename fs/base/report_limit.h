@@ -1,12 +1,13 @@
-/* Limits how often something is reported. Pure. */
+/* Rate limiting for log messages. */
 #ifndef FS_BASE_REPORT_LIMIT_H
 #define FS_BASE_REPORT_LIMIT_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* A rate limit for messages that others can cause at will: REPORT_LIMIT_BURST of them at once, and
- * then one each REPORT_LIMIT_REFILL_MS. All zeros at first. */
+/* A rate limit for messages that others can trigger at will. It allows a burst of
+ * REPORT_LIMIT_BURST messages, and then one every REPORT_LIMIT_REFILL_MS. Initialize it with
+ * zeros. */
 struct report_limit {
     uint32_t spent;
     uint64_t refilled_ms;
@@ -15,8 +16,8 @@ struct report_limit {
 
 enum { REPORT_LIMIT_BURST = 10, REPORT_LIMIT_REFILL_MS = 6000 };
 
-/* Whether a message may be sent at `now_ms`. If so, `ret_left_out` is the number of those that were
- * left out before it. */
+/* Returns whether a message may be logged at `now_ms`. If so, `*ret_left_out` is the number of
+ * messages that were suppressed since the previous one. */
 bool report_limit_take(struct report_limit *limit, uint64_t now_ms, uint64_t *ret_left_out);
 
 #endif

@@ -1,4 +1,4 @@
-/* The names of control files, which no lock and no lockfile can have. */
+/* Looks up the names of control files, which cannot be used for locks or lockfiles. */
 #include "reserved_names.h"
 
 #include <errno.h>
@@ -56,7 +56,9 @@ bool names_listed(enum names_place place, bool numbered, enum control control)
     if (!is_in(place, control))
         return false;
     if (place == NAMES_LOCKFS)
-        return !names_is_holders(control); /* these fail without a majority, unlike the others */
+        /* Hide the lists of holders: unlike the other files, they cannot be read without a
+         * quorum. */
+        return !names_is_holders(control);
     return numbered || control == CONTROL_LOCKFS || control == CONTROL_HOLDERS_LINK;
 }
 

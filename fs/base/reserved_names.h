@@ -1,5 +1,7 @@
-/* The names that lockfs keeps for itself: control files, and the directory .lockfs in the root.
- * Pure. */
+/*
+ * The names that lockfs reserves: the directory .lockfs in the root, and the control files, which
+ * are virtual files that show or change the state of a lock or of the cluster.
+ */
 #ifndef FS_BASE_RESERVED_NAMES_H
 #define FS_BASE_RESERVED_NAMES_H
 
@@ -9,16 +11,18 @@
 #include "span.h"
 
 /*
- * The control files, one in each row: enumerator, name, mode, and the functions that serve it (see
- * struct control_file in control/control_files.c). FENCE and the rows before LOCKFS are in every
- * lock, and the others in the directory `.lockfs`. A new row goes last: inode numbers and the
- * mirror contain the position of a row.
+ * The table of control files. Each row has an enumerator, a name, a mode, and the functions that
+ * serve the file (struct control_file in control/control_files.c). FENCE and the rows before LOCKFS
+ * exist in every lock directory, and the others in `.lockfs`. Add new rows at the end, because
+ * inode numbers and the checkpoint contain row numbers.
  *
- * The root is an exception: its `holders` is the symbolic link HOLDERS_LINK to ALL_HOLDERS, and its
- * own HOLDERS is in `.lockfs`. Programs that copy, search or clean a tree do not follow a link.
+ * The root is an exception: its `holders` is a symbolic link (HOLDERS_LINK) to ALL_HOLDERS, and its
+ * own HOLDERS is in `.lockfs`. It is a link because programs that copy, search or clean a tree do
+ * not follow links.
  *
- * In a lock, a file can be read by those who may read the lock. Files with the mode 0400 name the
- * holders of all locks. A write to a file with the mode 0666 needs no privilege, or checks its own.
+ * The control files of a lock are readable by those who may read the lock. Files that reveal the
+ * holders of all locks have mode 0400. Writing to a file with mode 0666 either needs no privilege,
+ * or the write function checks permissions itself.
  */
 /* clang-format off */
 #define CONTROL_FILES(X) \
@@ -57,13 +61,15 @@ enum control {
 
 #define NAMES_HOLDERS_TARGET ".lockfs/all-holders"
 
-/* Whether this is `.lockfs`, a file that is only there, or the link to one. */
+/* Whether `control` is `.lockfs` itself, a file that exists only there, or the link to such a
+ * file. */
 static inline bool names_is_of_lockfs(enum control control)
 {
     return control >= CONTROL_LOCKFS && control != CONTROL_FENCE;
 }
 
-/* Whether this is what the name `holders` leads to. Some ioctls work on these files. */
+/* Whether `control` is a file that can be opened under the name `holders`. Some ioctls work on
+ * these files. */
 static inline bool names_is_holders(enum control control)
 {
     return control == CONTROL_HOLDERS || control == CONTROL_ALL_HOLDERS;
@@ -71,41 +77,44 @@ static inline bool names_is_holders(enum control control)
 
 /* The prefix of the extended attributes of lockfs. */
 #define NAMES_XATTR_PREFIX "user.lockfs."
-/* A directory has this attribute, followed by NAME, for the job of each NAME in it. "." is the
- * directory's own job. */
+/* The job of the entry NAME in a directory is shown in the directory's extended attribute with this
+ * prefix followed by NAME. The name "." selects the directory's own job. */
 #define NAMES_XATTR_JOB NAMES_XATTR_PREFIX "job."
-/* The same for a caller who does not ask for LOCKFS_RUN_ANY_OWNER. */
+/* Like NAMES_XATTR_JOB, for a caller that does not accept another user's job (no
+ * LOCKFS_RUN_ANY_OWNER). */
 #define NAMES_XATTR_OWN_JOB NAMES_XATTR_PREFIX "own."
-/* A lock has this attribute, followed by the name of a page: see control/fence_pages.c. */
+/* The prefix of the extended attributes that list a lock's fencing state. The name of a page
+ * follows it (control/fence_pages.c). */
 #define NAMES_XATTR_FENCES NAMES_XATTR_PREFIX "fences."
 
-/* The name that flock(2) of a lock's directory claims in it: see operations/directory_flock.c. */
+/* flock(2) on a lock directory is redirected to the file with this name in it
+ * (operations/directory_flock.c). */
 #define NAMES_STAND_IN "flock"
 
-/* A lockfile that is set aside is named by this and a number. */
+/* A lockfile that lockfs moves out of the way is renamed to this prefix followed by a number. */
 #define SET_ASIDE_PREFIX ".lost-"
 
 /* The kind of directory in which a name is looked up. */
 enum names_place {
     NAMES_LOCK,   /* a lock's directory */
-    NAMES_ROOT,   /* the mount's root, a lock's directory too */
-    NAMES_LOCKFS, /* .lockfs */
+    NAMES_ROOT,   /* the root of the mount, which is also a lock directory */
+    NAMES_LOCKFS, /* the directory .lockfs */
 };
 
-/* The control file `name` of a place, or CONTROL_NONE. */
+/* Returns the control file called `name` in this kind of directory, or CONTROL_NONE. */
 enum control names_control(enum names_place place, struct span name);
 
 /* The name of a control file. */
 struct span names_of_control(enum control control);
 
-/* The mode in the row of a control file. */
+/* Returns the permission bits of a control file, as given in CONTROL_FILES. */
 uint32_t names_mode_of_control(enum control control);
 
 /* Whether the content of a control file depends on claims, and not only on settings. */
 bool names_shows_claims(enum control control);
 
-/* Whether a place lists a control file when it is read: `numbered` says whether the lock has a
- * numeric limit. */
+/* Whether readdir(3) shows `control` in this kind of directory. `numbered` says whether the lock
+ * has a numeric limit. */
 bool names_listed(enum names_place place, bool numbered, enum control control);
 
 /* Checks the name of a new file or lock. Returns 0, -EEXIST if it is always reserved, -EPERM or

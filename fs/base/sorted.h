@@ -1,4 +1,4 @@
-/* Binary search in an array whose items are sorted by a number. Pure. */
+/* Binary search in an array that is sorted by a 64-bit key. */
 #ifndef FS_BASE_SORTED_H
 #define FS_BASE_SORTED_H
 

@@ -1,9 +1,10 @@
+/* A pointer and a length, for passing byte strings without copying them. */
 #ifndef FS_BASE_SPAN_H
 #define FS_BASE_SPAN_H
 
 #include <stddef.h>
 
-/* Bytes that belong to somebody else, without a terminating zero. */
+/* The span does not own the bytes, and they need not be NUL-terminated. */
 struct span {
     const char *data;
     size_t len;

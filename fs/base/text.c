@@ -1,4 +1,4 @@
-/* Writes and parses text. See text.h. */
+/* Formats and parses numbers, durations, escaped names and UTF-8. */
 #include "text.h"
 
 #include <string.h>
@@ -22,7 +22,7 @@ void text_string(struct text *text, const char *string)
     text_add(text, (struct span){string, strlen(string)});
 }
 
-/* Each event has several numbers, so this divides once for two digits. */
+/* Produces two digits per division, for speed: every logged event contains several numbers. */
 char *text_put_number(char *to, uint64_t number)
 {
     static const char pairs[] = "00010203040506070809101112131415161718192021222324"
@@ -197,7 +197,7 @@ bool text_parse_duration(struct span span, uint64_t *ret_ms)
     span = text_trim(span);
     size_t i = 0;
     size_t len;
-    /* The empty name ends every text. */
+    /* The loop terminates, because the last unit is the empty string, which always matches. */
     while (len = strlen(units[i].name),
            span.len < len || memcmp(span.data + span.len - len, units[i].name, len) != 0)
         i++;
@@ -244,7 +244,7 @@ bool text_is_control(uint32_t character)
 bool text_is_plain(struct span span)
 {
     for (size_t at = 0; at < span.len;) {
-        char bytes[4] = {0}; /* the span need not end with a NUL */
+        char bytes[4] = {0}; /* work on a copy, since the span need not be NUL-terminated */
         uint32_t character;
         memcpy(bytes, span.data + at, span.len - at < sizeof bytes ? span.len - at : sizeof bytes);
         const size_t len = text_utf8_length(bytes, &character);

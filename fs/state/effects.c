@@ -1,11 +1,13 @@
-/* The lock table: describes and reports effects, which are what a command has done to a claim, a
- * waiter or a lockfile. */
+/*
+ * Builds and reports effects. An effect tells the caller of lock_table_apply() what a command has
+ * done to a claim, a waiter or a lockfile.
+ */
 #include <string.h>
 
 #include "lock_table_internal.h"
 
-/* This runs for every grant and every end, so it assigns the members one by one. An initializer
- * would be built in a temporary and copied, which takes twice as long. */
+/* This function runs whenever a claim is granted or ends, so it assigns the members one by one. An
+ * initializer would be built in a temporary and then copied, which takes twice as long. */
 void lock_table__effect_of(const struct lock_table *table, enum effect_type type,
                            enum effect_cause cause, const struct claim *claim, char *name,
                            struct effect *ret_effect)

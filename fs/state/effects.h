@@ -13,67 +13,70 @@ enum effect_type {
     EFFECT_DROPPED,     /* a waiter left the queue without a claim */
     EFFECT_ENDED,       /* a claim ended */
     EFFECT_DELAYED,     /* a delay began */
-    EFFECT_REVOKED,     /* a claim was revoked; its node must send LOSE */
-    EFFECT_DEADLOCK, /* a waiter closes a cycle, see Deadlocks; reported once, when it is queued */
-    EFFECT_DOWNGRADED,       /* an exclusive flock claim has become shared */
-    EFFECT_LOCKFILE_REMOVED, /* by expiry or by force; `name` is its path */
-    EFFECT_KEPT, /* a claim has become manual, or was renewed: see locks/manual_claims.h */
-    /* The next two concern no claim, and have only `job` and `run`. A run that ended with its claim
-     * is reported a second time if its node later reports another end. */
+    EFFECT_REVOKED,     /* a claim was revoked; its node must confirm that by sending LOSE */
+    EFFECT_DEADLOCK,    /* a waiter closes a cycle of waits; reported once, when it is queued */
+    EFFECT_DOWNGRADED,  /* an exclusive flock claim has become shared */
+    EFFECT_LOCKFILE_REMOVED, /* a lockfile expired or was broken; `name` is its path */
+    EFFECT_KEPT,             /* `lockfs lock` has turned a claim into a manual one, or renewed it */
+    /* The next two types concern jobs, and set only `job` and `run`. A run that ended together with
+     * its claim is reported a second time if its node later reports a different outcome. */
     EFFECT_RUN_ENDED,
-    EFFECT_FORGOT, /* a job is removed: by FORGET_JOB, or to make room for another */
+    EFFECT_FORGOT, /* a job was deleted, by FORGET_JOB or to make room for another */
 };
 
+/* Why a claim, a waiting request or a lockfile has ended. */
 enum effect_cause {
     CAUSE_NONE = 0,
-    CAUSE_RELEASED,    /* its handle was closed or unlocked */
-    CAUSE_CONVERTED,   /* its handle asked for the other mode */
-    CAUSE_UNLINKED,    /* its file was unlinked */
-    CAUSE_CANCELLED,   /* its request was cancelled */
-    CAUSE_INCARNATION, /* its daemon was restarted */
-    CAUSE_FORCED,      /* it was revoked, and LOSE, an expiry or DECLARE_DEAD followed */
-    CAUSE_LOST,        /* its lease ran out by its node's clock: LOSE */
-    CAUSE_EXPIRED,     /* its lease ran out by the leader's clock */
-    CAUSE_TIME_OVER,   /* it was manual, and its time is over */
-    CAUSE_KILLED,      /* it was a lockfile, and lockfs has killed its holder (rule C30) */
-    CAUSE_STOPPED,     /* its daemon was stopped: LOSE */
-    CAUSE_CONTAINER,   /* it was a lockfile, and the PID namespace of its holder has ended */
+    CAUSE_RELEASED, /* the handle was closed or unlocked */
+    /* A later request of the same owner has replaced the claim, or the lockfile has become an
+     * ordinary file. */
+    CAUSE_CONVERTED,
+    CAUSE_UNLINKED,    /* the file was unlinked */
+    CAUSE_CANCELLED,   /* the request was cancelled */
+    CAUSE_INCARNATION, /* the holder's daemon began a new session */
+    CAUSE_FORCED,      /* the claim was revoked; LOSE, expiry or DECLARE_DEAD followed */
+    CAUSE_LOST,        /* the lease expired by the node's own clock, and it sent LOSE */
+    CAUSE_EXPIRED,     /* the lease expired by the leader's clock */
+    CAUSE_TIME_OVER,   /* a manual claim reached the end of its duration */
+    CAUSE_KILLED,      /* lockfs has killed the holder of the lockfile */
+    CAUSE_STOPPED,     /* the holder's daemon was stopped, and sent LOSE */
+    CAUSE_CONTAINER,   /* the PID namespace of the lockfile's holder has ended */
 };
 
 /* Something that a command did beyond its result, such as granting another node's waiter. */
 struct effect {
     enum effect_type type;
-    enum effect_cause cause; /* of ENDED and DROPPED */
+    enum effect_cause cause; /* ENDED, DROPPED: why the claim or wait has ended */
     uint64_t node;
-    uint64_t incarnation; /* of its session */
+    uint64_t incarnation; /* with `node`, identifies the session of the claim or waiter */
     uint64_t handle;
-    uint64_t seq;   /* of the ACQUIRE */
-    uint64_t token; /* of GRANTED, ENDED, REVOKED */
+    uint64_t seq;   /* sequence number of the ACQUIRE that requested the claim */
+    uint64_t token; /* GRANTED, ENDED, REVOKED: the claim's token */
     uint64_t delay; /* DELAYED: the id of the delay */
-    uint64_t owner; /* of an fcntl claim */
+    uint64_t owner; /* the lock owner of an fcntl claim */
     uint32_t ttl_ms;
     bool already_held; /* GRANTED: the lock was already held, and nothing new was granted */
-    bool converted;    /* GRANTED, by fcntl: it replaces another claim of its owner */
+    bool converted;    /* GRANTED by fcntl: replaces another claim of the same owner */
     uint64_t lock;
-    struct span name; /* of the file */
+    struct span name; /* name of the file in `lock` */
     uint32_t uid;
     uint32_t account;
     enum claim_kind kind;
     enum claim_mode claim_mode;
     struct process process;
-    uint32_t shown_pid; /* the opener, if lists and messages name it instead; else 0 */
+    uint32_t shown_pid; /* PID of the file's opener, if shown instead of `process`; else 0 */
     struct label label;
-    struct span set_aside;            /* LOCKFILE_REMOVED: its new name; empty: it has none */
-    bool unclean;                     /* ENDED: in a way that begins a delay, if the lock has one */
+    struct span set_aside; /* LOCKFILE_REMOVED: its new name, if it was only renamed */
+    bool unclean;          /* ENDED: the end was unclean, so the lock's `.delay` applies */
     const struct manual_view *manual; /* NULL unless the claim is manual; then `node` is 0 */
-    /* By the leaders' clocks, for statistics. ENDED: when it was granted; GRANTED: when it was
-     * queued. */
+    /* ENDED: when the claim was granted. GRANTED: when the request was queued. This is a wall-clock
+     * time from the log, for statistics. */
     int64_t since_ms;
-    const struct job *job; /* see jobs/jobs.h */
+    const struct job *job; /* RUN_ENDED, FORGOT: the job concerned */
     const struct run *run;
 };
 
-/* The process that lists and messages name. Its `start` has no meaning. */
+/* Returns the process to show in listings and messages. Its `start` is meaningless. */
 static inline struct process effect_shown_process(const struct effect *effect)
 {
     struct process shown = effect->process;
@@ -82,8 +85,8 @@ static inline struct process effect_shown_process(const struct effect *effect)
     return shown;
 }
 
-/* Called during lock_table_apply(), which must not be called again meanwhile. `effect` is valid
- * during the call. */
+/* Receives each effect during lock_table_apply(), and must not call that function again. `effect`
+ * is valid only during the call. */
 typedef void effect_sink(void *context, const struct effect *effect);
 
 #endif

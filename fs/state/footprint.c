@@ -1,5 +1,8 @@
-/* The lock table: which of its parts a command may change. footprint.h has the rules. A command
- * that is not listed here may change any part, which is always safe. */
+/*
+ * Computes a command's write set: the keys of the parts of the lock table that it may change. The
+ * commit must wait for the nodes that have a read lease on one of these keys. A command type that
+ * is not listed here is assumed to change everything, which is always safe.
+ */
 #include "footprint.h"
 
 #include <assert.h>
@@ -33,8 +36,8 @@ static uint32_t key_of_dentry(const struct lock_table *table, uint32_t slot)
                          dentry->name_len);
 }
 
-/* A file shares the key of its only name, so a node that has a name also has the next file of that
- * name without asking again. */
+/* A file with one name uses the key of that name. A node's read lease on the name therefore also
+ * covers the next file created under it, without another request. */
 uint32_t lock_table_key_of(const struct lock_table *table, uint64_t id)
 {
     const struct lock *lock = lock_at(table, lock_table__lock(table, id));
@@ -46,7 +49,7 @@ uint32_t lock_table_key_of(const struct lock_table *table, uint64_t id)
     return key_of_name(id, (struct span){"", 0});
 }
 
-/* Parts of footprints */
+/* Building a write set */
 
 static void widen(struct footprint *footprint, enum footprint_extent extent)
 {
@@ -66,7 +69,8 @@ static void add_itself(struct footprint *footprint, const struct lock_table *tab
     add(footprint, FOOTPRINT_NAMES, lock_table_key_of(table, id));
 }
 
-/* The file that has the name may have further ones, and loses a link or is truncated. */
+/* Adds the keys of a name and of its directory's entries. The file that has the name now is added
+ * too: it may lose a link or be truncated, which is visible through its other names. */
 static void add_name(struct footprint *footprint, const struct lock_table *table,
                      uint64_t directory, struct span name)
 {
@@ -77,8 +81,8 @@ static void add_name(struct footprint *footprint, const struct lock_table *table
         add_itself(footprint, table, named);
 }
 
-/* The file that `lockfs lock` makes in the root gets its name with a manual claim, and loses it
- * after that claim (rule C27). */
+/* Adds the name of the file that `lockfs lock` creates in the root. That name appears when the
+ * manual claim is taken, and disappears after it has ended (rule C27). */
 static void add_manual_name(struct footprint *footprint, const struct lock_table *table,
                             uint64_t lock_number)
 {
@@ -95,7 +99,8 @@ static void add_claims(struct footprint *footprint, const struct lock_table *tab
 {
     const uint64_t lock_number = inode_of_lock_name(name);
     const uint32_t slot = lock_table__lock(table, lock);
-    /* A removed file can still be locked after its file directory has become a lock. */
+    /* Check the directory's mode too: an unlinked ordinary file can still be locked after its
+     * directory for files has been turned into a lock. */
     if (!lock_number || lock_at(table, slot)->release != RELEASE_NEVER) {
         add(footprint, FOOTPRINT_CLAIMS, key_of_name(lock, name));
         add(footprint, FOOTPRINT_CLAIMS, key_of_entries(lock));
@@ -116,7 +121,8 @@ static void add_claims_of_file(struct footprint *footprint, const struct lock_ta
                (struct span){name, file->name_len});
 }
 
-/* All claims and waiters of a handle are on one file. */
+/* All claims and waiters of a handle are on the same file, so it is enough to look at one of
+ * them. */
 static void add_claims_of_handle(struct footprint *footprint, const struct lock_table *table,
                                  const struct command *command)
 {
@@ -129,7 +135,8 @@ static void add_claims_of_handle(struct footprint *footprint, const struct lock_
                        claim ? claim_at(table, claim)->file : waiter_at(table, waiter)->file);
 }
 
-/* In a lock with a limit, the manual claim may have another name than the command. */
+/* Adds what a KEEP or GIVE_BACK may change. In a lock with a limit, the manual claim may be on a
+ * different file from the one that the command names. */
 static void add_manual_claim(struct footprint *footprint, const struct lock_table *table,
                              const struct command *command)
 {
@@ -143,8 +150,8 @@ static void add_manual_claim(struct footprint *footprint, const struct lock_tabl
                        claim_at(table, lock_table__find_manual(table, command))->file);
 }
 
-/* A new file may evict idle flock files (rule C22): one if its user has the most that are allowed,
- * and any number if there is no room. */
+/* Creating a file may evict empty files that were left by flock: one if the user already has the
+ * maximum number, and any number if the table has no room (rule C22). */
 static void add_evicted(struct footprint *footprint, struct lock_table *table,
                         const struct command *command)
 {

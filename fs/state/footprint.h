@@ -1,18 +1,19 @@
 /*
- * The keys of the parts of the lock table, and which parts a command may change: its *footprint*. A
- * far node reads these parts by a keyed loan, and a commit waits for that node only if the
- * footprint has one of its keys (rule C12, raft/loans.c).
+ * Divides the lock table into parts, each with a 32-bit key, and computes a command's *write set*:
+ * the keys of the parts that it may change. A node far from the leader can hold a read lease on
+ * just a few keys, and then reads those parts locally. A commit has to wait for that node only if
+ * the command's write set contains one of its keys (rule C12, raft/loans.c).
  *
- * A *name* in a lock or directory has a key. It stands for what has that name: a claimed file with
- * its claims and content; a lock with its owner, mode and settings; or an ordinary file with its
- * attributes and content. An ordinary file with several names has a key of its own. The *entries*
- * of a lock or directory have another key, which stands for its times and its link count, and
- * for the tokens and names of all claims in it.
+ * Each *name* in a lock or directory has a key, which covers whatever has that name: a claimed file
+ * with its claims and content; a lock with its owner, mode and settings; or an ordinary file with
+ * its attributes and content. An ordinary file with several names has a key of its own. The
+ * *entries* of a lock or directory have another key, which covers its timestamps, its link count,
+ * and the tokens and names of all claims in it.
  *
- * No key stands for a file without a name, for the claims on ordinary files, or for grants to
- * waiters. So a keyed loan must serve no read that depends on those.
+ * No key covers a file without a name, the claims on ordinary files, or grants to waiters. A read
+ * that depends on any of these must not be served from a keyed read lease.
  *
- * Keys are sent between nodes, so all daemons that use keyed loans must compute the same ones.
+ * Keys are sent between nodes, so all daemons must compute them in the same way.
  */
 #ifndef FS_STATE_FOOTPRINT_H
 #define FS_STATE_FOOTPRINT_H
@@ -21,13 +22,13 @@
 
 uint32_t key_of_name(uint64_t directory, struct span name);
 uint32_t key_of_entries(uint64_t directory);
-/* The key of the lock or the ordinary file with this id. It changes with the name. */
+/* Returns the key of the lock or ordinary file with this id. Renaming the file changes its key. */
 uint32_t lock_table_key_of(const struct lock_table *table, uint64_t id);
 
 enum footprint_extent {
-    FOOTPRINT_CLAIMS,   /* its keys change only as to claims in locks; it may have none */
-    FOOTPRINT_NAMES,    /* its keys may change in any way */
-    FOOTPRINT_UNBOUNDED /* any part may change */
+    FOOTPRINT_CLAIMS,   /* only claims in locks change under the keys; there may be no keys */
+    FOOTPRINT_NAMES,    /* anything that the keys cover may change */
+    FOOTPRINT_UNBOUNDED /* any part of the table may change */
 };
 
 struct footprint {
@@ -36,7 +37,8 @@ struct footprint {
     uint32_t keys[LIMIT_FOOTPRINT_KEYS];
 };
 
-/* What a command may change if it is the next one to be applied. The table is left as it is. */
+/* Returns the write set that `command` would have if it were applied next. The table is not
+ * changed. */
 struct footprint lock_table_footprint(struct lock_table *table, const struct command *command);
 
 #endif

@@ -1,9 +1,10 @@
-/* The lock table: which rules and limits are in force. */
+/* Says which format version and which batch size are in force in a lock table. */
 #include "lock_table_internal.h"
 
 bool lock_table_has_format(const struct lock_table *table, uint32_t format)
 {
-    /* A cluster without a format has just begun, and is about to log that of its only member. */
+    /* A cluster without a format has just been founded, and is about to log the format of its only
+     * member. */
     return !table->settings.format || format <= table->settings.format;
 }
 

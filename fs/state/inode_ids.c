@@ -1,7 +1,7 @@
 /*
- * The lock table: the ids of locks and ordinary files. They have 64 bits, and their inode numbers
- * have 32 (base/inode_numbers.h). Both indexes by id are hashed by that number, so that they can
- * also be searched for it.
+ * Allocates and looks up the ids of locks and ordinary files. Ids have 64 bits, but the inode
+ * numbers derived from them have only 32 (fs/base/inode_numbers.h). The two indexes by id hash the
+ * inode number, so that they can be searched by either.
  */
 #include "fs/base/inode_numbers.h"
 #include "fs/state/lock_table_internal.h"
@@ -24,7 +24,7 @@ uint32_t lock_table__find_id(const struct lock_table *table, const struct index 
     return slot;
 }
 
-/* The id of the item that has an inode number, or 0. */
+/* Returns the id of the lock or inode in `index` that has the inode number `ino`, or 0. */
 static uint64_t find_ino(const struct lock_table *table, const struct index *index, uint64_t ino)
 {
     uint32_t slot = index_first(index, lock_table__id_hash(ino));

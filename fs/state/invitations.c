@@ -1,10 +1,13 @@
-/* The terms and remaining uses of invitations, and whether one admits a machine (rule C15). */
+/*
+ * Join tokens in the lock table: what each one allows, how many uses it has left, and whether it
+ * admits a new node (rule C15).
+ */
 #include <errno.h>
 #include <string.h>
 
 #include "lock_table_internal.h"
 
-/* Returns invitations_count if there is no such invitation. */
+/* Returns the index of a join token, or `invitations_count` if there is none with this number. */
 static uint32_t find_invitation(const struct lock_table *table, uint64_t number)
 {
     uint32_t at = 0;
@@ -29,8 +32,8 @@ static int revoke_invitation(struct lock_table *table, uint64_t number)
     return 0;
 }
 
-/* Invitations that are used up or expired stay until their room is needed, so that a joining node
- * gets the exact reason for its refusal. */
+/* Used-up and expired join tokens are kept until their space is needed, so that a joining node
+ * learns the exact reason why it is refused. */
 static bool make_room_for_invitation(struct lock_table *table, uint64_t wall_ms)
 {
     struct invitation_terms *all = table->invitations;
@@ -94,13 +97,13 @@ int lock_table_check_join(const struct lock_table *table, uint64_t invitation, u
         return -EKEYREVOKED;
     if ((uint64_t)wall_ms >= table->invitations[at].expires_ms)
         return -EKEYEXPIRED;
-    /* Identities are in the log, so a learner could ask for the place of a member with more rights.
-     */
+    /* Every learner can read the members' identities in the log. It must not be able to use one to
+     * take the place of a member with more rights. */
     if (is_member && table->invitations[at].learner &&
         (!member.learner || !text_equals((struct span){member.only, strlen(member.only)},
                                          table->invitations[at].only)))
         return -EEXIST;
-    /* The first node has an id that only it knows yet. */
+    /* The founding node's id is not recorded yet, so no id can be safely assigned. */
     if (!table->members_count)
         return -EBUSY;
     return !is_member && table->members_count == LIMIT_MEMBERS ? -ENOSPC : 0;

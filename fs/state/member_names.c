@@ -1,4 +1,7 @@
-/* A copy of the members' names. See member_names.h. */
+/*
+ * Maintains a copy of the members' names outside the lock table, so that a restarted node can show
+ * them even without a quorum.
+ */
 #include "member_names.h"
 
 #include <string.h>

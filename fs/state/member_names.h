@@ -1,7 +1,7 @@
 /*
- * A copy of the members' names, which a node keeps outside its log. After a start, the lock table
- * is only as new as the last snapshot until a quorum has confirmed the log, and an operator needs
- * the names most when there is no quorum. Pure.
+ * A copy of the members' names, which a node stores outside its log. After a start, the lock table
+ * is only as recent as the last snapshot until a quorum has confirmed the log. But an operator
+ * needs the names most when there is no quorum, so they are then taken from this copy.
  */
 #ifndef FS_STATE_MEMBER_NAMES_H
 #define FS_STATE_MEMBER_NAMES_H
@@ -23,7 +23,7 @@ struct member_names {
 bool member_names_update(struct member_names *names, const struct lock_table *table);
 /* Whether the table has not caught up with the copy yet. `names` may be NULL. */
 bool member_names_are_newer(const struct member_names *names, const struct lock_table *table);
-/* Returns NULL if that member has no name. */
+/* Returns the name of the member `id`, or NULL if it has none. */
 const char *member_names_get(const struct member_names *names, uint64_t id);
 /* Returns the id of the member with this name, or 0. */
 uint64_t member_names_find(const struct member_names *names, struct span name);

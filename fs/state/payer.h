@@ -1,4 +1,8 @@
-/* In whose shares a record of the lock table counts (rules C17 and C24). */
+/*
+ * The charged user of a record in the lock table: whose quota the record counts against (rule C17).
+ * A record created through a learner, which is not trusted, also counts against the quotas of that
+ * learner and of its join token (rule C24).
+ */
 #ifndef FS_STATE_PAYER_H
 #define FS_STATE_PAYER_H
 
@@ -6,13 +10,14 @@
 
 struct payer {
     uint32_t account;
-    /* The shares of the learner that has asked, and of the invitation by which it has joined, each
-     * from 1 to LIMIT_LEARNER_SHARES. Both are 0 for other nodes. */
+    /* Identify the quotas of the requesting learner and of the join token that it used. Each is a
+     * number from 1 to LIMIT_LEARNER_SHARES. Both are 0 if the node is not a learner. */
     uint16_t learner;
     uint16_t invitation;
 };
 
-/* A payer as snapshots have it. Without a learner that is the account. */
+/* Packs the struct into one number, as snapshots store it. Without a learner, this equals
+ * `account`. */
 static inline uint64_t payer_number(struct payer payer)
 {
     return (uint64_t)payer.invitation << 48 | (uint64_t)payer.learner << 32 | payer.account;

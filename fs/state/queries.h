@@ -4,25 +4,29 @@
 
 #include "lock_table.h"
 
-/* Queries. Their results are copies, which stay valid. */
+/* Queries. Unless noted otherwise, the results are copies that stay valid when the table
+ * changes. */
 
 #define LOCK_MTIME_IS_STAMP INT64_MIN
 
 struct lock_view {
     uint64_t id;
-    uint64_t parent; /* 0 for the root */
+    uint64_t parent; /* id of the parent lock; 0 for the root */
     uint32_t uid;
     uint32_t gid;
     uint32_t mode;   /* permission bits */
-    uint32_t limit;  /* how many claims; 0: unlimited */
-    uint32_t ttl_ms; /* 0: the session's */
+    uint32_t limit;  /* how many holders the lock admits; 0: unlimited */
+    uint32_t ttl_ms; /* the lock's own TTL; 0 if it has none */
     uint32_t delay_ms;
-    bool is_unfenced; /* its `.fence` is off */
+    bool is_unfenced; /* the lock's `.fence` is off, so its holders are not paused or killed */
     enum release_mode release;
     uint64_t last_token;
-    /* When the lock was made or touched, or a lock or a claim in it was made or ended. */
+    /* When the lock was created or touched, or a child lock or claim in it was last added or
+     * removed. */
     int64_t stamp_ms;
-    int64_t mtime_ns; /* by mkdir or utimens; LOCK_MTIME_IS_STAMP once its entries have changed */
+    /* The mtime as set by mkdir or utimens. Once the lock's entries have changed, this is
+     * LOCK_MTIME_IS_STAMP, and `stamp_ms` applies. */
+    int64_t mtime_ns;
     uint32_t locks_count;
     uint32_t claims_count;
     uint32_t waiters_count;
@@ -31,23 +35,25 @@ struct lock_view {
     char name[LIMIT_NAME_BYTES + 1];
 };
 
+/* A claimed file in a lock directory. */
 struct file_view {
-    uint64_t id;      /* increases in the order in which files were made */
-    int64_t stamp_ms; /* of the claim by creating */
+    uint64_t id;      /* increases in the order in which files were created */
+    int64_t stamp_ms; /* when the O_EXCL claim created the file */
     uint32_t claims_count;
-    uint64_t create_token; /* 0: no claim by creating */
+    uint64_t create_token; /* token of the O_EXCL claim; 0 if there is none */
     uint64_t create_node;
     uint64_t create_handle;
-    uint32_t mode; /* of the claim by creating, and its owner */
+    uint32_t mode; /* mode, uid and gid were set by the O_EXCL claim */
     uint32_t uid;
     uint32_t gid;
-    struct process process; /* that made it */
+    struct process process; /* the process that took the O_EXCL claim */
     struct pid_namespace pid_namespace;
     uint32_t content_len;
     size_t name_len;
     char name[LIMIT_NAME_BYTES + 1];
 };
 
+/* A claim or a waiter. */
 struct claim_view {
     uint64_t token; /* 0 for a waiter */
     uint64_t lock;
@@ -57,52 +63,56 @@ struct claim_view {
     uint64_t seq;
     enum claim_kind kind;
     enum claim_mode claim_mode;
-    uint64_t owner; /* of fcntl */
+    uint64_t owner; /* the lock owner of an fcntl claim */
     uint32_t uid;
     uint32_t ttl_ms;
-    uint32_t slot_number; /* rule C31; 0: none */
+    uint32_t slot_number; /* which slot of its lock the claim occupies; 0: none */
     struct process process;
-    uint32_t shown_pid; /* of `process` or of the opener, for lists and messages */
-    struct label label; /* no copy: its texts are valid until the table changes */
-    int64_t stamp_ms;   /* when granted, or queued */
+    uint32_t shown_pid; /* the PID to display: that of `process` or of the file's opener */
+    struct label label; /* not a copy: the texts are valid only until the table changes */
+    int64_t stamp_ms;   /* when the claim was granted, or the waiter queued */
     uint64_t incarnation;
-    bool current; /* its session is its node's current one */
-    bool suspect; /* its session is suspect */
-    /* Its node has been silent for its TTL, so others can take the lock. Until somebody does, the
-     * holder may still resume (rule C3). This is only for display, and lags behind the leader. */
+    bool current; /* the claim's session is its node's current one */
+    bool suspect; /* the leader has not heard from the claim's session for a while */
+    /* The claim's node has sent no heartbeat for one TTL, so others can take the lock. Until
+     * somebody does, the holder may still resume (rule C3). This flag is only for display, and lags
+     * behind what the leader knows. */
     bool is_expired;
     bool revoked;
-    /* NULL unless it is a manual claim, which has no session. Valid until the next command. */
+    /* NULL unless this is a manual claim (`lockfs lock`), which has no session. Valid until the
+     * next command. */
     const struct manual_view *manual;
-    /* For a waiter, the range that it asks for. For a claim, its first and its last byte; others
-     * may hold bytes between them, see lock_table_next_range(). */
+    /* For a waiter, the requested range. For a claim, its first and last byte. A claim may have
+     * gaps that others hold; lock_table_next_range() returns its exact ranges. */
     uint64_t range_start;
     uint64_t range_end;
-    /* The first token that the owner was granted on the file since it last held nothing there. For
-     * a claim by creating or by flock, its own token. */
+    /* The token of the grant with which the owner began its present, uninterrupted hold on the
+     * file. For an O_EXCL or flock claim, this is its own token. */
     uint64_t since;
-    bool deadlock;   /* of a waiter: it closed a cycle when it was queued */
-    bool is_standby; /* of a waiter: it is meant to wait for long */
+    bool deadlock;   /* waiters only: it closed a cycle of waits when it was queued */
+    bool is_standby; /* waiters only: the caller expects to wait for a long time */
     size_t name_len;
     char name[LIMIT_NAME_BYTES + 1];
 };
 
-/* A time during which a resource is granted to nobody. */
+/* A delay: a period during which a resource is granted to nobody, usually after an unclean end of a
+ * claim. */
 struct delay_view {
     uint64_t id;
     uint64_t lock;
     uint32_t delay_ms;
-    int64_t stamp_ms; /* when it began */
-    size_t name_len;  /* 0 where the resource is the whole lock */
+    int64_t stamp_ms; /* when the delay began */
+    size_t name_len;  /* 0 if the whole lock is delayed, and not a single file */
     char name[LIMIT_NAME_BYTES + 1];
 };
 
-/* These return false and do not write `ret_view` if there is no such thing. */
+/* The queries with a `ret_view` return false and leave it unchanged if the item does not exist. */
 bool lock_table_get_lock(const struct lock_table *table, uint64_t lock, struct lock_view *ret_view);
-/* A file exists while it has a claim. Waiters alone do not make it exist. */
+/* Gets the file `name` in a lock. Such a file exists only while it has a claim; waiters alone do
+ * not count. */
 bool lock_table_get_file(const struct lock_table *table, uint64_t lock, struct span name,
                          struct file_view *ret_view);
-/* The claim `token`, if it is in `lock`. */
+/* Gets the claim `token`, provided that it is in `lock`. */
 bool lock_table_get_claim(const struct lock_table *table, uint64_t lock, uint64_t token,
                           struct claim_view *ret_view);
 /* The id of lock `name` in `lock`; 0 if there is none. */
@@ -110,16 +120,17 @@ uint64_t lock_table_find(const struct lock_table *table, uint64_t lock, struct s
 /* The name of the directory for files that every cluster has in its root (rule A6). */
 #define DEFAULT_DIRECTORY_NAME ((struct span){"files", sizeof "files" - 1})
 
-/* Iteration: the first lock, file, claim or waiter in `lock` after `after`, in order of id, token
- * or position; 0 begins at the start. This is fast if `after` still exists. */
+/* These iterators get the next child lock, file, claim or waiter in `lock`, in order of id, token
+ * or position. Pass 0 as `after` to get the first. They are fast if the item `after` still
+ * exists. */
 bool lock_table_next_lock(const struct lock_table *table, uint64_t lock, uint64_t after,
                           struct lock_view *ret_view);
 bool lock_table_next_file(const struct lock_table *table, uint64_t lock, uint64_t after,
                           struct file_view *ret_view);
 bool lock_table_next_claim(const struct lock_table *table, uint64_t lock, uint64_t after_token,
                            struct claim_view *ret_view);
-/* The latest claim before the one with `before_token`, which must be in the lock; 0: the latest of
- * all. */
+/* Iterates backwards over the claims of a lock. `before_token` must be a claim in that lock, or 0
+ * to get the newest one. */
 bool lock_table_prev_claim(const struct lock_table *table, uint64_t lock, uint64_t before_token,
                            struct claim_view *ret_view);
 bool lock_table_next_waiter(const struct lock_table *table, uint64_t lock, uint64_t after_position,
@@ -129,30 +140,33 @@ bool lock_table_next_waiter(const struct lock_table *table, uint64_t lock, uint6
 bool lock_table_find_token(const struct lock_table *table, uint64_t token,
                            struct claim_view *ret_view);
 
-/* The latest claim on file `name` of `lock` with a token below `before_token`, which must still
- * exist; 0: the latest of all. */
+/* Iterates backwards over the claims on the file `name` in `lock`. `before_token` must be an
+ * existing claim, or 0 to get the newest one. */
 bool lock_table_prev_claim_on(const struct lock_table *table, uint64_t lock, struct span name,
                               uint64_t before_token, struct claim_view *ret_view);
 
-/* Claims that a walk is to find. Members that are 0 select all. */
+/* A filter for lock_table_prev_selected(). A member that is 0 or NULL matches all claims. */
 struct claim_selection {
     uint64_t node;
     const uint64_t *fcntl_owner;
-    bool is_abandoned; /* manual, revoked, or of a session that is suspect or not current */
+    bool is_abandoned; /* only claims that are manual, revoked, or of a suspect or old session */
 };
 
-/* Like lock_table_prev_claim_on(). Skipping a claim here costs far less than viewing it. */
+/* Like lock_table_prev_claim_on(), but skips claims that do not match. This is much faster than
+ * filtering in the caller, which needs a copy of each claim. */
 bool lock_table_prev_selected(const struct lock_table *table, uint64_t lock, struct span name,
                               struct claim_selection selection, uint64_t before_token,
                               struct claim_view *ret_view);
+/* Whether the oldest claim on the file `name` in `lock` is revoked. */
 bool lock_table_is_oldest_revoked(const struct lock_table *table, uint64_t lock, struct span name);
 
-/* The delays of a lock (0: of all locks), in the order in which they began. This is fast if `after`
- * still exists, or is one less than the next. */
+/* Iterates over the delays in `lock`, or in all locks if that is 0, in the order in which they
+ * began. This is fast if the delay `after` still exists, or if its id is one less than the next. */
 bool lock_table_next_delay_in(const struct lock_table *table, uint64_t lock, uint64_t after,
                               struct delay_view *ret_view);
-/* A delay keeps its slot, a small number that differs between nodes. These return the slot of a
- * delay (0: it has ended), the highest slot ever used, and the delay in a slot (id 0: none). */
+/* Each delay occupies a slot, a small index that is fixed while the delay lasts but differs between
+ * nodes. The three functions below return the slot of a delay (0 if it has ended), the highest slot
+ * ever used, and the delay in a slot (with id 0 if there is none). */
 struct delay_length {
     uint64_t id;
     uint32_t ms;
@@ -160,15 +174,16 @@ struct delay_length {
 uint32_t lock_table_delay_slot(const struct lock_table *table, uint64_t id);
 uint32_t lock_table_last_delay_slot(const struct lock_table *table);
 struct delay_length lock_table_delay_in(const struct lock_table *table, uint32_t slot);
-/* The id of the next lock of the table, in no particular order; 0 at the end. `cursor` is 0 at
- * first. */
+/* Iterates over all locks, in no particular order. Start with `*cursor` set to 0. Returns the next
+ * id, or 0 at the end. */
 uint64_t lock_table_walk(const struct lock_table *table, uint32_t *cursor);
 
-/* Decides whether a claim counts. The caller may know more than the table. */
+/* Returns whether a query should take `claim` into account. This lets the caller use knowledge that
+ * the table does not have. */
 typedef bool claim_filter(const void *context, const struct claim_view *claim);
 
-/* As lock_table_get_file(), but the file exists only if one of its claims counts. `counts` is
- * called for the claims of `node`; those of other nodes always count. */
+/* Like lock_table_get_file(), but the file exists only if at least one of its claims is accepted.
+ * `counts` is asked about the claims of `node`; those of other nodes are always accepted. */
 bool lock_table_get_file_if(const struct lock_table *table, uint64_t lock, struct span name,
                             uint64_t node, claim_filter *counts, const void *context,
                             struct file_view *ret_view);
@@ -178,23 +193,25 @@ size_t lock_table_read(const struct lock_table *table, uint64_t lock, struct spa
                        uint64_t offset, char *buffer, size_t size);
 
 struct lock_table_counts {
-    uint32_t locks;   /* the root included */
+    uint32_t locks;   /* including the root */
     uint64_t next_id; /* larger than the id of any lock or file */
     uint32_t claims;
     uint32_t waiters;
-    uint32_t locks_held;    /* with claims, and without waiters */
-    uint32_t locks_awaited; /* with waiters */
+    uint32_t locks_held;    /* locks that have claims but no waiters */
+    uint32_t locks_awaited; /* locks that have waiters */
     uint32_t delays;
     uint32_t members;
-    uint32_t files; /* ordinary ones, and their bytes, without orphans */
+    /* This and `file_bytes` count ordinary files, except orphans, which are neither named nor
+     * locked. */
+    uint32_t files;
     uint32_t file_bytes;
     uint32_t orphans;
-    uint32_t set_aside; /* names `.lost-NUMBER` (rule C21) */
+    uint32_t set_aside; /* expired lockfiles that were renamed to `.lost-NUMBER` */
     uint32_t jobs;
-    uint32_t runs;          /* that are under way */
-    uint32_t pieces;        /* of claims and waiters, see locks/pieces.c */
-    uint64_t token;         /* the highest that was ever granted */
-    uint32_t quarantine_ms; /* for this long a restored cluster still grants nothing (rule C14) */
+    uint32_t runs;          /* runs of jobs that are in progress */
+    uint32_t pieces;        /* byte range records of claims and waiters */
+    uint64_t token;         /* the highest token ever granted */
+    uint32_t quarantine_ms; /* remaining time for which a restored cluster grants nothing */
     int64_t backup_ms;      /* when the last backup was saved; 0: never */
     uint64_t names_bytes;
     uint64_t contents_bytes;
@@ -202,9 +219,9 @@ struct lock_table_counts {
 
 struct lock_table_counts lock_table_get_counts(const struct lock_table *table);
 
-/* When the oldest claim was granted and the oldest waiter that is no standby was queued, by the
- * leaders' clocks, or INT64_MAX if there is none. The cost is linear in the number of sessions and
- * standbys. */
+/* Gets the wall-clock times at which the oldest claim was granted and the oldest waiter was queued,
+ * or INT64_MAX if there is none. Standby waiters, which expect a long wait, are ignored. The cost
+ * is linear in the number of sessions and standby waiters. */
 void lock_table_get_oldest(const struct lock_table *table, int64_t *ret_claim_ms,
                            int64_t *ret_waiter_ms);
 

@@ -1,9 +1,9 @@
 /*
- * The lock table: how much of each pool each user and each learner has, and who may have more
- * (rules C17 and C24).
+ * Quotas. The lock table's records come from pools of fixed size. This file tracks how much of each
+ * pool every user, learner and join token uses, and decides who may take more (rules C17 and C24).
  *
- * Each lock, claim, waiter, name and content records its payer. The sums here
- * follow from these records, so they are in no snapshot.
+ * Each lock, claim, waiter, name and content records who is charged for it. The sums can be
+ * recomputed from those records, so snapshots do not store them.
  */
 #include <assert.h>
 
@@ -33,7 +33,7 @@ const struct pool_names *lock_table_pool_names(enum table_pool pool)
 uint64_t lock_table_capacity(const struct lock_table *table, enum table_pool pool)
 {
     const uint64_t capacities[TABLE_POOLS] = {
-        [POOL_LOCKS] = table->limits.locks - 1, /* without the root */
+        [POOL_LOCKS] = table->limits.locks - 1, /* the root is not counted */
         [POOL_CLAIMS] = table->limits.claims,
         [POOL_WAITERS] = table->limits.waiters,
         [POOL_NAMES] = table->limits.names_bytes,
@@ -152,7 +152,7 @@ static void add(struct lock_table *table, enum usage_kind kind, uint32_t who, en
     uint32_t slot = find(table, kind, who);
     if (!slot) {
         slot = slab_take(&table->usages);
-        assert(slot); /* there are enough for all records that name a payer */
+        assert(slot); /* there are enough even if every record is charged to a different user */
         usage_at(table, slot)->kind = kind;
         usage_at(table, slot)->who = who;
         index_add(&table->usages_by_account, hash_of(table, kind, who), slot);
@@ -212,10 +212,11 @@ uint64_t lock_table__usage_digest(const struct lock_table *table)
     return sum;
 }
 
-/* How much a learner must leave free. The shares are nested: an invitation has one of the pool, a
- * learner one of its invitation's, and a user one of the learner's. Each term of the sum is room
- * that remains for those who have only the other terms in common with the sender. The account
- * counts half, since another learner may have named it falsely. */
+/* Returns how much of a pool the sending learner must leave free. The quotas are nested: a join
+ * token gets a part of the pool, a learner a part of its token's quota, and a user a part of the
+ * learner's. So the three terms leave room for other join tokens, for other learners with the same
+ * token, and for other users on the same learner. The account's usage counts only half, because
+ * another learner may have falsely acted in its name. */
 static uint64_t room_to_leave(const struct applying *applying, uint32_t account,
                               enum table_pool pool)
 {

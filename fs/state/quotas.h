@@ -6,36 +6,38 @@
 
 #include "lock_table.h"
 
-/* What the users of the whole cluster share (rule C17). A command that would take more than the
- * share of its account fails: with ENOLCK for claims and waiters, else with EDQUOT. */
+/* The fixed-size pools that all users of the cluster draw from. A command that would exceed its
+ * user's quota of a pool fails with ENOLCK for claims and waiters, and otherwise with EDQUOT (rule
+ * C17). */
 enum table_pool {
     POOL_LOCKS,
-    /* A claim by fcntl counts once for each of its ranges of bytes. A delayed name counts, too. */
+    /* An fcntl claim counts once for each of its byte ranges. A file with a delay in force also
+     * counts as one. */
     POOL_CLAIMS,
     POOL_WAITERS,
-    POOL_NAMES,    /* bytes; they count for the user who made the name */
-    POOL_CONTENTS, /* bytes; a content counts for the user who last made it longer */
-    POOL_FILES, /* ordinary ones, see files/inodes.h; they and their bytes count for their owner */
+    POOL_NAMES,    /* bytes of names, charged to the user who created the name */
+    POOL_CONTENTS, /* bytes in claimed files, charged to whoever last extended the file */
+    POOL_FILES,    /* ordinary files; these and their bytes are charged to their owner */
     POOL_FILE_BYTES,
     POOL_LABELS,
     POOL_JOBS,
-    POOL_RUNS, /* that are under way */
+    POOL_RUNS, /* runs of jobs that are in progress */
     POOL_MANUAL_CLAIMS,
-    POOL_HOLDERS, /* of lockfiles */
+    POOL_HOLDERS, /* records of the processes that hold lockfiles */
     TABLE_POOLS,
 };
 
 struct pool_names {
-    const char *label; /* in control files and metrics */
-    const char *words; /* in messages */
+    const char *label; /* the pool's name in control files and metrics */
+    const char *words; /* the pool's name in messages */
 };
 
 const struct pool_names *lock_table_pool_names(enum table_pool pool);
 uint64_t lock_table_capacity(const struct lock_table *table, enum table_pool pool);
 uint64_t lock_table_used(const struct lock_table *table, enum table_pool pool);
 uint32_t lock_table_used_by(const struct lock_table *table, uint32_t account, enum table_pool pool);
-/* All accounts that have anything, in no particular order. `cursor` is 0 at first. False at the
- * end. */
+/* Iterates over all users who are charged for anything, in no particular order. Start with
+ * `*cursor` set to 0. Returns false at the end. */
 bool lock_table_walk_accounts(const struct lock_table *table, uint32_t *cursor,
                               uint32_t *ret_account);
 

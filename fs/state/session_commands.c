@@ -1,13 +1,19 @@
-/* The lock table: commands that replace or end a session, or take claims from it. Expiries are only
- * applied here. When a lease is over is decided in session/leader_expiry.c and session/lease.c. */
+/*
+ * Applies the commands that replace or end a session, or take claims away from it. A session
+ * belongs to one incarnation of a node's daemon, and is replaced when the daemon restarts or its
+ * lease expires.
+ *
+ * This file only applies expiries. When a lease expires is decided in fs/session/leader_expiry.c
+ * and fs/session/lease.c.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
 
 #include "lock_table_internal.h"
 
-/* A daemon that has the lock of the same file, on the same boot of the machine, knows that the
- * older daemon has ended. */
+/* Whether the previous daemon must be dead. That is so if the new daemon holds the lock on the same
+ * file in the data directory, during the same boot of the machine. */
 static bool proves_dead(const struct table_session *older, const struct command *command)
 {
     return command->start.file_inode && older->file_inode == command->start.file_inode &&
@@ -31,7 +37,7 @@ static struct table_session session_from(const struct command *command)
     return session;
 }
 
-/* The record of the older incarnation becomes that of the new one. Its claims have ended. */
+/* Reuses the previous incarnation's record for the new one. Its claims must have ended. */
 static void take_over(struct lock_table *table, struct table_session *session,
                       const struct command *command)
 {
@@ -45,7 +51,8 @@ static void take_over(struct lock_table *table, struct table_session *session,
     memset(slab_at(&table->windows, session->window), 0, table->windows.item_bytes);
 }
 
-/* Whether a claim of an incarnation that is dead or has lapsed stays until its lease runs out. */
+/* Whether a claim of the previous incarnation must stay until it expires, because its holder was
+ * promised a lease (LOCKFS_IOC_LEASE) before the restart. */
 static bool stays(const struct applying *applying, const struct claim *claim)
 {
     const struct command *command = applying->command;
@@ -60,7 +67,8 @@ static bool any_stays(const struct applying *applying, const struct table_sessio
     return slot;
 }
 
-/* From here on it is like that of an earlier incarnation: its claims stay until they expire. */
+/* Makes a session no longer current. Its waiters are dropped, and its claims stay until they
+ * expire. */
 static void retire(struct applying *applying, uint32_t slot, enum effect_cause cause)
 {
     struct table_session *session = session_at(applying->table, slot);
@@ -81,7 +89,8 @@ static void retire_node(struct applying *applying, uint64_t node)
         retire(applying, slot, CAUSE_EXPIRED);
 }
 
-/* Ids of nodes are not used again. Returns false if no node with a session has left the cluster. */
+/* Makes room by retiring the session of a node that has left the cluster. Node ids are never
+ * reused, so nobody needs that session again. Returns false if there is none. */
 static bool retire_one_that_left(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -107,8 +116,9 @@ static int begin_session(struct applying *applying)
     return 0;
 }
 
-/* Ends the waits of an incarnation that is dead or has lapsed, and a batch of its claims (rule
- * C28). Returns false if more are to be ended. */
+/* Ends the waits of an incarnation whose daemon is dead or whose lease has expired, and one batch
+ * of its claims, which bounds the work of the command (rule C28). Returns false if more claims
+ * remain to be ended. */
 static bool end_batch(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -124,8 +134,8 @@ static bool end_batch(struct applying *applying, uint32_t slot)
         if (pieces >= lock_table_batch(table))
             return false;
         pieces += claim_at(table, claim)->pieces_count;
-        /* What nobody was told of begins no delay (rule C2), nor does a claim that it has replaced
-         * by fcntl. */
+        /* A grant that was never reported to its caller was never used, so no delay follows (rule
+         * C2). For fcntl, the same must be true of the earlier claims that it has replaced. */
         if (command->start.lapsed &&
             lock_table__since_of(table, claim_at(table, claim)) > command->start.last_told_token)
             lock_table__end_claim(applying, claim, CAUSE_INCARNATION);
@@ -232,7 +242,8 @@ int lock_table__set_suspect(struct applying *applying, bool suspect)
     if (!slot)
         return -ESTALE;
     session_at(applying->table, slot)->suspect = suspect;
-    /* In both cases other waiters, or its own, may now be next. */
+    /* The waiters of a suspect session are skipped, so either change can make a different waiter
+     * the next in line. */
     lock_table__unsettle_waits(applying, slot);
     return 0;
 }

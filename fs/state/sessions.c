@@ -1,5 +1,8 @@
-/* The lock table: the records of sessions, the order of their commands, and the results that they
- * keep. */
+/*
+ * The records of the nodes' sessions. A node begins a new session when its daemon restarts or its
+ * lease has expired. This file makes sure that a session's commands are applied in order and only
+ * once, and stores their results until the node acknowledges them.
+ */
 #include <assert.h>
 #include <errno.h>
 
@@ -128,7 +131,7 @@ void lock_table__drop_empty_sessions(struct lock_table *table)
     }
 }
 
-/* Results: each current session keeps them in a ring, indexed by their numbers. */
+/* Results. Each current session stores them in a ring that is indexed by sequence number. */
 
 uint64_t lock_table__results_after(const struct lock_table *table,
                                    const struct table_session *session)
@@ -168,7 +171,7 @@ void lock_table__record_result(struct applying *applying, const struct command_r
     if (!applying->is_numbered)
         return;
     struct result kept = {applying->command->seq, *result};
-    kept.of.over_quota = 0; /* snapshots do not have these two */
+    kept.of.over_quota = 0; /* snapshots store neither this nor `distrusted` */
     kept.of.distrusted = false;
     lock_table__keep_result(applying->table, session_at(applying->table, applying->session), &kept);
 }

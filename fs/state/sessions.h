@@ -9,7 +9,7 @@
 struct session_view {
     uint64_t node;
     uint64_t incarnation;
-    uint64_t seq; /* of the last command applied */
+    uint64_t seq; /* sequence number of the last command applied */
     uint64_t acked;
     uint8_t boot_id[BOOT_ID_BYTES];
     uint64_t file_device;
@@ -17,23 +17,25 @@ struct session_view {
     bool current;
     bool ended;
     bool suspect;
-    uint32_t silent_ms; /* as leaders have logged it (rule C1) */
-    uint32_t format;    /* the latest one that its daemon knows */
+    uint32_t silent_ms; /* time since the last heartbeat, as last logged by a leader */
+    uint32_t format;    /* the latest format version that the session's daemon knows */
     uint32_t claims_count;
     uint32_t waiters_count;
     uint32_t lockfiles_count;
 };
 
-/* The current session of a node, even if it has ended. */
+/* Gets the current session of a node, even if that session has ended. */
 bool lock_table_get_session(const struct lock_table *table, uint64_t node,
                             struct session_view *ret_view);
 /* Whether there is a session of this incarnation, current or not. */
 bool lock_table_has_session(const struct lock_table *table, uint64_t node, uint64_t incarnation);
-/* The result of command `seq` of a node's current session, if it is still kept. */
+/* Gets the result of command `seq` of a node's current session. Returns false if it is not stored,
+ * or no longer. */
 bool lock_table_get_result(const struct lock_table *table, uint64_t node, uint64_t seq,
                            struct command_result *ret_result);
 
-/* What the sessions of a node hold. Manual claims belong to no node. */
+/* How much all sessions of a node hold together. Manual claims belong to no node, and are not
+ * counted. */
 struct held_counts {
     uint32_t claims;
     uint32_t lockfiles;
@@ -41,21 +43,22 @@ struct held_counts {
 };
 struct held_counts lock_table_held_by(const struct lock_table *table, uint64_t node);
 
-/* All sessions, in no particular order. `cursor` is 0 at first. False at the end. */
+/* Iterates over all sessions, in no particular order. Start with `*cursor` set to 0. Returns false
+ * at the end. */
 bool lock_table_walk_sessions(const struct lock_table *table, uint32_t *cursor,
                               struct session_view *ret_view);
-/* The next claim of a session after `after_token`, in order of token, or its next waiter, in order
- * of position; 0 begins at the start. This is fast if `after` still exists, or is one less than the
- * next. */
+/* These iterate over a session's claims in order of token, and over its waiters in order of
+ * position. Pass 0 to get the first. They are fast if the given token or position still exists, or
+ * is one less than the next. */
 bool lock_table_next_claim_of(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                               uint64_t after_token, struct claim_view *ret_view);
 bool lock_table_next_waiter_of(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                                uint64_t after_position, struct claim_view *ret_view);
 
-/* The claim that command `seq` of a handle of a node's current session has led to. */
+/* Finds the claim that was granted to `handle` for command `seq` of a node's current session. */
 bool lock_table_find_claim(const struct lock_table *table, uint64_t node, uint64_t handle,
                            uint64_t seq, struct claim_view *ret_view);
-/* Any claim of a handle, or else any of its waiters. */
+/* Finds any claim of a handle or, if it has none, any of its waiters. */
 bool lock_table_find_by_handle(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                                uint64_t handle, struct claim_view *ret_view);
 /* How many claims an incarnation of a node has. */
@@ -66,8 +69,9 @@ bool lock_table_handle_holds(const struct lock_table *table, uint64_t node, uint
                              uint64_t handle, uint64_t except);
 bool lock_table_handle_waits(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                              uint64_t handle);
-/* The token of a claim of `node` whose file was opened by the earliest possible one of `processes`,
- * or 0. Claims that the first process has asked for do not count. */
+/* `processes` lists a process and then its ancestors. Returns the token of a claim of `node` whose
+ * file was opened by the nearest of them, or 0. Claims that the first process has requested itself
+ * are ignored. */
 uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t node,
                                      const struct process *processes, size_t count);
 

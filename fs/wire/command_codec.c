@@ -1,4 +1,6 @@
-/* Commands as bytes. The shared members are copied here, and the families by the table in
+/*
+ * Converts between struct command and its protobuf encoding. The members that all commands share
+ * are copied directly. The payload, which depends on the type, is copied according to the table in
  * command_types.c.
  */
 #include "command_codec.h"
@@ -24,7 +26,7 @@ static_assert(sizeof(((lockfs_Command *)0)->comm.bytes) == LIMIT_COMM_BYTES, "lo
 static_assert(sizeof(((lockfs_Command *)0)->boot_id.bytes) == BOOT_ID_BYTES, "lockfs.options");
 static_assert(lockfs_Command_size <= LIMIT_COMMAND_BYTES, "every command fits");
 
-/* The numbers that all types share: each member of struct command, and its field on the wire. */
+/* The numeric members that all command types share, each with the name of its protobuf field. */
 /* clang-format off */
 #define SHARED_NUMBERS(F) \
     F(type, type) \
@@ -50,14 +52,14 @@ static_assert(lockfs_Command_size <= LIMIT_COMMAND_BYTES, "every command fits");
 #define TO_WIRE(member, field)   message->field = command->member;
 #define FROM_WIRE(member, field) command->member = message->field;
 
-/* An empty span may have no pointer. */
+/* Like memcpy(), but accepts the NULL pointer that an empty span may have. */
 static void copy(void *to, const void *from, size_t len)
 {
     if (len)
         memcpy(to, from, len);
 }
 
-/* Converts between the value of a member and its value on the wire, in either direction. */
+/* Converts between the value of a struct field and its value on the wire, in either direction. */
 static uint64_t convert(enum field_kind kind, uint64_t number)
 {
     if (kind == FIELD_NEGATED)
@@ -65,7 +67,7 @@ static uint64_t convert(enum field_kind kind, uint64_t number)
     return kind == FIELD_INVERTED ? ~number : number;
 }
 
-/* nanopb's fields of bytes: a length, and then the bytes. */
+/* Fills a bytes field of a nanopb struct, which consists of a length followed by the bytes. */
 
 static void put_bytes(char *wire, size_t wire_size, struct span bytes)
 {
@@ -128,7 +130,8 @@ size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COM
     encode_shared(command, &message);
     for (const struct command_field *field = layout->fields; field->kind != FIELD_END; field++)
         encode_field(field, command, &message);
-    /* Other kinds of claims are for the whole file, which takes no bytes. */
+    /* Only fcntl claims have a range. Other claims cover the whole file, which is encoded as zeros
+     * and so takes no space. */
     if (message.kind != CLAIM_FCNTL)
         message.range_start = message.range_rest = 0;
     return command_message.encode(&message, buffer);
@@ -150,7 +153,8 @@ static bool decode_bytes(const struct command_field *field, const char *wire,
     return true;
 }
 
-/* Removes the field from the message, so that no shared member gets its value too. */
+/* Decodes one payload member. Its field is then cleared in `message`, because a payload may reuse
+ * the field of a shared member, which must not get the same value. */
 static bool take_field(const struct command_field *field, lockfs_Command *message,
                        struct codec_storage *storage, struct command *command)
 {
@@ -178,7 +182,8 @@ static bool decode_shared(const lockfs_Command *message, struct codec_storage *s
     copy(command->process.comm, message->comm.bytes, message->comm.size);
     command->name = (struct span){storage->name, message->name.size};
     copy(storage->name, message->name.bytes, message->name.size);
-    /* Snapshots keep `comm` as a string, and so would lose the bytes behind a zero. */
+    /* Reject a NUL in `comm`: snapshots store it as a C string, and would lose the bytes after the
+     * NUL. */
     return !memchr(message->comm.bytes, '\0', message->comm.size);
 }
 

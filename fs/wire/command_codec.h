@@ -1,14 +1,17 @@
-/* Commands as bytes, for the log: the message Command of lockfs.proto. Pure. */
+/*
+ * Encodes commands for the replicated log, and decodes them. The encoding is the protobuf message
+ * Command of lockfs.proto. These functions do no I/O and allocate nothing.
+ */
 #ifndef FS_WIRE_COMMAND_CODEC_H
 #define FS_WIRE_COMMAND_CODEC_H
 
 #include "command.h"
 
-/* Returns the length. */
+/* Encodes `command` into `buffer`, and returns the number of bytes written. */
 size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COMMAND_BYTES]);
 
-/* The memory into which the spans of a decoded command point. The names are those of the fields on
- * the wire. */
+/* The memory that the spans of a decoded command point into. Each member is named after the
+ * protobuf field that it holds. */
 struct codec_storage {
     char name[LIMIT_NAME_BYTES];
     char data[LIMIT_CONTENT_BYTES];
@@ -23,9 +26,9 @@ struct codec_storage {
     char time_zone[LIMIT_TIME_ZONE_BYTES];
 };
 
-/* Decodes a command and checks its enumerations, lengths and ranges, so that the lock table may
- * rely on them. Fields that its type does not use are ignored. `ret_command` points into `storage`.
- * False if the bytes are not a valid command. */
+/* Decodes a command and validates its enums, lengths and ranges, so that the lock table can rely on
+ * them. Fields that the command's type does not use are ignored. The spans in `ret_command` point
+ * into `storage`. Returns false if the bytes are not a valid command. */
 bool codec_decode_command(struct span bytes, struct codec_storage *storage,
                           struct command *ret_command);
 

@@ -1,4 +1,7 @@
-/* Messages with a length prefix: see flat_codec.h. */
+/*
+ * Encodes and decodes protobuf messages with a length prefix. The rest of the codec is inline in
+ * flat_codec.h.
+ */
 #include "flat_codec.h"
 
 size_t flat_encode_delimited(const struct flat_message *type, const void *message, char *buffer,

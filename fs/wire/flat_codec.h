@@ -1,11 +1,13 @@
 /*
- * A fast codec for protocol buffers whose fields are all single numbers, flags or bytes. It is used
- * for the messages that are sent for every lock. It writes the same bytes as nanopb.
- * nanopb walks a table of fields, and takes several times as long as the code that FLAT_MESSAGE()
- * makes for each field; tests/unit/wire/test_codec_flat.c prints both. Structures and lists of
- * fields are those that nanopb generates. Pure.
+ * A fast codec for "flat" protobuf messages, whose fields are all single numbers, flags or byte
+ * strings. It is used for the messages that are sent for every lock, and writes the same bytes as
+ * nanopb.
  *
- * The format: https://protobuf.dev/programming-guides/encoding/
+ * nanopb interprets a table of fields at run time, which takes several times as long as the code
+ * that FLAT_MESSAGE() generates for each field (tests/unit/wire/test_codec_flat.c prints both
+ * times). The structs and field lists are still those that nanopb generates.
+ *
+ * The wire format is described at https://protobuf.dev/programming-guides/encoding/
  */
 #ifndef FS_WIRE_FLAT_CODEC_H
 #define FS_WIRE_FLAT_CODEC_H
@@ -17,31 +19,32 @@
 #include <stdint.h>
 #include <string.h>
 
+/* The codec for one type of message, as FLAT_MESSAGE() generates it. */
 struct flat_message {
-    size_t bytes_max; /* of an encoded message */
+    size_t bytes_max; /* the largest possible size of an encoded message */
     /* Sets every number and every length to 0. */
     void (*clear)(void *message);
-    /* Returns the length. `buffer` has room for `bytes_max` bytes. */
+    /* Encodes the message and returns its length. `buffer` must have room for `bytes_max` bytes. */
     size_t (*encode)(const void *message, char *buffer);
-    /* Returns false if `bytes` are not such a message. Missing fields become 0. Bytes of an array
-     * after its length are not written. */
+    /* Decodes a message, or returns false if `bytes` are invalid. Missing fields become 0. The
+     * unused part of a byte array is left uninitialized. */
     bool (*decode)(const char *bytes, size_t len, void *message);
 };
 
-/* Encodes the length of a message, which must be below 2^14, and then the message. `size` is at
- * least two more than `bytes_max`. */
+/* Encodes a message with a length prefix, and returns the total length. The message must be shorter
+ * than 2^14 bytes, and `size` must be at least `bytes_max` + 2. */
 size_t flat_encode_delimited(const struct flat_message *type, const void *message, char *buffer,
                              size_t size);
 /* Decodes what flat_encode_delimited() wrote, and on success moves `cursor` past it. */
 bool flat_decode_delimited(const struct flat_message *type, const char **cursor, const char *end,
                            void *message);
 
-/* Checks the length of bytes that nanopb has decoded. Where `max_size` is odd, nanopb 0.4.7 also
- * accepts a byte more, since it counts the padding of the structure. */
+/* Checks that a bytes field decoded by nanopb fits its array. If `max_size` is odd, nanopb 0.4.7
+ * accepts one byte too many, because it counts the padding of the struct. */
 #define FLAT_BYTES_FIT(member) ((member).size <= sizeof((member).bytes))
 
-/* Read and write an integer, enum or bool of 1, 2, 4 or 8 bytes, for tables that describe members
- * by offset and size. */
+/* flat_load() and flat_store() read and write an integer, enum or bool of 1, 2, 4 or 8 bytes. They
+ * serve tables that describe struct members by offset and size. */
 static inline uint64_t flat_load(const void *member, size_t size)
 {
     uint16_t half;
@@ -77,7 +80,7 @@ static inline void flat_store(void *member, size_t size, uint64_t number)
     }
 }
 
-/* Defines the constant `name`, which describes the message that nanopb calls `type`. Does not
+/* Defines the constant `name`, a struct flat_message for the nanopb message `type`. Fails to
  * compile if the message has fields that this codec does not support. */
 #define FLAT_MESSAGE(name, type)                                                                   \
     static void name##_clear(void *fields)                                                         \
@@ -101,7 +104,7 @@ static inline void flat_store(void *member, size_t size, uint64_t number)
             bool fits = flat_take_field(&bytes, end, &field);                                      \
             switch (fits ? field.number : 0) {                                                     \
                 type##_FIELDLIST(FLAT__TAKE, message);                                             \
-            default: /* a field that only later versions know */                                   \
+            default: /* skip a field that only later versions know */                              \
                 break;                                                                             \
             }                                                                                      \
             if (!fits)                                                                             \
@@ -112,11 +115,11 @@ static inline void flat_store(void *member, size_t size, uint64_t number)
     static const struct flat_message name = {type##_size, name##_clear, name##_encode,             \
                                              name##_decode}
 
-/* What FLAT_MESSAGE() is made of. Snapshots are written with the same functions. */
+/* The building blocks of FLAT_MESSAGE(). The snapshot code uses the same functions. */
 
 enum flat_wire { FLAT_VARINT = 0, FLAT_FIXED64 = 1, FLAT_BYTES = 2, FLAT_FIXED32 = 5 };
 
-/* For each type of field: how it is written, and its largest value or length. */
+/* For each protobuf field type: its wire type, and its largest value or length. */
 #define FLAT__WIRE_SINGULAR_BOOL    FLAT_VARINT
 #define FLAT__WIRE_SINGULAR_UINT32  FLAT_VARINT
 #define FLAT__WIRE_SINGULAR_UINT64  FLAT_VARINT
@@ -128,7 +131,8 @@ enum flat_wire { FLAT_VARINT = 0, FLAT_FIXED64 = 1, FLAT_BYTES = 2, FLAT_FIXED32
 #define FLAT__MAX_FIXED64(member)   UINT64_MAX
 #define FLAT__MAX_BYTES(member)     sizeof((member).bytes)
 
-/* The number that stands for a member: its value, or the length of its bytes. */
+/* FLAT__VALUE is a field's numeric value, or its length if it holds bytes. FLAT__DATA points to
+ * those bytes. */
 #define FLAT__VALUE_BOOL(member)    (member)
 #define FLAT__VALUE_UINT32(member)  (member)
 #define FLAT__VALUE_UINT64(member)  (member)
@@ -167,8 +171,9 @@ FLAT__INLINE char *flat_put_varint(char *at, uint64_t number)
     return at;
 }
 
-/* Puts its length before a message of less than 2^14 bytes that was written at `at + 1`. Returns
- * the end of the message, which has moved if the length takes two bytes. */
+/* Writes the length prefix of a message that has already been encoded at `at + 1` and is shorter
+ * than 2^14 bytes. If the prefix needs two bytes, the message is moved. Returns the end of the
+ * message. */
 FLAT__INLINE char *flat_put_length(char *at, size_t len)
 {
     assert(len < 1 << 14);
@@ -177,7 +182,7 @@ FLAT__INLINE char *flat_put_length(char *at, size_t len)
     return flat_put_varint(at, len) + len;
 }
 
-/* Writes nothing for a field that is 0 or empty. */
+/* Writes one field and returns the position after it. A field that is 0 or empty is omitted. */
 FLAT__INLINE char *flat_put_field(char *at, uint32_t number, enum flat_wire wire, uint64_t value,
                                   const void *data)
 {
@@ -196,11 +201,12 @@ FLAT__INLINE char *flat_put_field(char *at, uint32_t number, enum flat_wire wire
     return at + value;
 }
 
-/* Refuses a number that is longer than necessary, so that each value has one encoding. */
+/* Reads a varint and advances `cursor`. Rejects encodings that are longer than necessary, so that
+ * each value has exactly one encoding. */
 FLAT__INLINE bool flat_codec__take_varint(const char **cursor, const char *end,
                                           uint64_t *ret_number)
 {
-    /* Most tags and numbers are one byte. */
+    /* Fast path: most tags and numbers take a single byte. */
     if (*cursor < end && !(**cursor & 0x80)) {
         *ret_number = (uint8_t) * (*cursor)++;
         return true;
@@ -220,10 +226,11 @@ FLAT__INLINE bool flat_codec__take_varint(const char **cursor, const char *end,
 struct flat_field {
     uint32_t number;
     unsigned wire;
-    uint64_t value; /* or the length of `data` */
+    uint64_t value; /* the field's value, or for FLAT_BYTES the length of `data` */
     const char *data;
 };
 
+/* Reads the next field and advances `cursor`. Returns false if it is malformed or truncated. */
 FLAT__INLINE bool flat_take_field(const char **cursor, const char *end,
                                   struct flat_field *ret_field)
 {
@@ -252,7 +259,8 @@ FLAT__INLINE bool flat_take_field(const char **cursor, const char *end,
     return true;
 }
 
-/* Returns whether a member can hold the field, and if so copies its bytes. */
+/* Checks that a decoded field has the expected wire type and does not exceed `max`. If it is a
+ * valid bytes field, its content is copied to `ret_data`. */
 FLAT__INLINE bool flat_codec__accept(const struct flat_field *field, enum flat_wire wire,
                                      uint64_t max, void *ret_data)
 {

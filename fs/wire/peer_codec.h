@@ -1,41 +1,44 @@
-/* Raft messages as bytes: PeerMessage, Entry and Change of lockfs.proto. Pure. */
+/*
+ * Encodes and decodes Raft messages, using the protobuf messages PeerMessage, Entry and Change of
+ * lockfs.proto. These functions do no I/O and allocate nothing.
+ */
 #ifndef FS_WIRE_PEER_CODEC_H
 #define FS_WIRE_PEER_CODEC_H
 
 #include "command.h"
 #include "raft/raft.h"
 
-/* The largest size of a message without the data of its entries and the bytes of its snapshot. */
+/* The largest size of a message header, which excludes log entries and snapshot data. */
 enum { CODEC_PEER_HEADER_BYTES = 288 };
-/* The largest size of what precedes the data of an entry. */
+/* The largest size of the header that precedes the data of each log entry. */
 enum { CODEC_PEER_ENTRY_BYTES = 32 };
 
-/* Encodes the head of a message and returns its length. The caller adds the entries of an append,
- * or the bytes of a snapshot. */
+/* Encodes the header of a message and returns its length. The caller appends the log entries or the
+ * snapshot data. */
 size_t codec_encode_message(const struct raft_message *message,
                             char buffer[CODEC_PEER_HEADER_BYTES]);
-/* Encodes what precedes the data of an entry, and returns its length. */
+/* Encodes the header that precedes the data of a log entry, and returns its length. */
 size_t codec_encode_entry(uint64_t term, enum raft_entry_type type, uint32_t bytes,
                           char buffer[CODEC_PEER_ENTRY_BYTES]);
 
 /* A received message. It is large, so the caller reuses one for all messages. */
 struct codec_peer_message {
     struct raft_message message;
-    /* The entries of an append. `data` points into the decoded bytes. */
+    /* The log entries of an append message. `data` points into the bytes that were decoded. */
     struct raft_entry entries[RAFT_APPEND_ENTRIES_MAX];
     struct span data[RAFT_APPEND_ENTRIES_MAX];
-    struct span chunk; /* of a snapshot */
+    struct span chunk; /* the data of a snapshot message */
 };
 
-/* Decodes and checks a message. False if the bytes are not a valid one. */
+/* Decodes and validates a message. Returns false if it is invalid. */
 bool codec_decode_message(struct span bytes, struct codec_peer_message *ret_message);
 
-/* The sender of a PeerMessage or a SessionMessage, without decoding the rest; 0 if the bytes are
- * neither. */
+/* Returns the node id of the sender of a PeerMessage or a SessionMessage, decoding only the header.
+ * Returns 0 if the bytes are neither. */
 uint64_t codec_sender(struct span bytes);
 
 enum { CODEC_CHANGE_BYTES = 32 };
-/* The data of an entry that changes the configuration. Returns its length. */
+/* Encodes the data of a log entry that changes Raft's configuration, and returns its length. */
 size_t codec_encode_change(const struct raft_change *change, char buffer[CODEC_CHANGE_BYTES]);
 bool codec_decode_change(struct span bytes, struct raft_change *ret_change);
 

@@ -1,5 +1,7 @@
-/* The lock table: adds and deletes the names of ordinary files (directory entries). Callers count
- * the links. */
+/*
+ * Adds, renames and deletes the directory entries (dentries) of ordinary files. The callers keep
+ * the link counts of the inodes up to date.
+ */
 #include <assert.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -27,7 +29,7 @@ static void store_name(struct lock_table *table, uint32_t slot, struct span name
     struct dentry *dentry = dentry_at(table, slot);
     dentry->name_len = (uint32_t)name.len;
     const bool fits = chunks_resize(&table->chunks, &dentry->name, 0, name.len);
-    assert(fits); /* the store is laid out for the longest names */
+    assert(fits); /* there are enough chunks even if all names have the maximum length */
     chunks_write(&table->chunks, dentry->name, 0, name);
     table->dentry_names_bytes += name.len;
     table->set_aside_count += is_set_aside(table, dentry);
@@ -54,7 +56,7 @@ uint32_t lock_table__put_dentry(struct lock_table *table, const struct dentry *f
                                 struct span name)
 {
     const uint32_t slot = slab_take(&table->dentries);
-    assert(slot); /* there are as many as `files` */
+    assert(slot); /* there is a dentry for each name that the limit `files` allows */
     struct dentry *dentry = dentry_at(table, slot);
     struct inode *directory = inode_at(table, from->directory);
     *dentry = *from;

@@ -1,5 +1,8 @@
-/* The lock table: flock files, the empty files in the root that exist in order to be locked. The
- * number of idle ones is limited (rule C22). */
+/*
+ * Flock files are the empty files in the root that exist only to be locked, such as those that
+ * flock(1) leaves behind. One that nobody holds or waits for is *idle*. Each user may keep a
+ * limited number of idle files; beyond that, the least recently locked one is evicted (rule C22).
+ */
 #include "fs/state/lock_table_internal.h"
 
 static const size_t in_idle = offsetof(struct inode, in_idle);
@@ -46,11 +49,12 @@ uint32_t lock_table__idle_file_to_remove(struct applying *applying)
     const struct lock_table *table = applying->table;
     const uint32_t account = applying->command->account;
     const struct usage *usage = lock_table__usage(table, account);
-    /* The idle files may be outside the path to which a learner is confined. */
+    /* A learner that is confined to a path evicts nothing, since the idle files may be outside that
+     * path. */
     if (!usage->idle_count || (applying->learner && applying->learner->only[0]))
         return 0;
     const bool has_room = !lock_table__check_file_room(applying, 1, 0);
-    applying->over_quota = 0; /* nothing was refused yet */
+    applying->over_quota = 0; /* the check above was only a probe, not a refusal */
     return has_room && usage->idle_count < table->limits.idle_files
                ? 0
                : inode_at(table, usage->idle_files.head)->names.head;

@@ -1,5 +1,8 @@
-/* The lock table: `lockfs break` of an idle file (rule C4). flock(1) and `lockfs run` leave such a
- * file behind, and it shuts out every program that locks by creating that name. */
+/*
+ * `lockfs break` of an idle file, which is empty and not locked by anybody (rule C4). flock(1) and
+ * `lockfs run` leave such files behind, and they block every program that locks by creating the
+ * same name.
+ */
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -10,8 +13,8 @@ static bool is_idle_and_empty(const struct lock_table *table, const struct inode
            !lock_table__locks_of(table, inode) && !lock_table__lockfile_of(table, inode);
 }
 
-/* The request is an ioctl, so the kernel has checked no rights. The caller's supplementary groups
- * are not known here. */
+/* Checks the caller's permission to remove the file. The request is an ioctl, so the kernel has
+ * checked nothing. The caller's supplementary groups are not known here. */
 static bool may_break(const struct command *command, const struct inode *inode,
                       struct permissions directory)
 {
@@ -51,8 +54,9 @@ int lock_table__break_idle_file(struct applying *applying)
     if (!may_break(command, inode,
                    lock_table__permissions(table, inode_at(table, dentry->directory))))
         return -EPERM;
-    /* A program may have opened the file and be about to lock it. In the root it then shares its
-     * lock with the next file of that name (rule C22). Elsewhere it must get ESTALE (C19). */
+    /* A program may have opened the file and be about to lock it. In the root directory, the
+     * removed file shares its lock with the next file of that name (rule C22). In any other
+     * directory, the attempt to lock it must fail with ESTALE (rule C19). */
     if (inode->lock == LOCK_TABLE_ROOT)
         return unlink_from_root(applying, name);
     if (lock_table__is_name_protected(applying, slot))

@@ -1,12 +1,15 @@
 /*
- * The lock table: the locks of files that were removed from the root (rule C22).
+ * Passes the lock of a file that was unlinked from the root to the next file of that name (rule
+ * C22).
  *
- * Scripts remove a file while others have it open. On a local disk the next script then
- * creates a new inode, and two scripts hold the same name at once. Here the inode remembers its
- * *former name*, and the next file of that name, its *heir*, is locked under the same lock number.
- * Of the inodes that share a lock, the newest is its *bearer*, and the others are *predecessors*.
- * The lock lasts as long as its bearer. A predecessor is an orphan unless it is locked itself, so a
- * lock that is never idle does not keep all its files.
+ * Scripts often remove a file while others have it open. On a local disk the next script then
+ * creates a new inode, and two scripts hold the lock on the same name at once. Here the *unlinked*
+ * inode remembers its *former name*, and a file that is *recreated* under that name is locked under
+ * the same lock number. Of the inodes that share a lock, the newest is the *current* one, and the
+ * lock lasts as long as that inode does.
+ *
+ * An older inode can be deleted unless a claim is held or awaited through it. So a lock that is
+ * always in use does not accumulate all its old files.
  */
 #include <errno.h>
 
@@ -42,22 +45,25 @@ void lock_table__pass_lock(struct lock_table *table, uint32_t slot, uint32_t hei
                                 role == ROLE_PREDECESSOR ? ROLE_FLOCK_FILE : role);
 }
 
-/* Whether a file with another lock may take the name of a removed file that is still locked. It may
- * if the removed file had data, since a program must be able to replace those. */
+/* Whether a file with a different lock may take the name of an unlinked file that is still locked.
+ * This is allowed if the unlinked file had content, because programs must be able to replace data
+ * files. A learner may never do it. */
 static bool may_divert(const struct applying *applying, const struct inode *removed)
 {
     return removed->content_len && !applying->learner;
 }
 
-/* Whether O_EXCL, link or symlink must fail because `lockfs lock` or `lockfs run` holds the name by
- * an unnamed file. The tool has already checked that there is no lockfile. */
+/* Whether O_EXCL, link or symlink must fail because `lockfs lock` or `lockfs run` has reserved the
+ * name by locking an unnamed file. The tool has already checked that no lockfile exists, and relies
+ * on that. */
 static bool is_reserved(const struct applying *applying, const struct inode *removed)
 {
     return removed->awaits_name && command_can_be_undone(applying->command);
 }
 
-/* Whether a file that is linked or renamed cannot inherit. If it is locked, two queues would have
- * to be joined. If the caller may not read it, a link would let the caller lock it. */
+/* Whether a file that is being linked or renamed must keep its own lock instead of inheriting one.
+ * If it is locked, two queues would have to be merged. If the caller may not read it, inheriting
+ * through a link would let the caller lock it. */
 static bool keeps_own_lock(const struct applying *applying, const struct inode *inode)
 {
     const struct command *command = applying->command;
@@ -109,7 +115,8 @@ void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t
         return;
     if (lock_table__locks_of(table, removed)) {
         made->awaits_name = made->awaits_name && removed->awaits_name;
-        /* The heir counts in the limit of idle files, even if only its predecessors were locked. */
+        /* The recreated file counts towards the limit on idle flock files, even if only the
+         * unlinked files were ever locked. */
         made->was_locked = made->role == ROLE_FLOCK_FILE && removed->role == ROLE_FLOCK_FILE &&
                            removed->was_locked;
         lock_table__pass_lock(table, slot, heir);
@@ -123,7 +130,7 @@ void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t
 }
 
 /* The caller's groups are not known here. The caller is assumed to be in the group of the file that
- * it has opened, unless that file gives the right to everybody. */
+ * it has opened, unless that file grants the permission to everybody. */
 bool lock_table__has_right_to_bearer(const struct command *command, const struct inode *opened,
                                      const struct inode *bearer, uint32_t right)
 {

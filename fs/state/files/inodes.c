@@ -1,5 +1,7 @@
-/* The lock table: the inodes of ordinary files, their attributes and their contents. inodes.h has
- * the rules. */
+/*
+ * Stores the inodes of ordinary files, with their attributes and contents, and checks quotas and
+ * ownership for them.
+ */
 #include "inodes.h"
 
 #include <assert.h>
@@ -18,7 +20,8 @@ struct span inode_lock_name(uint64_t lock_number, char *buffer)
 uint64_t inode_of_lock_name(struct span name)
 {
     uint64_t id = 0;
-    /* Each id has one spelling, so that an inode has one queue. */
+    /* Reject leading zeros. Each id must have only one spelling, or an inode could have two lock
+     * queues. */
     if (name.len < 2 || name.len >= INODE_LOCK_NAME_BYTES || name.data[0] != '/' ||
         name.data[1] == '0')
         return 0;
@@ -65,7 +68,7 @@ void lock_table__set_lock_number(struct lock_table *table, uint32_t slot, uint64
 uint32_t lock_table__make_inode(struct lock_table *table, uint64_t id)
 {
     const uint32_t slot = slab_take(&table->inodes);
-    assert(slot); /* there is one more than `files` */
+    assert(slot); /* the slab has one more inode than the limit `files` allows */
     inode_at(table, slot)->id = id;
     index_add(&table->inodes_by_id, lock_table__id_hash(id), slot);
     return slot;
@@ -91,18 +94,19 @@ uint32_t lock_table__next_inode(const struct lock_table *table, uint32_t slot)
     return slot;
 }
 
-/* Each page of a content is a string of its own, because seeking within a string walks its
- * chunks. */
+/* A file's content is divided into pages, each with its own chain of chunks, because seeking within
+ * a chain takes linear time. */
 enum { PAGE_BYTES = LIMIT_CONTENT_BYTES };
 
-/* The bytes from `offset` up to `end` that are in the page of `offset`. */
+/* Returns how many of the bytes from `offset` up to `end` lie in the same page as `offset`. */
 static size_t in_page(size_t offset, size_t end)
 {
     const size_t room = PAGE_BYTES - offset % PAGE_BYTES;
     return end <= offset ? 0 : end - offset < room ? end - offset : room;
 }
 
-/* The length of `pages` for a content of this size. */
+/* Returns the size in bytes of the list `inode->pages` for a file of this size. It has an entry for
+ * each page but the first. */
 static size_t heads_len(size_t size)
 {
     return size ? (size - 1) / PAGE_BYTES * sizeof(uint32_t) : 0;
@@ -131,7 +135,7 @@ void lock_table__set_size(struct lock_table *table, struct inode *inode, uint32_
         else
             inode->content = head;
     }
-    assert(fits); /* the store is laid out for the limit and one more file */
+    assert(fits); /* there are enough chunks for the limit plus one more file */
     chunks_resize(&table->chunks, &inode->pages, heads_len(most), heads_len(size));
     inode->content_len = size;
 }
@@ -173,8 +177,8 @@ int lock_table__admit_growth(struct applying *applying, struct inode *inode, uin
         inode->list == INODES_IN_USE && payer_number(payer) != payer_number(inode->payer);
     const uint32_t moved_files = moves ? files_of(inode) : 0;
     const uint32_t moved_bytes = moves ? inode->content_len : 0;
-    /* Root may exceed anybody's share, except on a learner. Nobody else may use up the part that is
-     * reserved for root, not even by links to root's files. */
+    /* Root may exceed anybody's quota, except on a learner. Nobody else may use the part of the
+     * pool that is reserved for root, not even by creating links to root's files. */
     const uint32_t caller = applying->command->account;
     const uint32_t account = payer.account && (caller || payer.learner) ? payer.account : caller;
     if (!has_room(table, files, bytes))
@@ -182,7 +186,8 @@ int lock_table__admit_growth(struct applying *applying, struct inode *inode, uin
     if (!admit(applying, account, files, bytes) ||
         (payer.learner && !admit(applying, 0, files + moved_files, bytes + moved_bytes)))
         return -EDQUOT;
-    /* The charges come first, so that the account keeps its record and its list of idle files. */
+    /* Charge before refunding. If the account's usage dropped to 0, its record would be freed
+     * together with its list of idle files. */
     lock_table__charge(table, payer, POOL_FILES, moved_files);
     lock_table__charge(table, payer, POOL_FILE_BYTES, moved_bytes);
     lock_table__refund(table, inode->payer, POOL_FILES, moved_files);

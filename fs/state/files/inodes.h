@@ -1,35 +1,39 @@
 /*
- * Ordinary files in the lock table: inodes, and the directory entries that name them (rule A6).
+ * Ordinary files in the lock table: inodes, and the directory entries (dentries) that name them.
+ * Unlike the files in a lock directory, they behave as on a disk (rule A6).
  *
- * They exist below a *top* directory. That is a *file directory*, a lock whose release mode is
- * `never`, whose inode has the id of the lock. Commands refer to inodes by their ids, which are
- * never reused. A name in a command refers to whatever has that name when the command is applied.
+ * Ordinary files exist below a *top directory*, which is a directory for files: a lock whose
+ * release mode is `never`. Its inode has the same id as the lock. Commands refer to inodes by id,
+ * and ids are never reused. A name in a command refers to whatever has that name when the command
+ * is applied.
  *
- * Locks. flock and fcntl lock the inode, and not a name. Such a lock is a claim like any other, in
- * the lock of the top, on a name that no file can have: a slash and the inode's *lock
- * number*. That is its id, unless it has inherited the lock of a removed file: see
- * inherited_locks.c. As on a local disk, flock and fcntl do not conflict with each other, except in
- * the root.
+ * Locks. flock and fcntl lock the inode, not a name. Such a lock is stored as a normal claim in the
+ * top directory's lock, under a name that no file can have: a slash followed by the inode's *lock
+ * number*. The lock number is the inode's id, unless the file was recreated and has inherited the
+ * lock of an unlinked file (inherited_locks.c). As on a local disk, flock and fcntl do not conflict
+ * with each other, except in the root.
  *
- * The root is a top directory from CREATE_DEFAULT_DIRECTORY on. It is the only one that contains
- * locks, and it contains no ordinary directories. flock_files.c has rules for its files.
+ * The root becomes a top directory with CREATE_DEFAULT_DIRECTORY. It is the only one that contains
+ * locks, and it contains no ordinary directories. An empty file that was created there only to be
+ * locked is a *flock file* (flock_files.c).
  *
- * Lockfiles. A name that looks like a lock belongs to the session that made it, and is removed when
- * that session has been silent for long: see lockfiles.c.
+ * Lockfiles. A name such as job.lock that is created exclusively belongs to the session that
+ * created it. It is removed if that session sends no heartbeat for a long time (lockfiles.c).
  *
- * Orphans. An inode without a name that nobody locks or waits for is an *orphan*. The table does
- * not know who has it open, so it stays until END_ORPHANS, or until its room is needed, the least
- * recently changed or locked one first. Orphans count in no user's share, and are never the reason
- * for ENOSPC.
+ * Orphans. An inode that has no name, and that nobody locks or waits for, is an *orphan*. The table
+ * does not know who still has it open, so it keeps the inode until END_ORPHANS, or until its space
+ * is needed. The least recently changed or locked orphan goes first. Orphans count against nobody's
+ * quota, and never cause ENOSPC.
  *
- * Room. Files have two pools of their own. An inode counts in `files` once for each name, and at
- * least once; its content counts in `file_bytes`. Both are charged to its owner. Other users can
- * therefore add only a few names to it, or they could fill the pool without using their own share.
+ * Space. An inode counts against the pool `files` once for each name, and at least once. Its
+ * content counts against `file_bytes`. Both are charged to the file's owner. Other users may
+ * therefore add only a few hard links to it, or they could fill the pool without using their own
+ * quota.
  *
- * Lost locks (rule C19). An inode counts how often a lock on it has ended unclean or was revoked. A
- * change through an open file names the count that its node knew, and fails with EAGAIN if there
- * was a loss since. By the time it gets this error, the node has applied the loss, and knows whose
- * lock was lost.
+ * Lost locks. A write that was sent under a lock must not be applied after that lock is lost. So
+ * each inode counts how often a lock on it was lost or revoked. A change through an open file
+ * carries the count that its node knew, and fails with EAGAIN if the count has grown. By the time
+ * the node sees this error it has applied the loss, and knows whose lock it was (rule C19).
  */
 #ifndef FS_STATE_FILES_INODES_H
 #define FS_STATE_FILES_INODES_H
@@ -38,35 +42,36 @@
 
 struct inode_view {
     uint64_t id;
-    uint64_t lock;        /* its top directory, in which it is locked */
-    uint64_t lock_number; /* for inode_lock_name() */
-    uint64_t parent;      /* the directory of its first name; 0: it has none */
-    uint64_t maker;       /* the node that made it; 0: none of this cluster */
+    uint64_t lock;        /* id of its top directory, which holds the claims on it */
+    uint64_t lock_number; /* the number under which it is locked; for inode_lock_name() */
+    uint64_t parent;      /* the directory of its first name; 0 if it has no name */
+    uint64_t maker;       /* the node that created it; 0 if it was restored from a backup */
     uint32_t losses;
     enum file_type type;
     uint32_t mode;
     uint32_t uid;
     uint32_t gid;
-    uint32_t links; /* as stat(2) shows them */
+    uint32_t links; /* the link count, as stat(2) shows it */
     uint32_t size;
     int64_t mtime_ns;
-    bool is_for_manual_claim; /* an empty file as `lockfs lock` makes it (rule C27) */
+    bool is_for_manual_claim; /* an empty file that `lockfs lock` created to carry its claim */
     int64_t ctime_ms;
 };
 
 struct dentry_view {
-    uint64_t id; /* increases in the order in which names were made */
+    uint64_t id; /* increases in the order in which names were created */
     uint64_t inode;
     enum file_type type;
     size_t name_len;
     char name[LIMIT_NAME_BYTES];
 };
 
-/* These return false and do not write `ret_view` if there is no such thing. */
+/* The queries with a `ret_view` return false and leave it unchanged if the item does not exist. */
 bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct inode_view *ret_view);
 bool lock_table_get_dentry(const struct lock_table *table, uint64_t id,
                            struct dentry_view *ret_view);
-/* The newest of the inodes that are locked under a name. */
+/* Gets the current inode for a name from inode_lock_name(). If a file was unlinked and recreated,
+ * several inodes share that lock, and the newest is the current one. */
 bool lock_table_get_bearer(const struct lock_table *table, struct span lock_name,
                            struct inode_view *ret_view);
 /* The first name in a directory with an id above `after`. Fast if `after` still exists. */
@@ -74,36 +79,39 @@ bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, 
                             struct dentry_view *ret_view);
 /* Whether a directory or lock has an entry with this id: a name, a lock, or a file in a lock. */
 bool lock_table_has_entry(const struct lock_table *table, uint64_t directory, uint64_t id);
-/* The inverse of ino_of_id(), which leaves an id as it is. 0 if no inode or lock has a folded
- * number. */
+/* Maps an inode number back to its id; the inverse of ino_of_id(). Large ids are folded into 32
+ * bits, and for such a number this returns 0 if no inode or lock has it. Other values are returned
+ * unchanged. */
 uint64_t lock_table_id_of_ino(const struct lock_table *table, uint64_t ino);
 /* The inode that has this name in a directory; 0 if there is none. */
 uint64_t lock_table_look_up(const struct lock_table *table, uint64_t directory, struct span name);
 /* The id of a name in a directory; 0 if there is none. */
 uint64_t lock_table_name_id(const struct lock_table *table, uint64_t directory, struct span name);
-/* Whether the creation of another file may evict this one, once it is idle (rule C22). */
+/* Whether the inode is a flock file. Once nobody locks it, it may be evicted when another file is
+ * created (rule C22). */
 bool lock_table_is_flock_file(const struct lock_table *table, uint64_t id);
-/* A hash of the first LIMIT_LOCKFILE_BYTES of a content. It is never 0. */
+/* Returns a hash of the first LIMIT_LOCKFILE_BYTES of a file's content. The hash is never 0. */
 uint64_t lock_table_content_hash(const struct lock_table *table, uint64_t id);
-/* Copies up to `size` bytes of a content, from `offset` on, and returns how many. */
+/* Copies up to `size` bytes of a file's content, starting at `offset`, and returns how many. */
 size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64_t offset,
                              char *buffer, size_t size);
 /* When the oldest orphan was last used, as a value of `next_id`; 0: there are no orphans. */
 uint64_t lock_table_oldest_orphan(const struct lock_table *table);
 
 struct lockfile_view {
-    uint64_t id; /* of its name */
+    uint64_t id; /* id of the lockfile's dentry */
     uint64_t node;
     uint32_t uid;
     int64_t stamp_ms;
-    struct process process; /* its signer, or else its maker */
+    struct process process; /* the process whose PID is in the file, or else its creator */
     bool is_signed;
-    bool has_ended; /* it is signed, and that process has ended */
+    bool has_ended; /* the file contains a PID, and that process has exited */
     size_t path_len;
-    char path[LIMIT_PATH_BYTES]; /* from the lock on */
+    char path[LIMIT_PATH_BYTES]; /* relative to the top directory */
 };
 
-/* Whether a name is that of a lockfile, if O_EXCL, link, symlink or mkdir makes it. */
+/* Whether a name ends in .lock, .lck or .pid, or begins with "LCK..". Such a name is a lockfile if
+ * it is created by O_EXCL, link, symlink or mkdir. */
 bool lockfile_has_name(struct span name);
 /* Whether a name is just `lock` or `pid`. Ordinary files have such names too, so these are
  * lockfiles only while they contain their holder's PID, and never if they are directories. */
@@ -114,41 +122,46 @@ static inline bool command_may_make_lockfile(const struct command *command)
            (lockfile_has_name(command->name) ||
             (lockfile_has_bare_name(command->name) && command->file.type != FILE_DIRECTORY));
 }
-/* The first lockfile of a lock (0: of any) with an id above `after`. Fast if that still exists.
- * It skips those that their holders have locked, since these are listed as claims. */
+/* Iterates over the lockfiles below the top directory `lock`, or over all if that is 0, in order of
+ * id. This is fast if `after` still exists. Lockfiles that their holders have also locked are
+ * skipped, because they are listed as claims. */
 bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uint64_t after,
                               struct lockfile_view *ret_view);
-/* Whether an inode is a lockfile of a node, or a file in such a lockfile, or would become one by a
- * PID. If so, `ret_namespace` is the PID namespace of its creator or signer. */
+/* Whether the inode `id` is a lockfile of `node`, is a file in such a lockfile directory, or would
+ * become a lockfile if a PID were written into it. If so, `ret_namespace` receives the PID
+ * namespace of the process that created it or wrote the PID. */
 bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
                                    struct pid_namespace *ret_namespace);
 bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
 /* Whether an inode is an empty flock file that has been locked, and so is used only for locking.
  */
 bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id);
-/* How long each session may be silent before the first of its lockfiles is removed. */
+/* An incremental scan that finds, for each session, how long after its last heartbeat the first of
+ * its lockfiles expires. */
 struct lockfile_survey {
     uint32_t cursor;
-    /* By the cursor after lock_table_walk_sessions(); 0: no lockfile was found. */
+    /* Indexed by the cursor value with which lock_table_walk_sessions() returns the session. 0 if
+     * the session has no lockfile. */
     uint32_t lifetimes_ms[LIMIT_SESSIONS + 1];
 };
-/* Examines up to LIMIT_TIMER_STEPS more names. Returns true if the survey is complete; the next
- * call then begins a new one. */
+/* Examines up to LIMIT_TIMER_STEPS more names. Returns true if the scan for lockfiles is complete;
+ * the next call then begins a new one. */
 bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey);
-/* Whether a flock file has no name, but a lock on it still locks its former one. */
+/* Whether an empty file has no name, although locking it still locks its former name. */
 bool lock_table_is_unnamed(const struct lock_table *table, uint64_t id);
 
 enum { INODE_LOCK_NAME_BYTES = 21 };
 
 /* The name under which flock and fcntl claim an inode. `buffer` has INODE_LOCK_NAME_BYTES. */
 struct span inode_lock_name(uint64_t lock_number, char *buffer);
-/* The lock number in such a name; 0 for any other name. */
+/* Returns the lock number in a name from inode_lock_name(), or 0 for any other name. */
 uint64_t inode_of_lock_name(struct span name);
-/* What an fcntl owner is XORed with in the file `heir` (0: the file has its own lock). A process
- * is another owner in each file of a lock, so that closing one does not unlock another. */
+/* Returns the value to XOR into fcntl owners for a recreated file with this inode id. Pass 0 for a
+ * file that has not inherited its lock. This makes a process a different owner in each of the files
+ * that share a lock, so that closing one of them does not unlock another. */
 uint64_t inode_owner_mask(uint64_t heir);
-/* The name of a claim as it is shown to users. For a lock on an inode that is a path from the lock
- * on, or `#ID` if the inode has no name. `buffer` has LIMIT_PATH_BYTES. */
+/* Returns the name of a claim as users see it. For a lock on an inode, this is the path relative to
+ * the top directory, or `#ID` if the inode has no name. `buffer` must have LIMIT_PATH_BYTES. */
 struct span lock_table_shown_name(const struct lock_table *table, struct span name, char *buffer);
 /* Adds the path of a lock, relative to the mount point, with a slash after each name. */
 void lock_table_add_lock_path(const struct lock_table *table, uint64_t lock, struct text *path);

@@ -1,5 +1,8 @@
-/* The lock table: what its content says about a lockfile (rule C21). The content of a directory is
- * that of the files in it; a directory that is a lockfile contains no directories. */
+/*
+ * Classifies a lockfile by its name and content: does it contain its holder's PID, or is it really
+ * a data file (rule C21)? For a lockfile that is a directory, the content is that of the files in
+ * it. Such a directory never has subdirectories.
+ */
 #include <string.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -77,7 +80,7 @@ bool lock_table__is_named(const struct lock_table *table, uint32_t slot, bool (*
     return test((struct span){name, dentry->name_len});
 }
 
-/* Signatures */
+/* PIDs in lockfiles */
 
 uint32_t lockfile_first_number(struct span text)
 {
@@ -87,7 +90,7 @@ uint32_t lockfile_first_number(struct span text)
     size_t at = skip(text, 0, " \t");
     for (; is_digit(char_at(text, at)) && number <= LIMIT_PROCESS_NUMBER; at++)
         number = 10 * number + (uint32_t)(text.data[at] - '0');
-    /* A hash, a version, an address or a date may begin with the number of a process by chance. */
+    /* Reject a hash, version, address or date, whose first digits may equal a PID by chance. */
     const char next = char_at(text, at);
     if (is_letter(next) || ((next == '.' || next == '-') && is_digit(char_at(text, at + 1))))
         return 0;
@@ -117,7 +120,7 @@ bool lock_table__is_signed(const struct lock_table *table, uint32_t slot)
 {
     const struct inode *inode = inode_of_dentry(table, slot);
     const uint32_t number = holder_at(table, dentry_at(table, slot)->holder)->number;
-    /* A holder may empty its file in order to write it again. */
+    /* An empty file still counts, because the holder may truncate it in order to rewrite it. */
     return number &&
            (lock_table__has_no_bytes(table, inode) || lock_table__has_number(table, inode, number));
 }
@@ -140,9 +143,10 @@ bool lock_table__begins_with_digit(const struct lock_table *table, const struct 
     return is_digit(char_at(text, skip(text, 0, " \t")));
 }
 
-/* Data */
+/* Recognizing data files */
 
-/* Some libraries describe the holder in YAML or JSON, with a line such as "pid: 4711". */
+/* Whether the content is several lines of text that name no PID. Some libraries describe the holder
+ * in YAML or JSON, with a line such as "pid: 4711", and those files are real lockfiles. */
 static bool is_document(struct span text)
 {
     bool has_lines = false;
@@ -155,7 +159,7 @@ static bool is_document(struct span text)
     return has_lines;
 }
 
-/* Takes the first name off a path, with the slashes behind it. */
+/* Removes the first component and the slashes after it from a path, and returns that component. */
 static struct span take_name(struct span *path)
 {
     const char *slash = memchr(path->data, '/', path->len);
@@ -165,7 +169,7 @@ static struct span take_name(struct span *path)
     return name;
 }
 
-/* Whether a relative path leads to something. Where that is hard to tell, the answer is yes. */
+/* Whether the target of a relative path exists. Returns true if that is hard to determine. */
 static bool may_exist(const struct lock_table *table, uint64_t directory, struct span path)
 {
     for (int depth = 0; directory && path.len && depth < LIMIT_DEPTH; depth++) {
@@ -181,9 +185,9 @@ static bool may_exist(const struct lock_table *table, uint64_t directory, struct
     return directory;
 }
 
-/* Whether a symbolic link is meant to be followed. One that is a lock has a text with the number of
- * a process or thread as its target. The table knows neither the mount point nor other filesystems,
- * so it tries each tail of an absolute path. */
+/* Whether a symbolic link is meant to be followed. The target of a link that serves as a lock is
+ * not a path, but a text with a PID or thread id. The table knows neither the mount point nor other
+ * filesystems, so it tries each suffix of an absolute path. */
 static bool leads_to_file(const struct lock_table *table, uint64_t directory, struct span target)
 {
     if (lockfile_has_name(target))

@@ -1,6 +1,11 @@
-/* The lock table: commands that remove a lockfile, because its machine is gone, its job was killed,
- * its container has ended, or an operator breaks it (rule C21). session/leader_expiry.c decides
- * when a machine has been silent for long enough. */
+/*
+ * Applies the commands that remove a lockfile because its node is gone, its holder was killed, its
+ * container has ended, or an operator breaks it (rule C21). fs/session/leader_expiry.c decides when
+ * a node's last heartbeat is old enough.
+ *
+ * A *fenced* holder is one that lockfs kills when it loses its lockfile. A break only marks its
+ * lockfile as *revoked*, and the removal follows when the kill is confirmed.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -66,16 +71,17 @@ static bool has_half(const struct lock_table *table, uint32_t account, enum tabl
     return lock_table_used_by(table, account, pool) > lock_table_capacity(table, pool) / 2;
 }
 
-/* No share limits root (rule C17), whose files would otherwise pile up until the cluster is full.
- */
+/* Whether another expired lockfile may be kept as `.lost-NUMBER`. Root has no quota (rule C17), so
+ * without this limit its files would pile up until the cluster is full. */
 static bool has_room_aside(const struct lock_table *table, uint32_t account)
 {
     return table->set_aside_count < LIMIT_SET_ASIDE ||
            (!has_half(table, account, POOL_FILES) && !has_half(table, account, POOL_FILE_BYTES));
 }
 
-/* An unsigned file may be no lock at all, so its bytes are kept. Returns the number of names that
- * the lockfile had, including those in it. */
+/* Ends a lockfile. A file without a PID may not be a lock at all, so if it has content and is not
+ * revoked, it is renamed or left as an ordinary file instead of being removed. Returns the number
+ * of names processed, including those in a directory. */
 static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cause cause)
 {
     struct lock_table *table = applying->table;
@@ -99,8 +105,8 @@ static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cau
     return names;
 }
 
-/* A lockfile is not removed while it, a file in it, or its predecessor is locked.
- * Otherwise another program could lock a new file of that name (rule C19). */
+/* Whether a lockfile, a file in it, or an unlinked file that shares its lock is locked. The name
+ * must then stay, or another program could create and lock a new file of that name (rule C19). */
 static bool is_in_use(const struct lock_table *table, const struct inode *inode)
 {
     uint32_t slot = inode->dentries.head;
@@ -109,7 +115,8 @@ static bool is_in_use(const struct lock_table *table, const struct inode *inode)
     return slot || lock_table__locks_of(table, inode);
 }
 
-/* Takes a lockfile from its holder, but leaves its name, which is still locked. */
+/* Marks a lockfile as lost to its holder. The name is not removed, because the file is still
+ * locked. */
 static void lose_lockfile(struct lock_table *table, uint32_t slot)
 {
     dentry_at(table, slot)->lockfile.state = LOCKFILE_LOST;
@@ -118,7 +125,8 @@ static void lose_lockfile(struct lock_table *table, uint32_t slot)
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
 }
 
-/* A directory outlasts the lease of each fenced lockfile in it. */
+/* Returns how long after the last heartbeat a lockfile expires. A directory lasts at least as long
+ * as each fenced lockfile in it. */
 static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot)
 {
     const struct inode *inode = inode_of_dentry(table, slot);
@@ -161,8 +169,8 @@ int lock_table__expire_lockfiles(struct applying *applying)
     if (!session)
         return -ESTALE;
     uint32_t names = 0;
-    /* From the newest to the oldest: removing a directory also removes the names in it, which are
-     * newer. */
+    /* Go from the newest to the oldest. Removing a directory also removes the names in it, but
+     * these are newer, so `older` stays valid. */
     for (uint32_t slot = table->lockfiles.tail, older; slot && names < lock_table_batch(table);
          slot = older) {
         older = dentry_at(table, slot)->in_lockfiles.prev;
@@ -179,8 +187,8 @@ int lock_table__expire_lockfiles(struct applying *applying)
     return 0;
 }
 
-/* A machine that has been removed from the cluster may still run. One that has rebooted does not.
- */
+/* Whether a lockfile has a fenced holder that may still be running. That is possible on a machine
+ * that was removed from the cluster, but not on one that has rebooted. */
 static bool has_job_to_stop(const struct lock_table *table, uint32_t slot)
 {
     const uint32_t holder = dentry_at(table, slot)->holder;
@@ -200,7 +208,7 @@ static bool has_living_holder(const struct lock_table *table, uint32_t slot)
     return name->lockfile.session && holder_at(table, name->holder)->state == HOLDER_LIVES;
 }
 
-/* Whether a lockfile is a directory with a name that passes the test. */
+/* Whether the lockfile is a directory that contains a dentry for which `test` is true. */
 static bool contains(const struct lock_table *table, uint32_t slot,
                      bool (*test)(const struct lock_table *, uint32_t))
 {
@@ -211,7 +219,8 @@ static bool contains(const struct lock_table *table, uint32_t slot,
     return in;
 }
 
-/* The lockfiles in a revoked directory go with it, so their jobs must end too. */
+/* The lockfiles inside a revoked directory will be removed with it, so revoke them too, to have
+ * their holders killed. */
 static void revoke_contents(struct lock_table *table, uint32_t slot)
 {
     const uint32_t breaker = holder_at(table, dentry_at(table, slot)->holder)->fence.breaker;
@@ -229,7 +238,8 @@ bool lock_table_is_end_early(const struct lock_table *table, const struct holder
     if (!is_lockfile(table, name))
         return false;
     const bool is_locked = is_in_use(table, inode_of_dentry(table, name));
-    /* The first report of a kill ends the protection, even if the name must stay. */
+    /* The first report of a kill is accepted even if the name must stay because it is locked. It
+     * ends the lockfile's protection from other nodes. */
     if (end->how == ENDING_KILLED)
         return (is_locked && is_lost_lockfile(table, name)) ||
                contains(table, name, has_living_holder);
@@ -262,7 +272,7 @@ void lock_table__holder_ended(struct applying *applying)
         return;
     if (is_revoked_lockfile(table, name)) {
         end_lockfile(applying, name, CAUSE_FORCED);
-    } else if (how == ENDING_STOPPED) { /* the file has become ordinary meanwhile */
+    } else if (how == ENDING_STOPPED) { /* the revoked file is no longer a lockfile */
         lock_table__set_revoked(table, slot, false, 0);
     } else if (how == ENDING_KILLED && is_lockfile(table, name)) {
         end_after_kill(applying, name);

@@ -1,5 +1,7 @@
-/* The lock table: the records of the processes that hold lockfiles, or have lost them.
- * lockfile_holders.h has the rules. */
+/*
+ * Maintains the records of the processes that hold lockfiles. A record stays after its lockfile was
+ * lost, so that the former holder can be killed, or kept from changing the next holder's file.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -33,7 +35,8 @@ static bool has_lockfile(const struct lock_table *table, const struct holder *ho
     return dentry_at(table, holder->dentry)->lockfile.session;
 }
 
-/* A loss is found by the path, since programs remove directories and make them again. */
+/* Returns a hash of a lockfile's path. Lost lockfiles are looked up by path rather than by id,
+ * because programs remove directories and create them again. */
 static uint64_t path_of(const struct lock_table *table, uint32_t dentry)
 {
     char buffer[LIMIT_PATH_BYTES];
@@ -99,7 +102,8 @@ void lock_table__drop_holder(struct lock_table *table, uint32_t slot)
     slab_give(&table->holders, slot);
 }
 
-/* The new id makes the node watch the holder anew, and voids a report that is under way. */
+/* Replaces a record by `changed`, under a new id. The node then starts watching the holder afresh,
+ * and a report in flight for the old id is ignored. */
 static void replace(struct lock_table *table, uint32_t slot, struct holder *changed)
 {
     changed->id = table->next_id++;
@@ -120,8 +124,10 @@ static int check_room(struct applying *applying)
     return lock_table__admit(applying, POOL_HOLDERS, 1) ? 0 : -EDQUOT;
 }
 
-/* Only its record tells a node that it must kill a paused lost holder. A machine that has been
- * removed may join again, so its records go only where that helps. */
+/* Whether a record may be evicted to make room for a new one. A node learns only from the record
+ * that it must kill a paused holder that has lost its lockfile, so such a record stays while the
+ * node is a member. A removed machine may join again, so even then the record is evicted only if
+ * that helps the sender. */
 static bool gives_way(const struct lock_table *table, const struct holder *holder, uint64_t sender,
                       int error)
 {
@@ -151,7 +157,8 @@ int lock_table__make_room_for_holder(struct applying *applying)
     return error;
 }
 
-/* A process that holds a name again knows that it had lost it. */
+/* Deletes the records of this process's earlier losses of the same path. A process that has taken a
+ * lockfile again knows that it had lost it. */
 static void forget_losses(struct lock_table *table, const struct holder *holder)
 {
     const struct process_id *process = &holder->processes[0];
@@ -244,7 +251,8 @@ static bool view_holder(const struct lock_table *table, uint32_t slot, struct ho
 {
     const struct holder *holder = holder_at(table, slot);
     const struct lockfile *lockfile = &dentry_at(table, holder->dentry)->lockfile;
-    /* PID 1 stands for the daemon's own namespace, whose end it cannot observe. */
+    /* After a holder has exited, only its container is left to watch. PID 1 stands for the daemon's
+     * own namespace, whose end the daemon cannot observe. */
     if (!slot || (holder->state == HOLDER_ENDED &&
                   (lockfile->pid_namespace.pid <= 1 || !lockfile->daemon_namespace)))
         return false;
@@ -299,10 +307,10 @@ uint64_t lock_table_next_holder(const struct lock_table *table, uint64_t after)
     return next->id;
 }
 
-/* The successors of lost lockfiles */
+/* Protecting the next holder's file from a holder that has lost the lockfile */
 
-/* The node on which the holder of a name may still run; 0: none. A name without such a holder is
- * stale, so even a lost holder may remove it. */
+/* Returns the node on which the holder of a name may still be running, or 0. A name without such a
+ * holder is stale, so even a process that has lost it earlier may remove it. */
 static uint64_t node_at_work(const struct lock_table *table, const struct dentry *dentry)
 {
     const struct holder *holder = holder_at(table, dentry->holder);
@@ -357,8 +365,8 @@ unsigned lock_table_find_loss(const struct lock_table *table, const struct file_
 {
     const uint32_t subject = table->losers_by_path.count ? lock_table__inode(table, inode) : 0;
     const uint32_t named = subject && name.len ? lock_table__dentry(table, subject, name) : 0;
-    /* The lost holders of a directory may be many, so they are not visited again for each name in
-     * it. */
+    /* A directory may have many former holders, so remember which directories were checked instead
+     * of checking them again for each hard link. */
     uint32_t visited[LIMIT_LINKS];
     size_t count = 0;
     unsigned losses = LOSS_NONE;

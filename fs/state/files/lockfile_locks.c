@@ -1,18 +1,19 @@
 /*
- * The lock table: flock and fcntl on lockfiles (rule C21).
+ * What happens when a lockfile is also locked with flock or fcntl (rule C21).
  *
- * A lock of another process changes nothing, except that the name is not removed while it is
- * locked. The holder's own lock may be incidental, as in .NET, which locks every file that it
- * opens. It may also be the real lock, as in a daemon whose standby waits for it and then writes
- * its own PID. So if the holder loses that lock, or passes it to a waiter, the next locker may
- * write to the file.
+ * A lock taken by another process changes nothing, except that the name is not removed while it is
+ * locked. The holder's own lock may be incidental: .NET, for example, locks every file that it
+ * opens. But it may also be the real lock, as in a daemon whose standby waits for it and then
+ * writes its own PID. So if the holder loses that lock, or releases it while somebody is waiting,
+ * the next process to lock the file may write to it.
  *
- * The name stays protected even then. A holder may have unlocked the file while its node was cut
- * off, and is then not paused until shortly before the lockfile expires.
+ * Even then, other nodes cannot remove the name. The holder may have unlocked the file while its
+ * node was cut off, and in that case it keeps running until shortly before the lockfile expires.
  */
 #include "fs/state/lock_table_internal.h"
 
-/* If the holder is unknown, it may be any process of its node. */
+/* Whether the process that has locked or opened the file is the lockfile's holder. If the holder is
+ * unknown, any process on its node counts. */
 static bool is_holder(const struct lock_table *table, uint32_t slot, uint64_t node,
                       struct process locker, struct process opener)
 {
@@ -23,8 +24,9 @@ static bool is_holder(const struct lock_table *table, uint32_t slot, uint64_t no
             process_is_among(&opener, holders));
 }
 
-/* A daemon may lock its PID file and then fork, so the lock under which the PID was written counts
- * as the holder's, too, unless it belongs to another user. */
+/* Whether a claim on a lockfile belongs to the lockfile's holder. A daemon may lock its PID file
+ * and then fork, so a claim that was already held when the PID was written counts too, unless it
+ * belongs to another user. */
 static bool is_holders_claim(const struct lock_table *table, uint32_t slot,
                              const struct claim *claim)
 {
@@ -40,7 +42,8 @@ static bool is_holders_claim(const struct lock_table *table, uint32_t slot,
                                  claim->payer.account));
 }
 
-/* The holder's claim is among the oldest ones, however many readers share the lock. */
+/* Only the oldest claims are examined. The holder's claim is among them, however many readers have
+ * joined since. */
 bool lock_table__is_locked_by_holder(const struct lock_table *table, uint32_t slot,
                                      const struct inode *inode)
 {
@@ -86,8 +89,9 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
     return false;
 }
 
-/* Programs such as Lucene create a file by O_EXCL only in order to lock it. Without a PID, nothing
- * shows that the file itself is a lock. */
+/* If a holder locks its own lockfile, and that has no PID, treat it as an ordinary file until a PID
+ * is written. Programs such as Lucene create a file with O_EXCL only in order to lock it, and its
+ * existence means nothing. */
 static void review_request(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -128,7 +132,8 @@ static void review_end(struct lock_table *table, uint32_t slot, const struct cla
     } else if (cause == CAUSE_RELEASED || cause == CAUSE_CONVERTED || cause == CAUSE_CANCELLED) {
         lockfile->state = is_awaited ? LOCKFILE_OFFERED : LOCKFILE_HELD;
     } else if (cause == CAUSE_FORCED && !lock_table__is_fenced(table, slot)) {
-        /* After a break, the kill of the holder removes the lockfile. This one is not killed. */
+        /* After a break, a lockfile is normally removed when its holder has been killed. This
+         * holder is not fenced and will not be killed, so take the lockfile from it now. */
         lock_table__note_lost_lockfile(table, slot);
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
     } else {

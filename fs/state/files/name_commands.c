@@ -1,12 +1,16 @@
-/* The lock table: commands that create, link, rename and unlink ordinary files. inodes.h has the
- * rules. */
+/*
+ * Applies the commands that create, link, rename and unlink ordinary files.
+ *
+ * A file that is unlinked from the root remembers its former name, and a file that is recreated
+ * under that name shares its lock. The newest inode with that lock is the *current* one.
+ */
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"
 
 static const size_t in_inode = offsetof(struct dentry, in_inode);
 
-/* The levels of directories that an inode is and contains. */
+/* Returns the number of directory levels in the tree that starts at `inode`; 0 for a file. */
 static uint32_t height_of(const struct lock_table *table, const struct inode *inode)
 {
     uint32_t height = 0;
@@ -15,7 +19,7 @@ static uint32_t height_of(const struct lock_table *table, const struct inode *in
     for (uint32_t slot = inode->subdirectories ? inode->dentries.head : 0; slot;
          slot = dentry_at(table, slot)->siblings.next) {
         const uint32_t below =
-            height_of(table, inode_of_dentry(table, slot)); /* LIMIT_DEPTH deep */
+            height_of(table, inode_of_dentry(table, slot)); /* at most LIMIT_DEPTH deep */
         height = below > height ? below : height;
     }
     return height + 1;
@@ -76,9 +80,9 @@ static bool is_for_manual_claim(const struct inode *inode)
            !inode->content_len;
 }
 
-/* Whether a claim through the predecessor `opened` may become a manual claim on the bearer. That
- * would keep the holder of a lockfile from removing it, and no path leads to the lock of a symlink.
- */
+/* Whether a claim taken through the unlinked inode `opened` may become a manual claim on the
+ * current inode. Not if that is a lockfile, whose holder could then not remove it, and not if it is
+ * a symlink, whose lock no path can reach. */
 static bool may_keep_bearer(const struct applying *applying, uint32_t opened,
                             const struct inode *bearer)
 {
@@ -98,7 +102,7 @@ bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t 
     if (!inode->former_name)
         return inode->links && (opened == slot || may_keep_bearer(applying, opened, inode));
     chunks_read(&table->chunks, former->name, 0, buffer, name.len);
-    /* Data that somebody has removed do not come back. */
+    /* Only an empty file gets its name back. Data that somebody has removed must not reappear. */
     if (!opened || !lock_table__keeps_former_name(inode) || inode_at(table, opened)->content_len)
         return false;
     const struct dentry dentry = {
@@ -125,7 +129,7 @@ void lock_table__unlink_if_sticky(struct applying *applying, uint32_t slot)
 
 void lock_table__renumber_inode(struct lock_table *table, uint32_t inode)
 {
-    /* Locks refer to the id, so a locked inode keeps it. */
+    /* Claims refer to the inode by its id, so a locked inode keeps the id. */
     if (lock_table__locks_of(table, inode_at(table, inode)))
         return;
     lock_table__report_name(table, NAME_REMOVED, inode_at(table, inode)->id);
@@ -149,9 +153,9 @@ void lock_table__withdraw_name(struct applying *applying, uint32_t slot)
     lock_table__renumber_inode(table, inode);
 }
 
-/* Commands. The kernel has checked the caller's rights, but against the inodes that it looked up
- * earlier. Another node may have put other inodes under these names since, so the rights are
- * checked again here. */
+/* The commands. The kernel has checked the caller's permissions, but against the inodes that it
+ * looked up earlier. Another node may since have put different inodes under these names, so the
+ * permissions are checked again here. */
 
 static int find_directory(const struct applying *applying, uint64_t id, uint32_t *ret_slot)
 {
@@ -164,7 +168,8 @@ static int find_directory(const struct applying *applying, uint64_t id, uint32_t
     return directory->links ? 0 : -ENOENT;
 }
 
-/* The caller's supplementary groups are not known here. */
+/* Whether the caller may open the file whatever its supplementary groups are, since those are not
+ * known here. */
 static bool may_surely_open(const struct inode *inode, const struct command *command)
 {
     const uint32_t wanted = command->file.writes ? 6 : 4;
@@ -249,7 +254,7 @@ static int create(struct applying *applying, uint32_t directory, uint32_t *ret_i
     add_name(applying, directory, *ret_inode);
     struct inode *made = inode_at(table, *ret_inode);
     if (command->file.unnamed && made->role == ROLE_FLOCK_FILE) {
-        /* The file exists only to be locked, and so does its heir. */
+        /* The file exists only to be locked, and so does any file that inherits its lock. */
         made->was_locked = true;
         remove_name(applying, made->names.head, true);
     }
@@ -272,7 +277,8 @@ static int link_name(struct applying *applying, uint32_t directory, uint32_t *re
     const uint32_t account = applying->command->account;
     if (account && account != inode->payer.account && inode->links >= LIMIT_LINKS_BY_OTHERS)
         return -EDQUOT;
-    /* A restore has no session, and a backup of release 0.9.0 may have more names. */
+    /* Skip the limit while restoring a backup, which has no session. A backup from release 0.9.0
+     * may have more links. */
     if (applying->session && inode->links + 1 > LIMIT_LINKS)
         return -EMLINK;
     int error = lock_table__admit_growth(applying, inode_at(table, slot), 1, 0);
@@ -287,7 +293,8 @@ static int link_name(struct applying *applying, uint32_t directory, uint32_t *re
     return 0;
 }
 
-/* The rule of the sticky bit. */
+/* In a directory with the sticky bit, only root and the owners of the file and the directory may
+ * remove a name. */
 static bool may_remove(const struct applying *applying, uint32_t slot)
 {
     const struct lock_table *table = applying->table;
@@ -299,7 +306,8 @@ static bool may_remove(const struct applying *applying, uint32_t slot)
            lock_table__is_owner(inode->uid, inode->payer.account, uid, applying->command->account);
 }
 
-/* Whether a name is another node's lockfile (rule C21), or leads to a manual claim (C27). */
+/* Whether a name may not be removed or moved, because it is somebody else's protected lockfile
+ * (rule C21) or its file has a manual claim (rule C27). */
 static bool must_stay(const struct applying *applying, uint32_t slot)
 {
     return lock_table__is_name_protected(applying, slot) ||
@@ -318,7 +326,8 @@ static int check_removal(const struct applying *applying, uint32_t slot, bool as
     return inode->dentries.head ? -ENOTEMPTY : 0;
 }
 
-/* Whether a name is no longer the lockfile that its node has removed, maybe long ago (rule C21). */
+/* A node may remove its lockfile locally long before the command is applied. Returns whether the
+ * name is no longer that same lockfile (rule C21). */
 static bool has_changed(const struct applying *applying, uint32_t slot)
 {
     const struct lock_table *table = applying->table;
@@ -355,7 +364,8 @@ static int unlink_name(struct applying *applying, uint32_t directory)
     return 0;
 }
 
-/* Whether the name `source` can move to a directory, where it replaces `target` (0: nothing). */
+/* Checks that the dentry `source` can move into `directory`, where it replaces `target` unless that
+ * is 0. */
 static int check_move(const struct applying *applying, uint32_t source, uint32_t directory,
                       uint32_t target)
 {
@@ -378,7 +388,8 @@ static int check_move(const struct applying *applying, uint32_t source, uint32_t
     return error;
 }
 
-/* The name keeps its place in the directory, so that a listing under way does not miss it. */
+/* Points the existing dentry `target` at `inode`. The name keeps its place in the directory, so
+ * that a listing in progress does not miss it. */
 static void replace(struct applying *applying, uint32_t target, uint32_t inode)
 {
     struct lock_table *table = applying->table;
@@ -388,8 +399,8 @@ static void replace(struct applying *applying, uint32_t target, uint32_t inode)
     lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
     list_remove(&table->dentries, in_inode, &inode_at(table, replaced)->names, target);
     dentry->inode = inode;
-    /* An inode's names stay in the order of their ids, in which a snapshot restores them. The
-     * history stores the first one, so it must be the same on every member. */
+    /* Keep the inode's names sorted by id, which is the order in which a snapshot restores them.
+     * The history records the first name, so that must be the same on every member. */
     uint32_t before = inode_at(table, inode)->names.tail;
     while (before && dentry_at(table, before)->id > dentry->id)
         before = dentry_at(table, before)->in_inode.prev;
@@ -436,7 +447,8 @@ static int rename_name(struct applying *applying, uint32_t directory)
     return 0;
 }
 
-/* Whether the command removes or moves a name under a lock that has ended since (rule C20). */
+/* Whether the command is an unlink or rename that was sent under a claim which has since ended. It
+ * must then not be applied (rule C20). */
 static bool is_fenced(const struct applying *applying)
 {
     const struct command *command = applying->command;
@@ -451,7 +463,8 @@ static int change_name(struct applying *applying, uint32_t *ret_inode)
     const int error = find_directory(applying, applying->command->inode, &directory);
     if (error)
         return error;
-    /* Programs lock by these names, and a holder in the old cluster may still run (rule C14). */
+    /* During the quarantine after a restore, refuse the operations that programs use for locking,
+     * because a holder in the old cluster may still be running (rule C14). */
     if (applying->session && applying->table->quarantine_ms &&
         (command_can_be_undone(applying->command) ||
          applying->command->type == COMMAND_FILE_RENAME))
@@ -459,8 +472,8 @@ static int change_name(struct applying *applying, uint32_t *ret_inode)
     if (is_fenced(applying))
         return -EAGAIN;
     if (lock_table_find(applying->table, applying->command->inode, applying->command->name))
-        return command_can_be_undone(applying->command) ? -EEXIST
-                                                        : -EISDIR; /* a lock in the root */
+        /* The name belongs to a lock directory. */
+        return command_can_be_undone(applying->command) ? -EEXIST : -EISDIR;
     switch (applying->command->type) {
     case COMMAND_FILE_CREATE:
         return create(applying, directory, ret_inode);
@@ -490,7 +503,8 @@ int lock_table__change_file(struct applying *applying)
 /* Whether somebody else has begun to use a file whose creation is being undone. */
 static bool is_adopted(const struct lock_table *table, const struct inode *inode)
 {
-    /* The lock of a predecessor stays with the name, unless the file has another name. */
+    /* An inherited lock stays with the name after the removal, so only claims through this inode
+     * count. That is not so if the file has a second name. */
     const bool is_locked = inode->inherited_lock && inode->links == 1
                                ? inode->claims_count
                                : lock_table__locks_of(table, inode);

@@ -1,5 +1,8 @@
-/* The lock table: the room that ordinary files take, and the orphans that end when room is needed.
- * inodes.h has the rules. */
+/*
+ * Accounts for the space that ordinary files take, and deletes orphans when space is needed. An
+ * orphan is an inode that has no name and is not locked. It is kept for a while because a process
+ * may still have it open.
+ */
 #include <assert.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -80,7 +83,9 @@ void lock_table__end_change(struct lock_table *table, uint32_t slot)
         lock_table__end_inode(table, oldest_orphan(table));
 }
 
-/* Otherwise one file that grows would end a tiny orphan for each of its bytes (rule C28). */
+/* Beyond LIMIT_BATCH orphans, each one counts as larger than it is. Otherwise a single growing file
+ * could have to delete one tiny orphan for each of its bytes, which is too much work for one
+ * command (rule C28). */
 void lock_table__thin_orphans(struct lock_table *table)
 {
     const struct inode_list *orphans = &table->inode_lists[INODES_ORPHANED];
@@ -111,7 +116,7 @@ void lock_table__relist(struct lock_table *table, uint32_t slot)
     lock_table__end_change(table, slot);
 }
 
-/* Call this after a struct file with this name was made or deleted. The inode that it locks may
+/* Call this after a struct file with this name was created or deleted. The inode that it locks may
  * have become an orphan, or may no longer be one. */
 static void locks_changed(struct lock_table *table, struct span name)
 {

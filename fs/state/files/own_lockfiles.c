@@ -1,12 +1,15 @@
-/* The lock table: questions of a node about its own lockfiles. See own_lockfiles.h. */
+/*
+ * Answers a node's questions about its own lockfiles from its local lock table, so that programs
+ * can remove them even without a quorum.
+ */
 #include "own_lockfiles.h"
 
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"
 
-/* Prepares the checks of a command that is not applied. They must not use what the checks of
- * another command have cached. */
+/* Returns a context for checking a command without applying it. Incrementing `commands` invalidates
+ * what the checks of earlier commands have cached in the inodes. */
 static struct applying dry_run(struct lock_table *table, const struct command *command)
 {
     table->commands++;
@@ -44,7 +47,9 @@ static bool is_at_or_below(const struct lock_table *table, uint32_t directory, u
     return directory || lock;
 }
 
-/* Neighbours in a list are often in one directory, which is not `examined` again. */
+/* Whether the dentry `slot` is a lockfile of `session` below the directory `id`. Consecutive
+ * lockfiles are often in the same directory, so `examined` remembers the last one, which is
+ * skipped. */
 static bool is_held_below(const struct lock_table *table, uint32_t slot, uint32_t session,
                           uint64_t id, uint32_t *examined)
 {

@@ -1,4 +1,7 @@
-/* The lock table: looks up the names of ordinary files, and writes paths. */
+/*
+ * Looks up the names of ordinary files and builds their paths. A *former name* is a dentry that an
+ * unlinked file in the root keeps, so that the next file of that name can inherit its lock.
+ */
 #include <string.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -9,7 +12,8 @@ uint64_t lock_table__dentry_hash(const struct lock_table *table, uint32_t direct
     return hash_keyed(table->limits.secret, directory, name.data, name.len);
 }
 
-/* A name is either in use or a former name, never both. */
+/* Finds either an existing name or a former name. A name is never both, so the first match
+ * decides. */
 static uint32_t find(const struct lock_table *table, uint32_t directory, struct span name,
                      bool is_former)
 {
@@ -87,7 +91,7 @@ bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, 
 {
     const uint32_t in = lock_table__inode(table, directory);
     uint32_t slot = lock_table__dentry_by_id(table, after);
-    /* A former name keeps its id, but has left the list of its directory. */
+    /* A former name can still be found by its id, but is no longer in its directory's list. */
     if (!slot || dentry_at(table, slot)->directory != in || dentry_at(table, slot)->is_former)
         slot = in ? inode_at(table, in)->dentries.head : 0;
     while (slot && dentry_at(table, slot)->id <= after)
@@ -101,7 +105,7 @@ void lock_table__add_path(const struct lock_table *table, uint32_t slot, struct 
     const struct inode *directory = inode_at(table, dentry->directory);
     char name[LIMIT_NAME_BYTES];
     if (directory->names.head) {
-        lock_table__add_path(table, directory->names.head, path); /* LIMIT_DEPTH deep at most */
+        lock_table__add_path(table, directory->names.head, path); /* at most LIMIT_DEPTH deep */
         text_string(path, "/");
     }
     chunks_read(&table->chunks, dentry->name, 0, name, dentry->name_len);
@@ -114,7 +118,7 @@ static void add_lock_path(const struct lock_table *table, uint32_t slot, struct 
     char name[LIMIT_NAME_BYTES];
     if (!lock->parent)
         return;
-    add_lock_path(table, lock->parent, path); /* LIMIT_DEPTH deep at most */
+    add_lock_path(table, lock->parent, path); /* the recursion is at most LIMIT_DEPTH deep */
     chunks_read(&table->chunks, lock->name, 0, name, lock->name_len);
     text_string(path, "/");
     text_add(path, (struct span){name, lock->name_len});

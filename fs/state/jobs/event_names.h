@@ -1,4 +1,7 @@
-/* The names of the events of locks, which `.lockfs/events` and the history share. */
+/*
+ * The names of events, of their causes and of settings. The control file `.lockfs/events` and the
+ * history both use them.
+ */
 #ifndef FS_STATE_JOBS_EVENT_NAMES_H
 #define FS_STATE_JOBS_EVENT_NAMES_H
 
@@ -29,7 +32,7 @@ enum event_type {
 };
 
 const char *event_name(enum event_type type);
-/* NULL for CAUSE_NONE, and for a number that is no cause. */
+/* Returns the name of a cause, or NULL for CAUSE_NONE and for an invalid value. */
 const char *event_cause_name(enum effect_cause cause);
 
 const char *fence_mode_name(enum fence_mode mode);
@@ -41,15 +44,16 @@ bool event_is_loss(const struct command *command, const struct effect *ended);
 
 /* A setting that a command changes, with its value in the form that its control file takes. */
 struct event_setting {
-    uint32_t place; /* 0 at first */
+    uint32_t place; /* iteration state of event_next_setting(); start with 0 */
     const char *name;
     struct span value;
     char buffer[TEXT_NUMBER_BYTES + 4];
 };
 
-/* Whether the settings are those of the command's lock, and not of the cluster. */
+/* Whether the command changes the settings of a lock, as opposed to those of the cluster. */
 bool event_sets_lock(const struct command *command);
-/* Advances to the next such setting. Returns false if there is none. */
+/* Fills `setting` with the next setting that the command changes. Returns false after the last
+ * one. */
 bool event_next_setting(const struct command *command, struct event_setting *setting);
 
 #endif

@@ -1,17 +1,18 @@
 /*
- * The history: what has happened to locks, members and settings (rule C26). It is a part of the
- * lock table, but no command depends on it. history.c decides what is recorded, and history_pages.c
- * for how long.
+ * The history: a record of past events on locks, members and settings, stored in a limited number
+ * of pages (rule C26). It is part of the replicated lock table, but no command depends on it.
+ * history.c decides what is recorded, and history_pages.c how long it is kept.
  */
 #ifndef FS_STATE_JOBS_HISTORY_H
 #define FS_STATE_JOBS_HISTORY_H
 
 #include "event_names.h"
 
-/* Each class has pages of its own, so grants, however many, never displace a loss. */
+/* Each class of events has its own pages, so that no number of routine grants can displace the
+ * record of a loss. */
 enum history_class {
     HISTORY_PLAIN,
-    HISTORY_NOTABLE, /* losses, breaks and changes */
+    HISTORY_NOTABLE, /* lost and broken locks, and changes to settings or members */
     HISTORY_CLASSES,
 };
 
@@ -46,21 +47,21 @@ enum history_mode {
     HISTORY_MODES,
 };
 
-/* The beginning of an event, as pages and snapshots have it. Each text follows as one byte for its
- * key, two for its length, and its bytes. Members that do not apply are 0. */
+/* The header of an event, as stored in pages and snapshots. Members that do not apply are 0. The
+ * event's texts follow the header, each as a one-byte key, a two-byte length, and the bytes. */
 struct history_head {
     uint64_t seq;
     int64_t time_ms;
     int64_t since_ms;
     uint64_t token;
     uint64_t lock; /* the id of the lock whose permissions decide who may see the event */
-    uint32_t uid;  /* of the holder, or else of the user who caused the event */
+    uint32_t uid;  /* the holder's UID, or else that of the user who caused the event */
     uint32_t pid;
-    uint32_t bytes;  /* of the whole event */
+    uint32_t bytes;  /* size of the whole event, including its texts */
     uint8_t type;    /* enum event_type */
-    uint8_t cause;   /* enum effect_cause; of a kill enum fence_cause or enum fence_spared */
+    uint8_t cause;   /* enum effect_cause; for a kill, enum fence_cause or fence_spared */
     uint8_t mode;    /* enum history_mode */
-    uint8_t has_uid; /* `uid` is that of a holder */
+    uint8_t has_uid; /* set if `uid` is the holder's */
 };
 
 struct history_event {
@@ -68,14 +69,16 @@ struct history_event {
     struct span texts[HISTORY_KEYS];
 };
 
-/* Returns whether the walk continues. `event` is valid during the call. */
+/* The callback of history_walk(). Returns false to stop the walk. `event` is valid only during the
+ * call. */
 typedef bool history_visitor(void *context, const struct history_event *event);
 
 /* Visits the events after `after_seq` in order. Each call costs at least one step for each page. */
 void history_walk(const struct lock_table *table, uint64_t after_seq, history_visitor *visit,
                   void *context);
 
-/* The time of the latest event of a class that was dropped; 0: none was. */
+/* Returns the time of the newest event of this class that has been dropped, or 0. The history is
+ * complete after that time. */
 int64_t history_complete_after_ms(const struct lock_table *table, enum history_class kind);
 
 /* The size of the pages that are in use. */

@@ -1,4 +1,11 @@
-/* What the files of the history share, and what the rest of the lock table calls there. */
+/*
+ * The records of the event history, and the functions by which the rest of the lock table adds to
+ * it.
+ *
+ * Events are stored in pages. Each event is charged to a *source*, which is a user or a group of
+ * learners, and goes into one of that source's *lanes*. A lane is a list of pages with similar
+ * events.
+ */
 #ifndef FS_STATE_JOBS_HISTORY_INTERNAL_H
 #define FS_STATE_JOBS_HISTORY_INTERNAL_H
 
@@ -8,7 +15,7 @@
 
 enum { HISTORY_LANES = 16, HISTORY_TEXT_HEAD_BYTES = 3 };
 
-/* Where an event is kept. */
+/* The class, source and lane in which an event is stored. */
 struct history_place {
     enum history_class kind;
     bool is_learner;
@@ -16,11 +23,11 @@ struct history_place {
     uint32_t lane;
 };
 
-/* Events of one lane, in their order. The bytes are in `bytes` of struct history. */
+/* A page with events of one lane, oldest first. Its data is in `bytes` of struct history. */
 struct history_page {
-    uint64_t last_seq; /* of its last event, as is the time */
+    uint64_t last_seq; /* `last_seq` and `last_ms` are the number and time of its last event */
     int64_t last_ms;
-    uint64_t day; /* `days` of struct history at its first event */
+    uint64_t day; /* the value of `days` in struct history when the page was started */
     struct history_place place;
     uint32_t source;
     uint32_t used;
@@ -28,7 +35,7 @@ struct history_page {
     struct link in_order;
 };
 
-/* The pages of one class that a user, or a group of learners, has caused. */
+/* The pages of one class that are charged to one user or group of learners. */
 struct history_source {
     uint64_t key;
     struct chain by_key;
@@ -41,22 +48,22 @@ struct history_source {
 };
 
 struct history {
-    uint64_t seq;   /* of the last event */
+    uint64_t seq;   /* sequence number of the last event */
     uint64_t today; /* the date of a recent event, in days since 1970 */
-    uint64_t days;  /* the days that have passed, see count_days() */
+    uint64_t days;  /* days elapsed, not counting large jumps of the clock */
     struct {
         struct list sources;
         uint32_t pages_count;
         uint32_t pages_max;
-        uint64_t dropped_seq; /* of the latest dropped event, as is the time */
+        uint64_t dropped_seq; /* with `dropped_ms`: the newest event that was dropped */
         int64_t dropped_ms;
     } classes[HISTORY_CLASSES];
     struct slab pages;
-    struct list pages_in_order; /* in the order in which they were begun */
+    struct list pages_in_order; /* oldest page first */
     char *bytes;                /* LIMIT_HISTORY_PAGE_BYTES for each slot of `pages` */
     struct slab sources;
     struct index sources_by_key;
-    const struct command *command; /* the one that is being applied, else NULL */
+    const struct command *command; /* the command being applied, or NULL */
 };
 
 static inline struct history_page *history_page_at(const struct history *history, uint32_t slot)
@@ -71,7 +78,8 @@ static inline char *history_bytes_at(const struct history *history, uint32_t slo
 
 /* history_pages.c */
 void history__lay_out(struct history *history, struct arena *arena, uint32_t pages);
-/* Adds an event, whose head is not among its `texts`, and gives it the next number. */
+/* Appends an event that consists of the header `head` and the encoded `texts`, and assigns it the
+ * next sequence number. */
 void history__append(struct history *history, const struct history_place *place,
                      struct history_head *head, struct span texts);
 /* Adds a page of a snapshot. Returns false if it is not valid, or if there is no room for it. */
@@ -79,14 +87,15 @@ bool history__restore_page(struct history *history, const struct history_place *
                            struct span bytes);
 
 /* history.c */
-/* The lock table calls these before a command, at each effect, and when the command has succeeded.
- * `ret_member` and `member` are the record of the member that the command may change. */
+/* The lock table calls these three before a command, for each effect, and after the command has
+ * succeeded. The first saves the record of the member that the command may change in `ret_member`,
+ * and the last takes that copy as `member`. */
 void history__begin_command(struct lock_table *table, const struct command *command,
                             struct member_view *ret_member);
 void history__record_effect(struct lock_table *table, const struct effect *effect);
 void history__record_result(struct lock_table *table, const struct command_result *result,
                             const struct member_view *member);
-/* A dentry has become a lockfile (CAUSE_NONE), or is about to cease to be one. */
+/* Records that a dentry has become a lockfile (with CAUSE_NONE), or is about to stop being one. */
 void history__record_lockfile(struct lock_table *table, uint32_t slot, enum effect_cause cause);
 void history__record_restore(struct lock_table *table, int64_t backup_ms, int64_t wall_ms);
 

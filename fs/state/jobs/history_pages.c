@@ -1,10 +1,11 @@
 /*
- * Where the events of the history are kept, and which ones are dropped (rule C26).
+ * Stores the events of the history in pages, and decides which ones to drop (rule C26).
  *
- * Each event counts for a *source*, the user or the learners who caused it, and goes into one of
- * the *lanes* of that source. A lane is a list of pages. If a class has no free page, the source
- * with the most pages gives up the oldest one of its longest lane. So a source that causes many
- * events displaces only its own, and only those of the same lane.
+ * There are two *classes* of events, each with its own pages: plain ones such as grants, and
+ * notable ones such as losses. Each event is charged to a *source*, the user or group of learners
+ * that caused it, and goes into one of that source's *lanes*. A lane is a list of pages. If a class
+ * has no free page, the source with the most pages loses the oldest page of its longest lane. So a
+ * source that causes many events displaces only its own, and only those in the same lane.
  */
 #include <assert.h>
 #include <endian.h>
@@ -95,10 +96,11 @@ static void drop_page(struct history *history, uint32_t slot)
     slab_give(&history->pages, slot);
 }
 
-/* The bound by size */
+/* Dropping pages when the history is full */
 
-/* Root on voters and spares keeps half of the pages, however many other sources there are. No two
- * sources weigh the same, because their order in the list is not in a snapshot. */
+/* The source with the highest weight loses a page. Root on trusted nodes is exempt up to half of
+ * the pages, however many other sources there are. The key breaks ties, because snapshots do not
+ * preserve the order of the list and all nodes must choose alike. */
 static uint64_t weight_of(const struct history_source *source, uint32_t pages_max)
 {
     const bool is_spared = source->key < HISTORY_CLASSES && source->pages_count <= pages_max / 2;
@@ -120,8 +122,8 @@ static uint32_t page_to_drop(const struct history *history, enum history_class k
     return largest->lanes[longest].pages.head;
 }
 
-/* A lane of plain events has at most a quarter of their pages. So one busy lock does not make each
- * snapshot as large as the history can be. */
+/* Drops a page if necessary. A lane of plain events may use at most a quarter of that class's
+ * pages, so that one busy lock does not fill the history and inflate every snapshot. */
 static void make_room(struct history *history, const struct history_place *place)
 {
     const struct history_source *source = source_at(history, find_source(history, place));
@@ -132,9 +134,10 @@ static void make_room(struct history *history, const struct history_place *place
         drop_page(history, page_to_drop(history, place->kind));
 }
 
-/* The bound by age */
+/* Dropping pages by age */
 
-/* A page takes events for so many days, and is kept that much longer. */
+/* Returns for how many days a page accepts new events. The page is kept that much longer than the
+ * retention time. */
 static uint64_t open_days(enum history_class kind)
 {
     return kept_days[kind] / 4;
@@ -152,9 +155,10 @@ static void drop_old_pages(struct history *history, int64_t now_ms)
     }
 }
 
-/* The dates of events come from the clocks of all nodes, of which any may be wrong. A small step
- * forward counts as days that have passed, and a small step back is ignored. A leap in either
- * direction counts as nothing. So a wrong clock adds at most one small step. */
+/* Advances the day count by which pages age. Event times come from the clocks of all nodes, and any
+ * of them may be wrong. So a small step forward counts as elapsed days, a small step back is
+ * ignored, and a large jump in either direction counts as no time. A wrong clock thus adds at most
+ * one small step. */
 static void count_days(struct history *history, int64_t now_ms)
 {
     const uint64_t date = (uint64_t)now_ms / DAY_MS;
@@ -220,7 +224,7 @@ void history__append(struct history *history, const struct history_place *place,
 
 /* Reading */
 
-/* Reads the event with which `bytes` begin. Returns false if it is not valid. */
+/* Decodes the event at the start of `bytes`. Returns false if it is invalid. */
 static bool decode(struct span bytes, struct history_event *ret_event)
 {
     struct history_head *head = &ret_event->head;
@@ -231,7 +235,7 @@ static bool decode(struct span bytes, struct history_event *ret_event)
     if (head->bytes > bytes.len || !head->type || head->type >= EVENT_TYPES ||
         head->mode >= HISTORY_MODES)
         return false;
-    /* The cause of a kill is whatever its node has reported. */
+    /* The cause of a kill is not validated, because it is stored as its node reported it. */
     if (head->type != EVENT_KILLED && head->type != EVENT_SPARED && head->cause &&
         !event_cause_name(head->cause))
         return false;
@@ -270,7 +274,7 @@ bool history__restore_page(struct history *history, const struct history_place *
     return true;
 }
 
-/* The next event of a page. A walk merges the pages by a heap of these. */
+/* The next unread event in a page. history_walk() merges the pages with a min-heap of these. */
 struct position {
     uint64_t seq;
     uint32_t slot;

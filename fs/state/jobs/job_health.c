@@ -1,4 +1,7 @@
-/* The lock table: whether a job is overdue or paused. job_health.h has the rules. */
+/*
+ * Decides when a periodic job is overdue, and whether it is paused by a manual claim (`lockfs
+ * lock`) on its lock. job_health.h states the rules.
+ */
 #include "job_health.h"
 
 #include <string.h>
@@ -8,17 +11,19 @@
 
 enum {
     SUMMER_TIME_S = 3600,
-    /* A start may be so late, but by no more than half of its period. */
+    /* A run may start this much later than expected, but by no more than half its period. */
     LEEWAY_S = 300,
-    /* So many periods tell when a job begins. One early run by hand then raises no alarm. */
+    /* The usual start time is taken from this many periods, so that one early manual run causes no
+     * false alarm. */
     RECENT_PERIODS = 3,
-    /* A start by cron comes within so many seconds after a full minute. */
+    /* cron starts a command within this many seconds after a full minute. */
     CRON_DELAY_S = 5,
 };
 
 /* Pauses */
 
-/* Anybody can take a name that was removed, and must not silence its job's alarm by that. */
+/* Whether a manual claim on a lock with this owner pauses the job. Anybody can recreate a name that
+ * was removed, and must not be able to suppress the job's alarm that way. */
 static bool can_pause(const struct job *job, uint32_t lock_owner)
 {
     return !lock_owner || lock_owner == job->uid || job->is_shared;
@@ -34,7 +39,8 @@ static bool is_frozen_file(const struct lock_table *table, const struct job *job
            lock_table__has_manual_claim(table, inode_at(table, inode));
 }
 
-/* A manual claim is exclusive, so it is the first claim of its file, or of a lock with one slot. */
+/* Whether the job's path has a manual claim that pauses it. Such a claim is exclusive, so it is
+ * enough to check the first claim of the file, or of a lock with limit 1. */
 static bool is_frozen(const struct lock_table *table, const struct job *job)
 {
     struct span path = {job->path, job->path_len};
@@ -55,7 +61,8 @@ static bool is_frozen(const struct lock_table *table, const struct job *job)
            claim_at(table, lock_at(table, lock)->claims.head)->manual;
 }
 
-/* Several pauses without a success between them count as one. */
+/* Records the time during which this claim has paused a job. Several pauses with no successful run
+ * between them count as one. */
 void lock_table__note_pause(struct applying *applying, const struct claim *claim)
 {
     struct lock_table *table = applying->table;
@@ -117,7 +124,8 @@ static const struct job_tally *last_done(const struct job *job, int64_t now_s)
     return last;
 }
 
-/* The first period with an attempt after the success of `done`, which may be NULL. */
+/* Returns the first period that has attempts but no success after the successful period `done`,
+ * which may be NULL. */
 static const struct job_tally *first_open(const struct job *job, const struct job_tally *done,
                                           int64_t now_s)
 {
@@ -131,14 +139,16 @@ static const struct job_tally *first_open(const struct job *job, const struct jo
     return first;
 }
 
-/* By when a run must begin in the period that follows `done`. */
+/* Returns the deadline for a run to start in the period after `done`. */
 static int64_t deadline_of_start(const struct job *job, const struct job_tally *done)
 {
     const int64_t length_s = done->end_s - done->begin_s;
     int64_t usual_s = 0;
     if (job->longest_gap_s)
         return done->end_s + leeway_s(length_s);
-    /* A person has tried the job, and cron may start it at any time of the period. */
+    /* The job has run in only one period, and its first attempt was not due just after a full
+     * minute, so a person has presumably tried the job out. cron may then start it at any time in
+     * the period. */
     if (job->tallies_count == 1 && done->first_due_s % 60 >= CRON_DELAY_S)
         usual_s = length_s;
     for (ptrdiff_t i = 0; i < RECENT_PERIODS && i <= done - job->tallies; i++) {
@@ -149,7 +159,7 @@ static int64_t deadline_of_start(const struct job *job, const struct job_tally *
     return done->end_s + usual_s + summer_time_s(length_s) + leeway_s(length_s);
 }
 
-/* How long a run may last before it is taken to hang. */
+/* How long a run may last before it is considered hung. */
 static int64_t longest_run_s(const struct lock_table *table, const struct job *job,
                              int64_t length_s)
 {
@@ -161,7 +171,8 @@ static int64_t longest_run_s(const struct lock_table *table, const struct job *j
     return longest_s < 0 ? length_s : least(length_s, most(length_s / 2, 2 * longest_s));
 }
 
-/* By when a period that has had an attempt must have its next one, or its success. */
+/* For a period that has had an attempt: returns the time by which it must have succeeded or been
+ * retried. */
 static int64_t deadline_of_attempts(const struct lock_table *table, const struct job *job,
                                     int64_t begin_s, int64_t end_s)
 {
@@ -191,7 +202,7 @@ static int64_t deadline_of(const struct lock_table *table, const struct job *job
 {
     const struct job_tally *done = last_done(job, now_s);
     const struct job_tally *open = first_open(job, done, now_s);
-    if (!done && !open) /* only a wrong clock has run the job */
+    if (!done && !open) /* all of the job's periods were recorded under a wrong clock */
         return now_s;
     const int64_t deadline_s = open && (!done || open->begin_s <= done->end_s)
                                    ? deadline_of_attempts(table, job, open->begin_s, open->end_s)

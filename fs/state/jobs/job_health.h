@@ -1,19 +1,21 @@
 /*
- * Whether a job is well (rule C25). `.lockfs/jobs` and the metrics show the result, so that
- * `lockfs jobs` and the alert only compare a deadline with the time.
+ * Computes the deadline after which a periodic job is overdue (rule C25). `.lockfs/jobs` and the
+ * metrics show that deadline, so `lockfs jobs` and the alert only have to compare it with the
+ * current time.
  *
- * The deadline belongs to the first period after the last success. It has passed if
- * - no run has begun in that period, a little after it was expected;
- * - the attempts of the period have all failed, one was broken, or none has followed the pause; or
- * - a run of the period hangs: it has lasted for the whole period, or for half of it and twice as
- *   long as any kept run that has succeeded.
- * So an overdue job stays so through all later periods, until it succeeds.
+ * The deadline refers to the first period after the last success. It has passed if
+ * - no run has begun in that period, shortly after one was expected;
+ * - all attempts of the period have failed, one was stopped by `lockfs break`, or no retry has
+ *   followed the retry pause; or
+ * - a run of the period hangs: it has lasted for the whole period, or for half the period and twice
+ *   as long as any recorded successful run.
+ * An overdue job therefore stays overdue through all later periods, until it succeeds.
  *
- * A crontab's job is expected when its period begins. Any other is expected as late in the period
- * as it has recently begun, and an hour later for summer time.
+ * A job with a crontab expression is expected at the start of its period. Any other job is expected
+ * as late in the period as it has recently started, plus an hour for daylight saving time.
  *
  * A job whose lock has a manual claim is *paused*, and has no deadline. If the deadline passes
- * during a pause, the job is expected within its longest period after the pause.
+ * during a pause, the job is expected within its longest period after the pause ends.
  */
 #ifndef FS_STATE_JOBS_JOB_HEALTH_H
 #define FS_STATE_JOBS_JOB_HEALTH_H
@@ -25,11 +27,12 @@ struct job_health {
     int64_t deadline_s; /* the job is overdue from this time on; 0: no run is expected */
 };
 
-/* `now_s` only serves to ignore periods that a wrong clock has recorded in advance. */
+/* Computes the health of a job. `now_s` is used only to ignore future periods that were recorded
+ * under a wrong clock. */
 struct job_health lock_table_job_health(const struct lock_table *table, const struct job *job,
                                         int64_t now_s);
 
-/* The longest that the job's periods last, apart from summer time. */
+/* Returns the length of the job's longest period, ignoring daylight saving time. */
 int64_t job_longest_period_s(const struct job *job);
 
 #endif

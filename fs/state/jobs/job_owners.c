@@ -1,9 +1,9 @@
 /*
- * The lock table: whose job a run belongs to (rule C25).
+ * Decides whose job a run of `lockfs run` belongs to, and who may run it (rule C25).
  *
- * A path has at most two jobs: that of root, and that of an ordinary user. The table cannot tell
- * whether root only tries a user's command line or has a job of its own, and with two records it
- * need not: neither sees the attempts of the other.
+ * A path has at most two jobs: root's and one ordinary user's. The table cannot tell whether root
+ * is only trying out a user's command line or has a job of its own. With two records it does not
+ * need to, because neither job sees the other's attempts.
  */
 #include <errno.h>
 #include <string.h>
@@ -37,7 +37,7 @@ uint32_t lock_table__job_of_run(const struct lock_table *table, const struct com
                                command->begin.flags & RUN_ANY_OWNER);
 }
 
-/* Root's job with the path of a user's, or the other way round. */
+/* Returns the other job with the same path: root's for a user's job, and the user's for root's. */
 static uint32_t namesake_of(const struct lock_table *table, const struct job *job)
 {
     return lock_table__job(table, (struct span){job->path, job->path_len}, job->uid != 0);
@@ -67,7 +67,8 @@ bool lock_table_job_is_of_group(const struct lock_table *table, const struct job
            lock_table__is_for_group(lock_at(table, lock));
 }
 
-/* The node has checked that the caller may claim in the lock, and so is a member. */
+/* Whether the caller runs the job as a member of the group that shares its lock. The node has
+ * checked the caller's write permission on the lock, which proves membership. */
 static bool runs_for_group(const struct command *command, const struct job_subject *subject,
                            const struct job *job)
 {
@@ -95,7 +96,8 @@ int lock_table__check_job_rights(const struct command *command, const struct job
     return subject->uid == job->uid || job->is_shared ? 0 : -EPERM;
 }
 
-/* Anybody may have made the record before root made the lock. */
+/* Anybody may have created the job's record before root created the group's lock, so the first run
+ * under that lock takes ownership. */
 bool lock_table__passes_to_group(const struct command *command, const struct job_subject *subject,
                                  const struct job *job)
 {

@@ -1,4 +1,10 @@
-/* The lock table: whether a run of a job may begin, and how it has ended (rule C25). */
+/*
+ * Decides whether a run of a job may begin, and records how it ends (rule C25).
+ *
+ * A job of `lockfs run --once-per` must succeed once in each period. A run that is due in a period
+ * is an *attempt*, and a *tally* summarizes the attempts of one period. A run is *broken* if
+ * `lockfs break` has revoked its claim.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -11,7 +17,7 @@ static const size_t in_order = offsetof(struct job, in_order);
 static const size_t in_ended = offsetof(struct run, in_ended);
 static const size_t in_job = offsetof(struct run, in_job);
 
-/* Finding */
+/* Looking up jobs and runs */
 
 static struct span path_of(const struct job *job)
 {
@@ -91,7 +97,7 @@ static bool has_failed(const struct run *run)
 
 /* Tallies */
 
-/* What is known of the runs that were due within some bounds. */
+/* What the tallies say about the runs that were due within a time span. */
 struct period_summary {
     uint64_t attempts;
     bool is_done;
@@ -153,7 +159,7 @@ struct job_progress lock_table_job_progress(const struct lock_table *table, cons
     return lock_table__progress_of(table, job, job->period_begin_s, job->period_end_s);
 }
 
-/* NULL if the run is no attempt, or if its tally was merged. */
+/* Returns the tally of a run's period, or NULL if the run has no period or its tally was merged. */
 static struct job_tally *tally_of(struct job *job, const struct run *run)
 {
     for (struct job_tally *tally = job->tallies; tally < job->tallies + job->tallies_count; tally++)
@@ -178,9 +184,9 @@ static int64_t gap_between(const struct job_tally *a, const struct job_tally *b,
     return from_s < due_s && due_s < to_s ? INT64_MAX : to_s - from_s;
 }
 
-/* A tally is never dropped, or its period could run again. Instead, the two nearest tallies of the
- * older half are merged. Merging a tally from a machine with a wrong date with a real one would
- * block all the days between them. */
+/* Frees a tally by merging the two closest ones in the older half. Dropping a tally instead would
+ * let its period run again. The closest are chosen because merging blocks all time in between,
+ * which could be long if one tally comes from a wrong clock. */
 static void merge_tallies(struct job *job, int64_t due_s)
 {
     struct job_tally *const end = job->tallies + LIMIT_JOB_PERIODS / 2;
@@ -225,8 +231,9 @@ static void count_attempt(struct job *job, const struct run *run)
     job->tallies[job->tallies_count++] = tally;
 }
 
-/* Early periods. The wrong clock of an only voter can record a period that has not come. That shows
- * only while the date is right again and the period is still ahead. */
+/* Early periods. If the only voter has a wrong clock, it can record a period that has not begun
+ * yet. This can be detected only after the clock is corrected, and while the period is still in the
+ * future. */
 
 static void note_tallies(struct lock_table *table, const struct job *job)
 {
@@ -235,8 +242,9 @@ static void note_tallies(struct lock_table *table, const struct job *job)
             table->tallies_begin_s = most(table->tallies_begin_s, job->tallies[i].begin_s);
 }
 
-/* Other commands may come from a node that does not know the cluster's date yet. The margin is
- * twice that by which a run may be early, so that no caller can cause a search. */
+/* Only the timestamps of ACQUIRE and of the leader's commands are used, because other commands may
+ * come from a node that does not know the cluster's time yet. The margin is twice the time by which
+ * a run may be early, so that no caller can trigger the scan of all jobs. */
 void lock_table__mark_early_periods(struct lock_table *table, const struct command *command)
 {
     const int64_t latest_s = command->stamp_ms / 1000 + 2 * LIMIT_DATE_ERROR_MS / 1000;
@@ -279,7 +287,8 @@ uint32_t lock_table__put_job(struct lock_table *table, const struct job *from)
     return slot;
 }
 
-/* Call this with 1 after a run has got its end and its node, and with -1 before they change. */
+/* Adds a run to the lists and counts that depend on its `end` and `node` (`change` is 1), or
+ * removes it from them (-1). Remove it before changing those members, and add it afterwards. */
 static void count_run(struct lock_table *table, uint32_t slot, int change)
 {
     const struct run *run = run_at(table, slot);
@@ -308,7 +317,8 @@ static void remove_run(struct lock_table *table, uint32_t slot)
     slab_give(&table->runs, slot);
 }
 
-/* Only its run shows that a period was broken, so that run stays while the period has a tally. */
+/* Chooses the oldest ended run to drop. Only the run itself records that its period was broken, so
+ * a broken run is kept, if possible, while that period has a tally. */
 static uint32_t run_to_drop(const struct lock_table *table, struct job *job)
 {
     uint32_t slot = job->ended_runs.head;
@@ -329,7 +339,7 @@ void lock_table__put_run(struct lock_table *table, const struct run *from)
     struct job *job = job_at(table, from->job);
     trim_runs(table, job, LIMIT_JOB_RUNS - 1);
     const uint32_t slot = slab_take(&table->runs);
-    assert(slot); /* for LIMIT_JOB_RUNS of each job, and for all that are under way */
+    assert(slot); /* there is room for LIMIT_JOB_RUNS per job, plus all runs in progress */
     *run_at(table, slot) = *from;
     index_add(&table->runs_by_id, hash_number(from->id), slot);
     list_append(&table->runs, in_job, &job->kept_runs, slot);
@@ -348,7 +358,8 @@ static void remove_job(struct lock_table *table, uint32_t slot)
     slab_give(&table->jobs, slot);
 }
 
-/* A lock with several slots does not keep the runs of different periods apart, so this does. */
+/* Whether an attempt of any period is in progress. A lock that admits several holders would not
+ * keep the runs of different periods apart, so this check does. */
 static bool is_running(const struct lock_table *table, const struct job *job)
 {
     for (uint32_t slot = job->kept_runs.head; slot; slot = run_at(table, slot)->in_job.next) {
@@ -367,7 +378,7 @@ static bool is_idle(const struct lock_table *table, const struct job *job)
     return !slot;
 }
 
-/* Forgetting */
+/* Deleting jobs */
 
 static void forget(struct applying *applying, uint32_t slot)
 {
@@ -398,7 +409,7 @@ int lock_table__forget_job(struct applying *applying)
         return -ENOENT;
     if (command->uid && command->uid != job_at(table, slot)->uid)
         return -EPERM;
-    /* Root means the job that it has tried, unless it has one of its own. */
+    /* If root's job is only a trial run of a user's job, root means to delete that job too. */
     const uint32_t tried = lock_table_job_is_trial(table, job_at(table, slot)) ? users : 0;
     if (!is_idle(table, job_at(table, slot)) || !is_idle(table, job_at(table, tried)))
         return -EBUSY;
@@ -417,8 +428,9 @@ static int64_t periods_end_s(const struct job *job)
     return end_s;
 }
 
-/* Whether a job was left by a former learner of the sender's invitation. Such jobs would otherwise
- * fill the share of machines that come back under new ids. */
+/* Whether a job was left by a former learner that used the same join token as the sender. Unless
+ * the sender could drop such jobs, they would fill the quota of machines that rejoin under new
+ * ids. */
 static bool is_inherited(const struct applying *applying, const struct job *job)
 {
     return job->learner && job->payer.invitation &&
@@ -453,8 +465,8 @@ static uint32_t job_to_drop(const struct applying *applying)
     return best;
 }
 
-/* Root's old jobs are dropped at the same share as any user's. Otherwise they would fill the
- * pool. */
+/* Drops an old job if the user is at the quota. Here the quota applies to root too, whose old jobs
+ * would otherwise fill the pool. */
 static int make_room_for_job(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -474,7 +486,7 @@ static int make_room_for_job(struct applying *applying)
     return table->jobs.used < table->limits.jobs ? 0 : -ENOSPC;
 }
 
-/* Beginning */
+/* Beginning a run */
 
 bool lock_table__subject_of(const struct lock_table *table, const struct claim *claim,
                             struct job_subject *ret_subject)
@@ -494,7 +506,8 @@ bool lock_table__subject_of(const struct lock_table *table, const struct claim *
         dentry = inode->names.head ? inode->names.head : inode->former_name;
         if (!slot || !dentry)
             return false;
-        /* An unnamed file of a caller who only waits says nothing about the owner. */
+        /* If the newest inode has no name, it may belong to a caller who is only waiting. Take the
+         * owner from the inode that the holder has opened instead. */
         const uint32_t opened = inode->links ? 0 : lock_table__inode_of_claim(table, claim);
         ret_subject->uid = inode_at(table, opened ? opened : slot)->uid;
         ret_subject->has_other_names = inode->links > 1;
@@ -631,7 +644,7 @@ int lock_table__begin_run(struct applying *applying)
         return -ESTALE;
     if (subject.path_len > LIMIT_JOB_PATH_BYTES)
         return -ENAMETOOLONG;
-    if (subject.has_other_names) /* a claim does not record which name was opened */
+    if (subject.has_other_names) /* a claim does not record which hard link was opened */
         return -EMLINK;
     if (unreported_run(table, command->token))
         return -EBUSY;
@@ -666,9 +679,10 @@ int lock_table__begin_run(struct applying *applying)
     return 0;
 }
 
-/* Ending */
+/* Ending a run */
 
-/* `is_final` means that the run's node has reported this end, so no other end can follow. */
+/* Records the outcome of a run. `is_final` means that the run's node has reported it, so it cannot
+ * be corrected later. */
 static void set_end(struct applying *applying, uint32_t slot, const struct run_outcome *outcome,
                     bool is_final)
 {
@@ -676,7 +690,7 @@ static void set_end(struct applying *applying, uint32_t slot, const struct run_o
     struct run *run = run_at(table, slot);
     struct job *job = job_at(table, run->job);
     struct job_tally *tally = tally_of(job, run);
-    assert(run->node); /* an end that the node has reported is final */
+    assert(run->node); /* the node has not reported a final outcome yet */
     count_run(table, slot, -1);
     job->failures -= has_failed(run);
     run->end = outcome->end;
@@ -753,8 +767,9 @@ static void mark_broken(struct lock_table *table, uint64_t token)
         run_at(table, slot)->is_broken = true;
 }
 
-/* `lockfs run --also` ends its command whichever of its claims is revoked. A process with more
- * claims than a run can have is left out, since nodes need not list them in the same order. */
+/* `lockfs run --also` stops its command if any of its claims is revoked, so mark the runs under all
+ * claims of the process. If it has more claims than a run can have, skip the others altogether:
+ * nodes may list them in different orders, and would mark different ones. */
 void lock_table__break_run(struct lock_table *table, uint64_t token)
 {
     const struct claim *revoked = claim_at(table, lock_table__claim(table, token));

@@ -1,4 +1,4 @@
-/* The smaller and the larger of two times or durations. */
+/* The minimum and maximum of two times or durations. */
 #ifndef FS_STATE_JOBS_MIN_MAX_H
 #define FS_STATE_JOBS_MIN_MAX_H
 

@@ -1,5 +1,7 @@
-/* The lock table: decides whether a request for a claim is granted, queued or refused, with
- * EEXIST for O_EXCL and else with EWOULDBLOCK. */
+/*
+ * Applies ACQUIRE: decides whether a request for a claim is granted, queued or refused. A refused
+ * O_EXCL request fails with EEXIST, and a refused flock or fcntl request with EWOULDBLOCK.
+ */
 #include <errno.h>
 #include <string.h>
 
@@ -15,7 +17,8 @@ static bool is_elsewhere(const struct lock_table *table, uint32_t session, uint6
            (waiter && waiter_at(table, waiter)->file != file);
 }
 
-/* A request that only changes the mode of a claim needs no further quota. */
+/* Checks the user's quota and the file's limit on ranges. A request that only changes the mode of a
+ * claim needs no additional room. */
 static bool admit_claim(struct applying *applying, const struct claim *request, uint32_t holding)
 {
     const struct lock_table *table = applying->table;
@@ -39,8 +42,9 @@ static bool admit_grant(struct applying *applying, const struct claim *request, 
            admit_claim(applying, request, holding);
 }
 
-/* The grant of a waiter does not check the quota. So the user's share of claims must have room now
- * for all of that user's waiters, and a learner's share for all of its own. */
+/* Checks that there is room to queue a request. Quotas are not checked again when a waiter is
+ * granted. So the user's quota of claims must have room now for all of that user's waiters, and
+ * likewise for a learner's quota. */
 static bool admit_wait(struct applying *applying)
 {
     const struct lock_table *table = applying->table;
@@ -54,8 +58,8 @@ static bool admit_wait(struct applying *applying)
                                   session_at(table, applying->session)->waiters_count + 1));
 }
 
-/* Returns the file of a request, and makes it if it is new. Returns 0 if there is no room for its
- * name. */
+/* Returns the file of a request, and creates it if `file` is 0. Returns 0 if there is no room for
+ * its name. */
 static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint32_t file)
 {
     const struct span name = applying->command->name;
@@ -67,7 +71,7 @@ static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint3
                 : lock_table__make_file(applying->table, lock, name, lock_table__sender(applying));
 }
 
-/* The request that the command describes. The caller adds the name of the process. */
+/* Builds the request that the command describes. The caller fills in `comm`. */
 static struct claim request_of(const struct applying *applying, uint32_t lock)
 {
     const struct command *command = applying->command;
@@ -113,7 +117,7 @@ static int report_claim(struct applying *applying, const struct claim *claim)
     return 0;
 }
 
-/* The owner of the request already has the claim. */
+/* Completes a request that its owner's existing claim `held` already covers. */
 static int find_held(struct applying *applying, uint32_t held, const struct claim *request)
 {
     struct lock_table *table = applying->table;
@@ -129,8 +133,9 @@ static int find_held(struct applying *applying, uint32_t held, const struct clai
     return report_claim(applying, claim);
 }
 
-/* FIFO order for a new request: whether no waiter comes before it, apart from waiters that wait for
- * the request's own claims. next_in_turn() in grants.c keeps the order among waiters. */
+/* Whether the FIFO order allows a new request to be granted: no waiter is ahead of it, except
+ * waiters that are blocked by the requester's own claims. next_in_turn() in grants.c keeps the
+ * order among requests that are already queued. */
 static bool is_in_turn(struct applying *applying, const struct queue *queue, uint32_t limit,
                        const struct claim *request, bool may_bypass, bool waits)
 {
@@ -139,7 +144,7 @@ static bool is_in_turn(struct applying *applying, const struct queue *queue, uin
         return !may_bypass && !lock_table__has_active_waiters(table, queue);
     if (request->bypasses_queue)
         return true;
-    /* POSIX lets F_SETLK fail only for a lock that somebody holds. */
+    /* POSIX allows F_SETLK to fail only because of a held lock, never because of a waiter. */
     if (request->kind == CLAIM_FCNTL && !waits)
         return true;
     if (!has_ranges(queue, limit, request))
@@ -147,8 +152,8 @@ static bool is_in_turn(struct applying *applying, const struct queue *queue, uin
     return !lock_table__is_behind(applying, queue, request, 0);
 }
 
-/* Queues a request, unless its owner would wait for itself. `in_cycle` means that the request
- * closes a cycle, perhaps only because waiters keep their order. */
+/* Queues a request, unless it would certainly deadlock or there is no room. `in_cycle` means that
+ * the request closes a cycle of waits, though perhaps only because of the FIFO order. */
 static int wait_in_line(struct applying *applying, struct claim *request, uint32_t lock,
                         const struct queue *queue, bool in_cycle)
 {
@@ -176,7 +181,7 @@ static int wait_in_line(struct applying *applying, struct claim *request, uint32
     return 0;
 }
 
-/* Whether a request is granted. `check` is that of lock_table__check_grant(). */
+/* Whether a request can be granted now. `check` is the result of lock_table__check_grant(). */
 static bool is_free(struct applying *applying, const struct queue *queue, uint32_t lock,
                     const struct claim *request, struct grant_check check, bool waits)
 {
@@ -206,7 +211,8 @@ bool lock_table_would_refuse(const struct lock_table *table, const struct comman
         .end = by_fcntl ? acquire->claim.range_end : UINT64_MAX};
     if (!has_bytes(lock_at(table, lock)->limit) && !is_whole(request.start, request.end))
         return false;
-    /* An upgrade by flock ends the shared claim even if it is refused. */
+    /* A handle with a flock claim always needs the command: even a refused upgrade ends its shared
+     * claim. */
     if (by_fcntl ? lock_table__held_already(table, &request, request.file)
                  : lock_table__flock_of(table, request.session, request.handle))
         return false;
@@ -234,8 +240,8 @@ int lock_table__acquire(struct applying *applying)
 
     uint32_t older;
     uint32_t held;
-    /* This is a loop because ending the older claim may grant a waiter of the same handle, which
-     * another thread has queued. */
+    /* A flock upgrade first ends the shared claim. This is a loop because that may grant a waiter
+     * that another thread has queued through the same handle. */
     while (!(held = lock_table__held_already(table, &request, file)) &&
            request.kind == CLAIM_FLOCK &&
            (older = lock_table__flock_of(table, request.session, request.handle))) {
@@ -250,8 +256,8 @@ int lock_table__acquire(struct applying *applying)
     request.file = file;
     struct grant_check check = lock_table__check_grant(table, queue, limit, &request);
     bool free = is_free(applying, queue, lock, &request, check, command->claim.wait);
-    /* A request that only the FIFO order blocks is granted if the waiters before it wait for its
-     * own actor. */
+    /* If only the FIFO order blocks the request, and the waiters ahead are themselves waiting for
+     * the requester, grant it at once. */
     bool in_cycle = !free && request.kind != CLAIM_CREATE &&
                     (command->claim.wait || check.compatible) &&
                     lock_table__closes_cycle(table, queue, lock, &request, CYCLE_BY_TURNS);

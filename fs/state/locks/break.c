@@ -1,16 +1,19 @@
-/* The lock table: `lockfs break` revokes claims, and `--dead` ends a revoked one (rule C4). */
+/*
+ * Applies `lockfs break`, which marks claims as revoked, and `lockfs break --dead`, which ends a
+ * revoked claim without waiting for its node to confirm (rule C4).
+ */
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"
 
-/* Returns whether the claim was not revoked before. */
+/* Revokes a claim and drops the waiters of its handle. Returns false if it was already revoked. */
 static bool revoke(struct applying *applying, uint32_t slot)
 {
     struct claim *claim = claim_at(applying->table, slot);
     lock_table__drop_waits_of(applying, claim->session, claim->handle, CAUSE_FORCED);
     if (claim->revoked)
         return false;
-    if (claim->manual) { /* no node has to confirm this */
+    if (claim->manual) { /* a manual claim has no node that must confirm, so it ends now */
         lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
         lock_table__end_claim(applying, slot, CAUSE_FORCED);
         return true;
@@ -22,7 +25,8 @@ static bool revoke(struct applying *applying, uint32_t slot)
     return true;
 }
 
-/* All that a handle holds is on one file. */
+/* All claims of a handle are on the same file, so scanning that file finds every claim to
+ * revoke. */
 int lock_table__force(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -47,8 +51,9 @@ int lock_table__force(struct applying *applying)
     return 0;
 }
 
-/* The claim must be revoked, so that a node that lives after all tells its holder as it does of any
- * revocation. The waits end so that the lock does not pass to the same machine again. */
+/* The claim must have been revoked first, so that a node that is alive after all reports the loss
+ * to its holder as usual. The session's waiters are dropped so that the lock does not pass to the
+ * same dead machine again. */
 int lock_table__declare_dead(struct applying *applying)
 {
     const uint32_t slot = lock_table__claim(applying->table, applying->command->token);

@@ -1,10 +1,13 @@
-/* The lock table: cuts and joins pieces when a range of bytes is locked again, unlocked or given
- * up. pieces.c explains why there is room for that. */
+/*
+ * Splits and merges the byte ranges of fcntl claims when bytes are locked again or unlocked, or
+ * when a request is cancelled. A *range set* is all that one owner holds on one file. The callers
+ * have checked that there are enough free records (fs/state/locks/pieces.c).
+ */
 #include "fs/state/lock_table_internal.h"
 
 static const size_t in_claim = offsetof(struct piece, in_claim);
 
-/* Divides a piece before a byte, and returns the second part. */
+/* Splits a range just before `byte`, and returns the second part. */
 static uint32_t part(struct lock_table *table, uint32_t slot, uint64_t byte)
 {
     struct piece *piece = piece_at(table, slot);
@@ -18,7 +21,7 @@ static uint32_t part(struct lock_table *table, uint32_t slot, uint64_t byte)
     return right;
 }
 
-/* Divides a piece so that one part has exactly these bytes, and returns that part. */
+/* Splits a range so that one part lies entirely within `start` to `end`, and returns that part. */
 static uint32_t isolate(struct lock_table *table, uint32_t slot, uint64_t start, uint64_t end)
 {
     if (piece_at(table, slot)->range.end > end)
@@ -26,7 +29,7 @@ static uint32_t isolate(struct lock_table *table, uint32_t slot, uint64_t start,
     return piece_at(table, slot)->range.start < start ? part(table, slot, start) : slot;
 }
 
-/* Joins adjacent pieces that do not differ. */
+/* Merges adjacent ranges of a claim that have the same mode and the same state for CANCEL. */
 static void join_pieces(struct lock_table *table, const struct claim *claim)
 {
     uint32_t slot = claim->pieces.head;
@@ -48,7 +51,7 @@ static void join_pieces(struct lock_table *table, const struct claim *claim)
     }
 }
 
-/* Granting, unlocking, giving up */
+/* Granting, unlocking and cancelling */
 
 void lock_table__confirm_range(struct lock_table *table, uint32_t holding, uint64_t start,
                                uint64_t end)
@@ -67,7 +70,8 @@ void lock_table__confirm_range(struct lock_table *table, uint32_t holding, uint6
     table->edges += lock_table__edges_within(table, holding, start, end) - edges;
 }
 
-/* Removes some bytes from a piece that has all of them. A claim ends with its last piece. */
+/* Removes the bytes from `start` to `end` from a range that contains them. The claim ends if this
+ * was its last range. */
 static void cut(struct applying *applying, uint32_t slot, uint64_t start, uint64_t end,
                 enum effect_cause cause)
 {
@@ -83,7 +87,8 @@ static void cut(struct applying *applying, uint32_t slot, uint64_t start, uint64
         lock_table__update_mode(claim);
 }
 
-/* Collects the pieces of a grant, which are in no tree yet. */
+/* Appends bytes to the list of ranges for a new grant, which are not in any tree yet. `before` is
+ * the mode in which the owner held these bytes, or 0. */
 static void collect(struct lock_table *table, struct list *pieces, uint64_t start, uint64_t end,
                     uint8_t before)
 {
@@ -98,8 +103,8 @@ static void collect(struct lock_table *table, struct list *pieces, uint64_t star
     list_append(&table->pieces, in_claim, pieces, slot);
 }
 
-/* Unlocks a range of a holding. If `ret_pieces` is not NULL, it receives the pieces for a new grant
- * of that range. */
+/* Removes the bytes from `start` to `end` from a range set. If `ret_pieces` is not NULL, it
+ * receives the ranges for a new grant of those bytes. */
 static void replace(struct applying *applying, uint32_t holding, uint64_t start, uint64_t end,
                     enum effect_cause cause, struct list *ret_pieces)
 {
@@ -153,14 +158,14 @@ void lock_table__give_pieces(struct lock_table *table, uint32_t claim_slot, stru
 void lock_table__cut_out(struct applying *applying, uint32_t holding, uint64_t start, uint64_t end)
 {
     struct lock_table *table = applying->table;
-    holding_at(table, holding)->claims_count++; /* keeps the holding alive during the cut */
+    holding_at(table, holding)->claims_count++; /* keep the set alive if its last claim ends */
     uint64_t edges = lock_table__edges_within(table, holding, start, end);
     replace(applying, holding, start, end, CAUSE_RELEASED, NULL);
     table->edges += lock_table__edges_within(table, holding, start, end) - edges;
     lock_table__leave_holding(table, holding);
 }
 
-/* The mode of a piece after its request is cancelled. */
+/* Returns the mode that a range has after its request is cancelled, or 0 if it is then unlocked. */
 static uint8_t mode_after_cancel(const struct piece *piece)
 {
     const uint8_t mode = (uint8_t)range_mode(&piece->range);

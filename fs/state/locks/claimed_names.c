@@ -1,4 +1,7 @@
-/* The lock table: names that are claimed or waited for, and the contents of their files. */
+/*
+ * The files in a lock that are claimed or waited for, and their contents. The claims on an ordinary
+ * file also hang on such a record, whose name is derived from the inode.
+ */
 #include <assert.h>
 #include <errno.h>
 
@@ -26,7 +29,8 @@ uint32_t lock_table__put_file(struct lock_table *table, uint32_t lock, struct sp
                               uint64_t id, struct payer payer)
 {
     uint32_t chunks;
-    /* There are as many files as claims and waiters; delays keep some of them. */
+    /* There is a file record for every possible claim and waiter, but they can still run out
+     * because delays keep some in use. */
     if (table->files.used == table->files.capacity || !lock_table__store_name(table, name, &chunks))
         return 0;
     uint32_t slot = slab_take(&table->files);
@@ -71,7 +75,7 @@ int lock_table__resize_content(struct lock_table *table, uint32_t slot, uint64_t
         len - file->content_len > table->limits.contents_bytes - table->contents_bytes)
         return -ENOSPC;
     bool fits = chunks_resize(&table->chunks, &file->content, file->content_len, (size_t)len);
-    assert(fits); /* the store is laid out for the limit */
+    assert(fits); /* there are enough chunks for the limit that was checked above */
     table->contents_bytes = table->contents_bytes - file->content_len + len;
     lock_table__refund(table, file->content_payer, POOL_CONTENTS, file->content_len);
     lock_table__charge(table, file->content_payer, POOL_CONTENTS, len);
@@ -96,7 +100,8 @@ uint32_t lock_table__locks_of(const struct lock_table *table, const struct inode
     return lock ? lock_table__file(table, lock, inode_lock_name(lock_number_of(inode), buffer)) : 0;
 }
 
-/* 0: the claim is not on an ordinary file. */
+/* Returns the number under which the claim's inode is locked, or 0 if the claim is not on an
+ * ordinary file. */
 static uint64_t lock_number_of_claim(const struct lock_table *table, const struct claim *claim)
 {
     const struct file *file = file_at(table, claim->file);
@@ -122,7 +127,8 @@ uint64_t lock_table__opened_id(const struct applying *applying)
                                                                              : number;
 }
 
-/* The holder may be writing the file that it has locked, or the one that has its name now. */
+/* Count the loss on two inodes: the holder may be writing to the file that it has locked, or to one
+ * that was since recreated under the same name. */
 void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
 {
     const uint32_t slot = lock_table__bearer(table, lock_number_of_claim(table, claim));
@@ -135,7 +141,7 @@ void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
 
 bool lock_table__has_manual_claim(const struct lock_table *table, const struct inode *inode)
 {
-    /* A manual claim is exclusive, so it is the only one of its file. */
+    /* A manual claim is exclusive, so it is enough to check the file's first claim. */
     const uint32_t file = table->manuals.used ? lock_table__locks_of(table, inode) : 0;
     return claim_at(table, file_at(table, file)->claims.head)->manual;
 }

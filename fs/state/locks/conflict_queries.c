@@ -1,4 +1,7 @@
-/* The lock table: queries about which claims conflict with a request. */
+/*
+ * Read-only queries that find the claims and byte ranges that conflict with a request, mainly for
+ * F_GETLK.
+ */
 #include "fs/state/lock_table_internal.h"
 
 bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint64_t start,
@@ -22,7 +25,7 @@ bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint6
     return true;
 }
 
-/* The piece in which an owner holds a byte in this mode, or NULL. */
+/* Returns the range in which an owner holds `byte` in this mode, or NULL. */
 static const struct range *held_at(const struct lock_table *table, uint32_t holding, uint64_t byte,
                                    enum claim_mode mode)
 {
@@ -54,7 +57,7 @@ static struct claim request_by(const struct lock_table *table, uint32_t file,
                           .end = request->end};
 }
 
-/* The next piece on a resource that conflicts with a request. */
+/* Returns the next held range after `slot` that conflicts with a request, or 0. */
 static uint32_t next_conflict(const struct lock_table *table, const struct queue *queue,
                               uint32_t slot, const struct claim *request)
 {
@@ -65,8 +68,8 @@ static uint32_t next_conflict(const struct lock_table *table, const struct queue
     return slot;
 }
 
-/* Whether a piece comes after the position (`since`, `byte`) in the order of
- * lock_table_get_obstacle(). */
+/* Whether a range sorts after the position (`since`, `byte`). Ranges are ordered by their owner's
+ * first token, and then by their first byte. */
 static bool is_behind(const struct lock_table *table, uint32_t slot, uint64_t since, uint64_t byte)
 {
     const struct piece *piece = piece_at(table, slot);
@@ -74,7 +77,7 @@ static bool is_behind(const struct lock_table *table, uint32_t slot, uint64_t si
     return own_since > since || (own_since == since && piece->range.start > byte);
 }
 
-/* Describes a conflicting piece as F_GETLK reports it. */
+/* Describes a conflicting range as F_GETLK reports it. */
 static void view_conflict(const struct lock_table *table, uint32_t slot,
                           struct claim_view *ret_view)
 {
@@ -88,7 +91,8 @@ static void view_conflict(const struct lock_table *table, uint32_t slot,
     ret_view->range_end = view.end;
 }
 
-/* Returns the queue of a request that does not fit, or NULL. */
+/* Builds `ret_request`, and returns its queue if existing claims would block it. Otherwise returns
+ * NULL. */
 static const struct queue *queue_in_the_way(const struct lock_table *table, uint64_t lock,
                                             struct span name, const struct fcntl_request *by,
                                             struct claim *ret_request)
@@ -228,7 +232,8 @@ struct queue lock_table__count_owners(const struct lock_table *table, uint32_t l
     return count;
 }
 
-/* lock_table_fits_beside() for a lock whose conflicts are decided by bytes. */
+/* Implements lock_table_fits_beside() for a lock in which conflicts depend on overlapping bytes,
+ * not on the number of owners. */
 static bool fits_bytes_beside(const struct lock_table *table, const struct queue *queue,
                               const struct claim *request, claim_filter *counts,
                               const void *context)
@@ -257,7 +262,8 @@ bool lock_table_fits_beside(const struct lock_table *table, uint64_t lock, struc
 
     struct queue others = {0};
     const bool exclusive = request.mode == CLAIM_EXCLUSIVE;
-    /* An exclusive request conflicts with every claim that is not its own. */
+    /* Pretend that the request is exclusive, so that every claim of another owner is an obstacle
+     * and gets counted. */
     request.mode = CLAIM_EXCLUSIVE;
     clear_marks(table, lock_slot);
     for (uint32_t slot = lock_at(table, lock_slot)->claims.head; slot;

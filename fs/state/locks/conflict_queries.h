@@ -6,27 +6,29 @@
 
 #include "fs/state/queries.h"
 
-/* Whether a request for file `name` by somebody who holds nothing there would conflict. */
+/* Whether a claim or a delay would block a request for the file `name` from somebody who holds
+ * nothing there. */
 bool lock_table_is_taken(const struct lock_table *table, uint64_t lock, struct span name,
                          enum claim_mode mode);
 
-/* Whether a claim or a delay is in the way of an ACQUIRE by flock or fcntl, so that one which does
- * not wait would be refused and change nothing. The answer is false if only waiters are in the way.
- * The rights of the sender are not checked. */
+/* Whether a claim or a delay blocks this flock or fcntl ACQUIRE, so that a non-blocking request
+ * would be refused without changing anything. Returns false if only waiters are in the way. The
+ * sender's permissions are not checked. */
 bool lock_table_would_refuse(const struct lock_table *table, const struct command *acquire);
 
-/* Whether a waiter is part of a cycle of waits now, whoever closed it. This costs as much as
- * queueing a request, and nothing if no waiter has ever closed a cycle. What it writes into the
- * table is not part of the state. */
+/* Whether the waiter at `position` is now part of a cycle of waits, no matter who closed the cycle.
+ * This costs as much as queueing a request, and nothing if no present waiter has closed a cycle. It
+ * writes only to scratch space, not to the replicated state. */
 bool lock_table_is_in_deadlock(struct lock_table *table, uint64_t position);
 
 /* Whether there is a waiter for exactly this name. */
 bool lock_table_is_waited_for(const struct lock_table *table, uint64_t lock, struct span name);
-/* The number of waiters for the resource of file `name`: 0, 1, or 2 for any number above. */
+/* Counts the waiters for the resource of the file `name`. Returns 0, 1, or 2 for two or more. */
 uint32_t lock_table_count_waiters(const struct lock_table *table, uint64_t lock, struct span name);
 
-/* The next range of bytes of a claim. Adjacent bytes of one mode are one range. `start` is 0 at
- * first, then the byte after the last range. False at the end. */
+/* lock_table_next_range() iterates over the byte ranges of the claim `token`, merging adjacent
+ * bytes of the same mode. Pass 0 as `start` at first, and then the byte after the previous range.
+ * It returns false at the end. */
 struct range_view {
     uint64_t start;
     uint64_t end;
@@ -36,8 +38,9 @@ struct range_view {
 bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint64_t start,
                            struct range_view *ret_view);
 
-/* The claim that has the first byte between `start` and `end` that an fcntl owner of a node holds
- * on a file. `ret_last` is the last byte of that piece of the claim. */
+/* Finds the first byte from `start` to `end` that an fcntl owner of `node` holds on a file, and
+ * gets the claim to which it belongs. `ret_last` receives the last byte of the claim's range that
+ * contains it. */
 bool lock_table_next_held(const struct lock_table *table, uint64_t node, uint64_t owner,
                           uint64_t lock, struct span name, uint64_t start, uint64_t end,
                           struct claim_view *ret_view, uint64_t *ret_last);
@@ -47,7 +50,7 @@ bool lock_table_next_held(const struct lock_table *table, uint64_t node, uint64_
 bool lock_table_has_kept(const struct lock_table *table, uint64_t node, uint64_t owner,
                          uint64_t lock, struct span name, uint64_t token);
 
-/* A request by fcntl. */
+/* An fcntl lock request, as the conflict queries below take it. */
 struct fcntl_request {
     uint64_t node;
     uint64_t handle;
@@ -57,20 +60,21 @@ struct fcntl_request {
     uint64_t end;
 };
 
-/* For F_GETLK: the first range after `after` (NULL: the first of all) that conflicts with a request
- * for file `name`. Owners come in the order in which they began to hold something of their file,
- * and their ranges in order of bytes. `ret_view` describes the claim that has the first conflicting
- * byte; its range and mode are those of all bytes that the owner holds around that one, without a
- * gap and in one mode, by whatever claims. */
+/* For F_GETLK: iterates over the ranges that conflict with a request for the file `name`. `after`
+ * is the previous result, or NULL at first. Owners come in the order in which they began to hold
+ * something on their file, and the ranges of one owner in byte order. `ret_view` describes the
+ * claim that has the first conflicting byte. Its range is extended to all adjacent bytes that the
+ * owner holds in the same mode, even under other claims. */
 bool lock_table_get_obstacle(const struct lock_table *table, uint64_t lock, struct span name,
                              const struct fcntl_request *request, const struct claim_view *after,
                              struct claim_view *ret_view);
-/* Whether there is any such range, which takes less time to find out. */
+/* Whether lock_table_get_obstacle() would find a conflicting range. This is faster than getting
+ * it. */
 bool lock_table_has_obstacle(const struct lock_table *table, uint64_t lock, struct span name,
                              const struct fcntl_request *by);
 
-/* The first range within the bytes of a request that its own owner holds, by a claim that `counts`
- * accepts. It is described as by lock_table_get_obstacle(). */
+/* Finds the first range within the requested bytes that the requesting owner itself holds, under a
+ * claim that `counts` accepts. `ret_view` is filled as by lock_table_get_obstacle(). */
 bool lock_table_get_own_range(const struct lock_table *table, uint64_t lock, struct span name,
                               const struct fcntl_request *by, claim_filter *counts,
                               const void *context, struct claim_view *ret_view);
@@ -81,8 +85,8 @@ bool lock_table_find_obstacle(const struct lock_table *table, uint64_t lock, str
                               const struct fcntl_request *request, claim_filter *counts,
                               const void *context, struct claim_view *ret_view);
 
-/* Whether such a request would be granted in a lock whose limit is a number, if only those claims
- * existed that `counts` accepts. The cost is linear in the number of the lock's claims. */
+/* Whether `request` would be granted in a lock with a numeric limit, if only the claims that
+ * `counts` accepts existed. The cost is linear in the number of the lock's claims. */
 bool lock_table_fits_beside(const struct lock_table *table, uint64_t lock, struct span name,
                             const struct fcntl_request *request, claim_filter *counts,
                             const void *context);

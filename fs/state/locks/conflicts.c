@@ -1,4 +1,12 @@
-/* The lock table: which claims belong to whom, and which conflict. */
+/*
+ * Finds the claims of a handle (an open file), an owner or a process, and decides which claims
+ * conflict with a request.
+ *
+ * The *owner* of a claim is its handle, or for fcntl the kernel's lock owner on one file. Requests
+ * compete for a *resource*, which is a whole lock or one file of an unlimited lock. If the limit is
+ * above 1, the owners are counted against it; otherwise claims conflict if their bytes overlap and
+ * they are not both shared.
+ */
 #include <assert.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -17,7 +25,8 @@ uint64_t lock_table__handle_hash(const struct lock_table *table, uint32_t sessio
     return lock_table__owner_hash(table, session, handle) ^ (kind == CLAIM_FCNTL);
 }
 
-/* The next claim or waiter of a handle, either among those by fcntl or among the others. */
+/* Iterates over a handle's claims or waiters: over the fcntl ones if `fcntl` is set, and otherwise
+ * over the rest. */
 static uint32_t next_of_kind(const struct lock_table *table, const struct index *index,
                              uint32_t session, uint64_t handle, uint32_t slot, bool fcntl)
 {
@@ -33,7 +42,8 @@ static uint32_t next_of_kind(const struct lock_table *table, const struct index 
     return 0;
 }
 
-/* The next claim or waiter of a handle. Those by fcntl come last, since there may be very many. */
+/* Iterates over all claims or waiters of a handle. The fcntl ones come last, since there may be
+ * very many. */
 static uint32_t next_of_handle(const struct lock_table *table, const struct index *index,
                                uint32_t session, uint64_t handle, uint32_t slot)
 {
@@ -47,13 +57,12 @@ static uint32_t next_of_handle(const struct lock_table *table, const struct inde
 uint32_t lock_table__claim_of(const struct lock_table *table, uint32_t session, uint64_t handle,
                               uint32_t slot)
 {
-    if (!table->holdings.used) /* there is no fcntl claim */
+    if (!table->holdings.used) /* shortcut: the table has no fcntl claims at all */
         return next_of_kind(table, &table->claims_by_handle, session, handle, slot, false);
     return next_of_handle(table, &table->claims_by_handle, session, handle, slot);
 }
 
-/* The next claim of a handle that is not by fcntl. There is at most one by creating and one by
- * flock. */
+/* Iterates over the O_EXCL and flock claims of a handle. It has at most one of each. */
 static uint32_t next_but_fcntl(const struct lock_table *table, uint32_t session, uint64_t handle,
                                uint32_t slot)
 {
@@ -68,7 +77,8 @@ uint32_t lock_table__waiter_of(const struct lock_table *table, uint32_t session,
     return next_of_handle(table, &table->waiters_by_handle, session, handle, slot);
 }
 
-/* The fcntl owner as the kernel knows it, which is the same in all files. */
+/* Returns the fcntl owner as the kernel knows it, without the mask that distinguishes recreated
+ * files. */
 static uint64_t kernel_owner(const struct claim *claim)
 {
     return claim->owner ^ inode_owner_mask(claim->heir);
@@ -78,7 +88,7 @@ uint64_t lock_table__actor_hash(const struct lock_table *table, const struct cla
 {
     if (claim->kind == CLAIM_FCNTL)
         return lock_table__owner_hash(table, claim->session, kernel_owner(claim));
-    if (!claim->pid) /* an owner with the same number gets another bucket */
+    if (!claim->pid) /* the XOR keeps the handle apart from an fcntl owner with this number */
         return lock_table__owner_hash(table, claim->session, claim->handle) ^ 1;
     return lock_table__owner_hash(table, claim->session,
                                   secret_hash(table, claim->process_start) ^ claim->pid);
@@ -127,8 +137,8 @@ uint32_t lock_table__flock_of(const struct lock_table *table, uint32_t session, 
     return slot;
 }
 
-/* The claim that a flock or fcntl request for a file replaces or finds held; 0 for a request by
- * creating. */
+/* Returns the existing claim that a flock or fcntl request would replace or find already held.
+ * Returns 0 for an O_EXCL request. */
 static uint32_t older_of(const struct lock_table *table, const struct claim *request, uint32_t file)
 {
     if (request->kind == CLAIM_FLOCK)
@@ -155,7 +165,8 @@ struct queue *lock_table__queue_of(const struct lock_table *table, uint32_t file
     return separates_kinds(table, of) && kind == CLAIM_FCNTL ? &of->fcntl_queue : &of->queue;
 }
 
-/* An fcntl owner counts once for each file, so that the limit of a lock also applies to it. */
+/* An fcntl owner counts as a separate owner on each file, so that one process cannot exceed a
+ * lock's limit by locking several files. */
 static bool is_same_owner(const struct claim *a, const struct claim *b)
 {
     if (a->session != b->session || (a->kind == CLAIM_FCNTL) != (b->kind == CLAIM_FCNTL))
@@ -253,8 +264,8 @@ bool lock_table__is_other(const struct lock_table *table, const struct queue *qu
            !is_of_handle_only(table, claim, queue);
 }
 
-/* Removes from a count those owners that cannot conflict with a request: its own, and those of
- * other claims of its handle. Returns whether there are any. */
+/* Subtracts from `count` the owners that cannot conflict with a request: its own owner, and the
+ * owners of its handle's other claims. Returns whether there are any. */
 static bool leave_out_own(const struct lock_table *table, const struct queue *queue,
                           const struct claim *request, struct queue *count)
 {
@@ -270,7 +281,8 @@ static bool leave_out_own(const struct lock_table *table, const struct queue *qu
         if (is_same_owner(claim, request) || !is_own(claim, request) ||
             (claim->kind != CLAIM_FCNTL && handle_counted))
             continue;
-        /* An fcntl owner has one claim on this file; a handle's other claims are one owner. */
+        /* Subtract each owner only once. An fcntl owner has just one claim on this file, but the
+         * handle's O_EXCL and flock claims share an owner. */
         handle_counted = handle_counted || claim->kind != CLAIM_FCNTL;
         any = true;
         if (claim->kind != CLAIM_FCNTL || is_of_handle_only(table, claim, queue))
@@ -279,23 +291,24 @@ static bool leave_out_own(const struct lock_table *table, const struct queue *qu
     return any;
 }
 
-/* Whether the handle of a request holds something on its resource that does not belong to another
- * owner. */
+/* Whether the request's handle already has a claim on the requested resource, not counting the
+ * claims of other owners. */
 static bool owns_by_handle(const struct lock_table *table, const struct claim *request,
                            uint64_t start, uint64_t end)
 {
     uint32_t slot = 0;
     uint32_t pieces = 0;
     if (request->file && separates_kinds(table, file_at(table, request->file)))
-        return false; /* flock and fcntl have different resources there */
+        return false; /* flock and fcntl are independent of each other on this file */
     if (next_but_fcntl(table, request->session, request->handle, 0))
         return true;
     if (request->kind == CLAIM_FCNTL)
-        return false; /* what its owner has by fcntl is found by its bytes */
+        return false; /* the caller looks up the owner's fcntl claims by byte range */
     while ((slot = lock_table__claim_of(table, request->session, request->handle, slot))) {
         const struct claim *claim = claim_at(table, slot);
         pieces += claim->pieces_count;
-        /* The answer decides only about the order of waiters, so a wrong yes is safe. */
+        /* Give up on a long search and answer yes. The answer affects only the order of waiters, so
+         * a wrong yes is safe. */
         if (is_whole(start, end) || pieces > LIMIT_RANGES_BESIDE_FLOCK)
             return true;
         for (uint32_t piece = claim->pieces.head; piece;
@@ -319,7 +332,7 @@ bool lock_table__owns_within(const struct lock_table *table, const struct queue 
         end);
 }
 
-/* Whether a request for bytes conflicts with nothing. */
+/* Whether the requested bytes overlap no conflicting range of another owner. */
 static bool are_bytes_free(const struct lock_table *table, const struct queue *queue,
                            const struct claim *request)
 {

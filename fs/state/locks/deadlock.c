@@ -1,77 +1,78 @@
 /*
- * The lock table: deadlocks. The search begins with a request that is about to wait. It closes a
- * cycle if it cannot be granted before its own actor gives something up.
+ * Deadlock detection. A search starts from a request that is about to wait. The request closes a
+ * cycle if it cannot be granted until its own actor releases something.
  *
- * Actors. An actor is whoever can give a claim up. For fcntl that is the claim's owner, which is
- * the process in POSIX, whichever of its threads waits. For flock and claims by creating it is the
- * requesting process; a handle belongs to one file and could never close a cycle, so it is the
- * actor only if the process is unknown. A process and its fcntl owner are two actors, so a cycle
- * that needs both is not found. The table does not know by itself that a parent waits for its
- * child: the child's node lets it bypass the queue, see pending/queue_bypass.c.
+ * Actors. An *actor* is whoever can release a claim. For fcntl this is the claim's owner, which in
+ * POSIX is the process, whichever of its threads is waiting. For flock and O_EXCL it is the
+ * requesting process. (A handle belongs to one file and could never close a cycle, so it is the
+ * actor only if the process is unknown.) A process and its fcntl owner are two actors, so a cycle
+ * that involves both is not found. The table also does not know by itself that a parent is waiting
+ * for its child. Instead, the child's node lets it bypass the queue (fs/pending/queue_bypass.c).
  *
- * Nesting. A request of `lockfs run` names its *outer* claim, whose holder waits for it, and that
- * claim may name a further one. Wherever the actor of a request or waiter is stuck below, so are
- * the actors of these claims. A waiter that *yields* gives up the claims of its own actor after a
- * while, so these are not stuck by it.
+ * Nesting. A request from a nested `lockfs run` names its *outer* claim, whose holder is waiting
+ * for it, and that claim may name another one. Whenever the actor of a request or waiter is stuck,
+ * so are the actors of its outer claims. A waiter that *yields* gives up its actor's claims after a
+ * while, so it does not make them stuck.
  *
- * Stuck. The claims of the request's actor are stuck. So are the following:
- *  - a waiter that conflicts with a stuck claim; where the limit is above 1, a waiter that would
- *    not fit beside the stuck claims alone, even if all others ended (one that has a claim of its
- *    own there counts as not stuck);
- *  - with CYCLE_BY_TURNS only: a waiter behind a stuck one, unless it has a claim of its own there;
- *  - every claim of an actor with a stuck waiter.
+ * The search. It marks everything that is *stuck*, meaning that it cannot proceed while the request
+ * waits. This starts with the claims of the request's actor, and spreads to:
+ * - a waiter that conflicts with a stuck claim. In a *semaphore*, a lock with a limit above 1, this
+ *   means a waiter that would not fit even if only the stuck claims remained, and that has no claim
+ *   of its own there;
+ * - with CYCLE_BY_TURNS only, a waiter that is queued behind a stuck one, unless it has a claim of
+ *   its own there;
+ * - every claim of an actor that has a stuck waiter.
  *
- * A waiter that could be granted after a release by an actor that is not stuck is not stuck either,
- * so no cycle is reported where there is none. The request closes a cycle if it would be stuck
- * itself.
+ * The request closes a cycle if it would be stuck itself. A waiter is not stuck if a release by an
+ * actor that is not stuck would let it proceed, so there are no false reports.
  *
- * A cycle that exists only because waiters keep their order is no deadlock. For example, A holds X;
- * C holds Y shared and waits for X; B waits for Y exclusively. If A now asks for Y shared, it must
+ * A cycle that exists only because of the FIFO order is not a deadlock. For example, A holds X; C
+ * holds Y shared and waits for X; B waits for Y exclusively. If A now asks for Y shared, it must
  * not queue behind B. When a request closes such a cycle, it and all stuck waiters whose actors
  * hold something *bypass* the queue from then on: they are granted as soon as nobody holds what
- * they ask for. After that only cycles of claims remain, because each cycle that depends on the
- * order has a waiter that holds something and waits only for its turn.
+ * they ask for. After that only cycles of claims remain, because every cycle that depends on the
+ * order contains a waiter that holds something and is only waiting for its turn.
  *
- * With CYCLE_BY_FCNTL an actor by flock is never stuck, since somebody who has inherited the
- * descriptor may still unlock it. Only a cycle of this kind is certain, and leads to EDEADLK. All
- * others are only reported.
+ * With CYCLE_BY_FCNTL, a flock actor is never stuck, because a process that has inherited the
+ * descriptor may still unlock it. Only this kind of cycle is a certain deadlock and leads to
+ * EDEADLK. All others are only reported.
  *
- * A waiter is in a deadlock if it is stuck by its own actor. This is computed again for each query,
- * while any waiter that has closed a cycle is still waiting.
+ * A queued waiter is in a deadlock if a search from its own actor finds it stuck. Each query
+ * computes this afresh, as long as any waiter that has closed a cycle is still waiting.
  *
- * Cycles that no request closes are not detected. A grant can close one if its actor also waits
- * elsewhere, in another thread; so can a lower limit. The next new request in that cycle detects
- * it.
+ * A cycle is detected only when a request closes it. A grant can also close one, if another thread
+ * of its actor is waiting elsewhere, and so can lowering a limit. Such a cycle is found by the next
+ * new request in it.
  *
- * Cost. Most requests that wait need one search, and those that close a cycle three or four; none
- * needs more than there are waiters in semaphores. All searches of one request together may take
- * LIMIT_DEADLOCK_STEPS, or no cycle is found, because anybody can make a large graph and ask again
- * and again. The steps depend on the state only, not on the order of the search, so all nodes reach
- * the same result.
+ * Cost. Most waiting requests need one pass, and those that close a cycle need three or four. None
+ * needs more passes than there are waiters in semaphores. Anybody can build a large graph and send
+ * requests repeatedly, so a search gives up and finds no cycle after LIMIT_DEADLOCK_STEPS steps in
+ * all its passes. The number of steps depends only on the state, not on the order of the search, so
+ * all nodes reach the same result.
  *
- * Each actor, claim and waiter becomes stuck once. Each piece of a stuck claim is then compared
- * with the waiters of its resource, and a stuck waiter with those behind it; if only whole files
- * are locked, the waiters of a queue are visited once. In a semaphore the claims of the lock are
- * counted for each actor that becomes stuck there. Actors that hold nothing, as in the queue of a
- * single lock, cost one step. Nothing is allocated: whatever is stuck is marked with the number of
- * the search.
+ * In one pass, each actor, claim and waiter is marked at most once. Each byte range of a stuck
+ * claim is compared with the waiters for the same resource, and each stuck waiter with those behind
+ * it. If only whole files are locked, the waiters of a queue are visited once. In a semaphore, the
+ * lock's claims are counted for each actor that becomes stuck there. An actor that holds nothing,
+ * as is usual in the queue of a single lock, costs one step. Nothing is allocated: stuck records
+ * are marked with the number of the pass.
  */
 #include "fs/state/lock_table_internal.h"
 
-/* A stuck waiter costs this many steps; a claim costs one. */
+/* Examining a stuck waiter uses this many steps of the search's budget. A claim uses one. */
 enum { WAITER_STEPS = 4 };
 
 struct deadlock_search {
     struct lock_table *table;
     enum cycle cycle;
     uint64_t number;
-    uint32_t stuck_first; /* waiters that are stuck, in the order in which they were found */
+    uint32_t stuck_first; /* head of the list of stuck waiters, in the order of discovery */
     uint32_t stuck_last;
     bool assumes;
     bool has_candidates; /* some waiter of a semaphore could be assumed to be stuck */
     uint32_t assumed;    /* the last waiter that was assumed to be stuck */
     uint64_t first;      /* the number of this search's first pass */
-    uint64_t steps;      /* taken so far */
+    uint64_t steps;      /* steps taken so far */
     uint64_t steps_max;
 };
 
@@ -120,7 +121,8 @@ static bool conflicts(const struct lock_table *table, const struct claim *claim,
     return false;
 }
 
-/* Whether a request without claims of its own there would not fit beside the stuck claims. */
+/* Whether a request in a semaphore, in which it holds nothing, would exceed the limit even if only
+ * the stuck claims remained. */
 static bool has_no_place(const struct queue *stuck, uint32_t limit, const struct claim *request)
 {
     bool exclusive = request->mode == CLAIM_EXCLUSIVE;
@@ -133,8 +135,8 @@ static bool owns_any(const struct lock_table *table, const struct queue *queue,
     return lock_table__owns_within(table, queue, request, 0, UINT64_MAX);
 }
 
-/* Decides whether a waiter of a semaphore is stuck. If it fits beside the claims that are stuck so
- * far, it is stuck only by assumption, in a pass that makes assumptions. */
+/* Decides whether a waiter in a semaphore is stuck. A waiter that still fits with the claims marked
+ * so far is provisionally assumed to be stuck if `search->assumes` is set. */
 static bool decide_semaphore_waiter(struct deadlock_search *search, const struct queue *queue,
                                     const struct queue *stuck, uint32_t limit, uint32_t slot)
 {
@@ -201,14 +203,16 @@ static bool add_actor(struct deadlock_search *search, const struct claim *actor)
     return true;
 }
 
-/* The claim under which a claim or request is nested, or NULL. Tokens fall along this chain. */
+/* Returns the outer claim of a claim or request, or NULL. Tokens decrease along this chain, so it
+ * cannot loop. */
 static const struct claim *outer_of(const struct lock_table *table, const struct claim *inner)
 {
     const uint32_t slot = inner->outer_token ? lock_table__claim(table, inner->outer_token) : 0;
     return slot && !claim_at(table, slot)->manual ? claim_at(table, slot) : NULL;
 }
 
-/* Marks all claims that last as long as a request waits. Returns false if none of them is new. */
+/* Marks all claims that will be held for as long as `request` waits. Returns false if it has marked
+ * nothing new. */
 static bool add_actors(struct deadlock_search *search, const struct claim *request)
 {
     bool any = !request->yields && add_actor(search, request);
@@ -218,7 +222,7 @@ static bool add_actors(struct deadlock_search *search, const struct claim *reque
     return any;
 }
 
-/* Whether a request is behind an earlier waiter and must keep that order. */
+/* Whether the queue order forces a request to wait for the earlier waiter `before`. */
 static bool is_behind(const struct lock_table *table, const struct queue *queue, uint32_t limit,
                       const struct claim *request, const struct claim *before)
 {
@@ -229,8 +233,8 @@ static bool is_behind(const struct lock_table *table, const struct queue *queue,
            !lock_table__owns_within(table, queue, request, before->start, before->end);
 }
 
-/* Marks the waiters behind a stuck waiter. This includes waiters of suspect sessions, which may
- * become valid again. */
+/* Marks the waiters queued after a stuck waiter. This includes waiters of suspect sessions, which
+ * may become valid again. */
 static void mark_waiters_behind(struct deadlock_search *search, const struct claim *stuck)
 {
     const struct lock_table *table = search->table;
@@ -241,7 +245,7 @@ static void mark_waiters_behind(struct deadlock_search *search, const struct cla
         queue->search = search->number;
         queue->stuck_from = UINT64_MAX;
     }
-    /* In a plain FIFO, an earlier call has already marked the waiters behind `stuck_from`. */
+    /* In a plain FIFO, an earlier call has already marked the waiters after `stuck_from`. */
     uint64_t end = in_line ? queue->stuck_from : UINT64_MAX;
     const struct file *file = file_at(table, stuck->file);
     if (!in_line && !spend_steps(search, limit ? lock_at(table, file->lock)->waiters_count
@@ -290,8 +294,8 @@ static bool decide_request(struct deadlock_search *search, const struct queue *q
     return false;
 }
 
-/* Excludes from further passes the waiters that were assumed to be stuck but fit beside the stuck
- * claims. Returns whether there were any. */
+/* Finds the waiters that were assumed to be stuck, but for which the stuck claims leave room under
+ * the lock's limit, and excludes them from further passes. Returns whether there were any. */
 static bool exclude_wrong_assumptions(struct deadlock_search *search)
 {
     const struct lock_table *table = search->table;
@@ -308,9 +312,9 @@ static bool exclude_wrong_assumptions(struct deadlock_search *search)
     return any;
 }
 
-/* The steps that a stuck waiter costs. Checking an assumption costs a step for each claim of the
- * lock. Which waiters were assumed depends on the order of the search, so all are charged for
- * it. */
+/* Returns the steps to charge for a stuck waiter. Checking an assumption costs one step for each
+ * claim of the lock. Which waiters were assumed depends on the order of the search, which may
+ * differ between nodes, so all waiters are charged that cost. */
 static uint64_t steps_of(const struct deadlock_search *search, uint32_t slot)
 {
     const struct lock_table *table = search->table;
@@ -419,7 +423,7 @@ uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t no
         for (size_t i = 0; i < count && !is_own; i++) {
             if (is_process(&processes[i], pid, start)) {
                 token = claim->order;
-                count = i; /* only a nearer process can replace it */
+                count = i; /* from now on, consider only nearer processes */
             }
         }
         slot = claim->in_session.prev;

@@ -1,5 +1,8 @@
-/* The lock table: delays after an unclean end, and the quarantine after a restore. During both,
- * nothing is granted. */
+/*
+ * Periods during which nothing is granted. A *delay* blocks one lock or file after an unclean end,
+ * in which a holder has lost its claim rather than released it. The *quarantine* blocks the whole
+ * cluster after a backup was restored.
+ */
 #include <assert.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -33,7 +36,8 @@ uint32_t lock_table__put_delay(struct lock_table *table, const struct delay *fro
     (delay->file ? &file_at(table, delay->file)->queue : &lock->queue)->delay = slot;
     if (delay->file) {
         file_at(table, delay->file)->fcntl_queue.delay = slot;
-        /* A delay keeps its file, and there are only as many files as claims and waiters. */
+        /* Charge the delay like a claim. It keeps its file record in use, and those are sized only
+         * for the claims and waiters. */
         lock_table__charge(table, file_at(table, delay->file)->payer, POOL_CLAIMS, 1);
     }
     lock->delays_count++;
@@ -71,14 +75,15 @@ static void add_delay(struct applying *applying, uint32_t lock, uint32_t file, u
         .file = file,
     };
     const uint32_t slot = lock_table__put_delay(table, &delay);
-    assert(slot); /* there is a slot for each resource */
+    assert(slot); /* there is a delay record for every possible lock and file */
     effect.type = EFFECT_DELAYED;
     effect.delay = delay.id;
     effect.lock = lock_at(table, lock)->id;
     applying->sink(applying->context, &effect);
 }
 
-/* Begins the delay of a resource after a claim has ended unclean. */
+/* Begins the lock's configured delay after an unclean end, unless this command has already begun
+ * one there. */
 static void begin_delay(struct applying *applying, const struct claim *claim)
 {
     struct lock_table *table = applying->table;
@@ -88,7 +93,8 @@ static void begin_delay(struct applying *applying, const struct claim *claim)
     if (!lock->delay_ms ||
         (queue->delay && delay_at(table, queue->delay)->id >= applying->first_id))
         return;
-    /* Each unclean end counts in full, so a new delay replaces an older one. */
+    /* Every unclean end must be followed by the full delay, so a new delay replaces an older
+     * one. */
     if (queue->delay)
         lock_table__remove_delay(table, queue->delay);
     const struct table_session *session = session_at(table, claim->session);

@@ -1,4 +1,7 @@
-/* The lock table: holdings. A holding is all that one fcntl owner holds on one file. */
+/*
+ * Range sets. A range set is all the byte ranges that one fcntl owner holds on one file, under any
+ * number of claims. It shows what a new request or an unlock by that owner replaces.
+ */
 #include <assert.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -34,7 +37,7 @@ uint32_t lock_table__enter_holding(struct lock_table *table, const struct claim 
     uint32_t slot = lock_table__holding(table, claim->session, claim->owner, claim->file);
     if (!slot) {
         slot = slab_take(&table->holdings);
-        assert(slot); /* there is a slot for each claim */
+        assert(slot); /* there is room for one range set for each claim */
         struct holding *holding = holding_at(table, slot);
         holding->owner = claim->owner;
         holding->since = since;

@@ -1,18 +1,21 @@
 /*
- * The lock table: grants claims, and decides which waiter is next (FIFO order).
+ * Grants claims, and decides which waiter is next. Waiters are served in FIFO order, except that
+ * one whose owner already holds something may bypass the queue. The waiters of a *suspect* session,
+ * which the leader has not heard from recently, are skipped.
  *
- * The work is counted in steps, which depend only on the state (rule C28). A command that has taken
- * LIMIT_GRANT_STEPS defers its further grants. One pass over a queue also ends after that many, and
- * the waiters that it has not reached wait until earlier ones have left.
+ * To bound the time that one command takes, the work is counted in steps, which depend only on the
+ * replicated state (rule C28). After LIMIT_GRANT_STEPS steps, a command defers its remaining
+ * grants. A single pass over a queue also stops after that many steps, and the waiters that it has
+ * not reached wait until earlier ones have left.
  */
 #include "fs/state/lock_table_internal.h"
 
 static const size_t in_unsettled = offsetof(struct file, in_unsettled);
 
-/* Passing a waiter takes one step, and a search in a tree or an index this many. */
+/* Visiting a waiter costs one step, and a search in a tree or index costs this many. */
 enum { SEARCH_STEPS = 16 };
 
-/* Whether too many steps were taken since their count was `from`. */
+/* Whether more than LIMIT_GRANT_STEPS steps were taken since `grant_steps` had the value `from`. */
 static bool is_spent(const struct applying *applying, uint64_t from)
 {
     return applying->grant_steps - from > LIMIT_GRANT_STEPS;
@@ -80,14 +83,14 @@ struct granted lock_table__grant(struct applying *applying, const struct claim *
     if (claim.kind == CLAIM_FCNTL) {
         struct list pieces;
         uint32_t holding = lock_table__enter_holding(table, &claim, claim.order);
-        /* The node uses the TTL of the replaced claim until it learns of the new claim, so the new
-         * TTL must not be shorter. */
+        /* The new claim may replace earlier claims on these bytes. The holder's node relies on
+         * their TTL until it learns of the new claim, so the new TTL must not be shorter. */
         uint32_t ttl_ms = lock_table__ttl_within(table, holding, claim.start, claim.end);
         if (ttl_ms > claim.ttl_ms)
             claim.ttl_ms = ttl_ms;
         granted.converted = lock_table__replace_range(applying, holding, &claim, &pieces);
         granted.slot = lock_table__put_claim(table, &claim, claim.order);
-        lock_table__leave_holding(table, holding); /* the new claim keeps the holding alive */
+        lock_table__leave_holding(table, holding); /* the new claim now keeps the set alive */
         lock_table__give_pieces(table, granted.slot, pieces);
     } else {
         granted.slot = lock_table__put_claim(table, &claim, 0);
@@ -114,7 +117,8 @@ bool lock_table__has_active_waiters(const struct lock_table *table, const struct
     return slot != 0;
 }
 
-/* Calls lock_table__check_grant(), and counts the waiter's own pieces, which that has to pass. */
+/* Calls lock_table__check_grant(), and charges steps for the waiter's own byte ranges, which that
+ * check has to skip. */
 static struct grant_check check_waiter(struct applying *applying, const struct queue *queue,
                                        const struct claim *waiter)
 {
@@ -134,9 +138,8 @@ static struct grant_check check_waiter(struct applying *applying, const struct q
     return lock_table__check_grant(table, queue, limit_of_file(table, waiter->file), waiter);
 }
 
-/* FIFO order among waiters: the first one that can be granted now, or 0. If the head of the queue
- * must wait, only waiters that may bypass it are considered. Waiters of suspect sessions are
- * skipped. */
+/* Returns the first waiter that can be granted now, or 0. If the head of the queue must wait, only
+ * waiters that may bypass it are considered. Waiters of suspect sessions are skipped. */
 static uint32_t next_in_turn(struct applying *applying, const struct queue *queue)
 {
     const struct lock_table *table = applying->table;
@@ -171,8 +174,8 @@ uint32_t lock_table__held_already(const struct lock_table *table, const struct c
     return slot && claim_at(table, slot)->mode >= request->mode ? slot : 0;
 }
 
-/* The claim keeps its token, its lease and its content, so there is nothing that could fail or that
- * a CANCEL would have to undo. */
+/* Changes an exclusive flock claim to shared. It keeps its token, lease and content, so nothing can
+ * fail, and a CANCEL has nothing to undo. */
 static void downgrade(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -244,7 +247,7 @@ static bool grant_waiter(struct applying *applying, uint32_t slot)
         emit_already_held(applying, &request, claim_at(table, held));
         return downgraded;
     }
-    /* An upgrade by flock is a release and a new request. One by fcntl is not. */
+    /* A flock upgrade, unlike an fcntl upgrade, is a release followed by a new request. */
     if (request.kind == CLAIM_FLOCK) {
         uint32_t older = lock_table__flock_of(table, request.session, request.handle);
         replaces_flock = older != 0;
@@ -256,7 +259,8 @@ static bool grant_waiter(struct applying *applying, uint32_t slot)
     request.stamp_ms = applying->command->stamp_ms;
     const uint32_t claims = table->claims.used + 1;
     struct granted granted = lock_table__grant(applying, &request);
-    applying->grant_steps += steps * (claims - table->claims.used); /* for replaced claims */
+    /* Also charge for each claim that the grant has replaced. */
+    applying->grant_steps += steps * (claims - table->claims.used);
     emit_granted(applying, claim_at(table, granted.slot), queued_ms, granted.converted);
     return granted.may_unblock || replaces_flock;
 }
@@ -305,8 +309,8 @@ static bool advance_ranges(struct applying *applying, const struct queue *queue)
     return false;
 }
 
-/* Grants the waiters of one queue, in order, until none can be granted. It defers the rest only
- * after a grant, so that the end of that delay makes progress. */
+/* Grants the waiters of one queue in order, until no more can be granted. If the steps run out, the
+ * rest is deferred, but only after at least one grant, so that each later batch makes progress. */
 static void grant_waiters(struct applying *applying, struct queue *queue)
 {
     struct lock_table *table = applying->table;
@@ -329,8 +333,8 @@ static void grant_waiters(struct applying *applying, struct queue *queue)
     }
 }
 
-/* For each unsettled file: drops its content if it has no claim, then grants the next waiters, then
- * deletes the file if it is unused. */
+/* For each file that the command has marked with lock_table__unsettle(): discards its content if no
+ * claim is left, grants the next waiters, and deletes the file if it is now unused. */
 void lock_table__settle(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -351,7 +355,7 @@ void lock_table__settle(struct applying *applying)
 
 void lock_table__limit_raised(struct applying *applying, uint32_t lock)
 {
-    /* A resource that is a file has no limit to raise. */
+    /* In an unlimited lock each file has its own queue, which the limit does not affect. */
     if (lock_at(applying->table, lock)->limit)
         grant_waiters(applying, &lock_at(applying->table, lock)->queue);
 }
@@ -375,7 +379,8 @@ void lock_table__end_delay(struct applying *applying, uint64_t id)
     }
 }
 
-/* A plain FIFO is cheap however long it is, since only its head is examined. */
+/* Whether a lock or file has so many ranges or waiters that commands on it are expensive. A plain
+ * FIFO is cheap however long it is, because only its head is examined. */
 static bool is_crowded(const struct lock_table *table, uint32_t lock, uint32_t file)
 {
     const struct lock *of = lock_at(table, lock);

@@ -1,9 +1,9 @@
 /*
- * The lock table: the labels of claims and waits.
+ * Labels: the command and reason that tell people what a claim or a waiting request is for.
  *
- * A label is a record of its own, so that a claim without one needs no room for it. It belongs to
- * one wait or one claim, and passes from a wait to the claim that this becomes. Labels are only for
- * display, so if there is no room for one, the request continues without it.
+ * A label is a separate record, so that claims without one need no space for it. It belongs to one
+ * waiter or claim, and passes to the claim when the waiter is granted. Labels are only for display,
+ * so if there is no room for one, the request continues without it.
  */
 #include <string.h>
 

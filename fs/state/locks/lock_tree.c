@@ -1,4 +1,7 @@
-/* The lock table: the tree of locks. */
+/*
+ * The tree of lock directories: looks them up by id and by name, adds and removes them, and stores
+ * their names.
+ */
 #include <assert.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -77,7 +80,7 @@ bool lock_table__store_name(struct lock_table *table, struct span name, uint32_t
         return false;
     *ret_chunks = 0;
     bool fits = chunks_resize(&table->chunks, ret_chunks, 0, name.len);
-    assert(fits); /* the store is laid out for the limit */
+    assert(fits); /* there are enough chunks for the limit that was checked above */
     chunks_write(&table->chunks, *ret_chunks, 0, name);
     table->names_bytes += name.len;
     return true;

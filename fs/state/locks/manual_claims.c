@@ -1,4 +1,7 @@
-/* The lock table: manual claims begin, are renewed, and end. manual_claims.h has the rules. */
+/*
+ * Creates, renews and ends manual claims. `lockfs lock` takes a flock claim, and the command KEEP
+ * then detaches it from its session, so that it outlasts the process and the node.
+ */
 #include "manual_claims.h"
 
 #include <assert.h>
@@ -22,8 +25,8 @@ uint32_t lock_table__find_manual(const struct lock_table *table, const struct co
     const uint32_t file = lock ? lock_table__file(table, lock, command->name) : 0;
     const bool is_exact = command->token && !command->manual.prefers_held;
     const bool is_by_token = command->type == COMMAND_GIVE_BACK && command->token;
-    /* In a lock with a limit, any name finds the lock's claims, except the lock name of an
-     * inode. */
+    /* In a lock with a limit, the command matches the lock's claims whichever file it names. The
+     * exception is a name that stands for an ordinary file's inode. */
     if (!lock || (!file && inode_of_lock_name(command->name)))
         return 0;
     for (uint32_t slot = 0; (slot = next_manual(table, slot));) {
@@ -54,7 +57,7 @@ bool lock_table__put_manual(struct lock_table *table, uint32_t claim, const stru
     return true;
 }
 
-/* KEEP */
+/* Creating and renewing (KEEP) */
 
 /* The flock claim that the command names, if the sender's handle still has it on the command's
  * file. */
@@ -121,8 +124,9 @@ static void set_terms(struct applying *applying, struct manual *manual)
     manual->id = table->next_id++;
     manual->view.left_ms = command->manual.duration_ms;
     manual->view.counted_ms = command->stamp_ms;
-    /* Otherwise a learner could take a claim as an operator's holder, and end it after the operator
-     * has renewed it. */
+    /* Once a trusted node has renewed the claim, learners may no longer change it. Otherwise a
+     * learner could take a claim under an operator's holder name, and end it after the operator has
+     * renewed it. */
     manual->view.by_learner = manual->view.by_learner && applying->learner;
 }
 
@@ -151,7 +155,7 @@ int lock_table__keep(struct applying *applying)
     return 0;
 }
 
-/* Ends */
+/* Releasing and expiring */
 
 int lock_table__give_back(struct applying *applying)
 {

@@ -1,18 +1,20 @@
 /*
- * Manual claims in the lock table: those that people take by `lockfs lock` (rule C27).
+ * Manual claims: the claims that people take with `lockfs lock`, and that need no running process
+ * (rule C27).
  *
- * KEEP takes an exclusive flock claim out of its session. It stays a claim like any other, with its
- * token and its file, but its node, incarnation and process are 0. It belongs to a user and to a
- * *holder*, which is a text, and ends only by GIVE_BACK, by FORCE, or when its time is over. No
- * delay follows. A user and holder have at most one on each resource.
+ * The command KEEP detaches an exclusive flock claim from its session. The claim keeps its token
+ * and file and conflicts as before, but its node, incarnation and process become 0. It now belongs
+ * to a user and a *holder*, which is just a text. It ends only by GIVE_BACK, by FORCE, or when its
+ * time is over, and no delay follows.
  *
- * Ordinary files can have one only in the root, where flock and fcntl exclude each other. Such a
- * file keeps its names until the claim ends, so that nobody can lock a new file of the same name.
+ * An ordinary file can have a manual claim only in the root, where flock and fcntl exclude each
+ * other. Such a file keeps its names until the claim ends, so that nobody can lock a new file of
+ * the same name.
  *
- * Time. The table knows how much of each claim's time is left. With COUNT_TIME, the leader
- * subtracts the time that it has measured from the claims that were kept before the measurement
- * began. Each KEEP gets an id for this purpose. For example, if a claim is renewed during a
- * measurement of 10 s, its new id exempts it from that COUNT_TIME.
+ * Time. The table stores how much time each claim has left. The leader measures elapsed time and
+ * subtracts it with COUNT_TIME, but only from claims that were taken or renewed before the
+ * measurement began. Each KEEP gets an id for this purpose. For example, if a claim is renewed
+ * during a measurement of 10 s, its new id exempts it from that COUNT_TIME.
  */
 #ifndef FS_STATE_LOCKS_MANUAL_CLAIMS_H
 #define FS_STATE_LOCKS_MANUAL_CLAIMS_H
@@ -21,25 +23,27 @@
 
 struct manual_view {
     uint64_t token;
-    uint64_t left_ms;   /* 0: it has no time limit */
+    uint64_t left_ms;   /* remaining time; 0 if the claim has no time limit */
     int64_t counted_ms; /* when `left_ms` was set, by the wall clock, for display */
-    bool by_learner;    /* only learners have kept it, and so learners may end it (rule C24) */
-    char node[LIMIT_MEMBER_NAME_BYTES + 1]; /* the name of the member that has kept it last */
+    bool by_learner;    /* only learners have taken or renewed it, so learners may end it */
+    char node[LIMIT_MEMBER_NAME_BYTES + 1]; /* the member that last took or renewed it */
     char holder[LIMIT_HOLDER_BYTES + 1];
     char reason[LIMIT_REASON_BYTES + 1];
 };
 
-/* The one that a KEEP or GIVE_BACK would change; NULL if there is none. */
+/* Returns the manual claim that a KEEP or GIVE_BACK would change, or NULL. */
 const struct manual_view *lock_table_manual_for(const struct lock_table *table,
                                                 const struct command *command);
 
 struct manual_times {
-    /* The least time left among claims kept before `before_id`; 0: none has a time limit. */
+    /* The shortest remaining time among the claims last taken or renewed before `before_id`. 0 if
+     * none of them has a time limit. */
     uint64_t shortest_ms;
-    bool has_later; /* a claim with a time limit was kept since `before_id` */
+    bool has_later; /* a claim with a time limit was taken or renewed since `before_id` */
 };
 
-/* `before_id` is a value of `next_id`. The cost is linear in the number of manual claims. */
+/* Summarizes the remaining times of the manual claims. `before_id` is an earlier value of the
+ * table's `next_id`. The cost is linear in the number of manual claims. */
 struct manual_times lock_table_manual_times(const struct lock_table *table, uint64_t before_id);
 
 #endif

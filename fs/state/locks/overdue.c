@@ -1,4 +1,7 @@
-/* The lock table: queries about overdue claims. */
+/*
+ * Decides which claims may stay as expired but resumable after their TTL because nobody else wants
+ * the lock, and which of them a new request must end (rule C3).
+ */
 #include "overdue.h"
 
 #include "fs/state/lock_table_internal.h"
@@ -30,8 +33,8 @@ static bool blocks_waiter(const struct lock_table *table, const struct claim *cl
     return false;
 }
 
-/* A claim reserves the former name of its file (rule C22), and defers the removal of a lost
- * lockfile. */
+/* Whether a claim holds up a name. It reserves the former name of an unlinked file (rule C22), and
+ * it postpones the removal of a lockfile whose holder has lost it. */
 static bool blocks_name(const struct lock_table *table, const struct claim_view *claim)
 {
     const uint64_t number = inode_of_lock_name((struct span){claim->name, claim->name_len});
@@ -71,11 +74,12 @@ uint32_t lock_table_find_wanted(const struct lock_table *table, const struct com
         .start = has_range ? command->claim.range_start : 0,
         .end = has_range ? command->claim.range_end : UINT64_MAX};
     uint32_t count = 0;
-    /* An overdue claim is among the oldest ones, however many were granted since. */
+    /* Only the oldest claims are examined. An expired claim is among them, however many were
+     * granted since. */
     uint32_t slot = file_at(table, file)->claims.head;
     for (uint32_t seen = 0; slot && seen < LIMIT_OVERDUE_CLAIMS; seen++) {
         const struct claim *claim = claim_at(table, slot);
-        /* flock(2) has no test of its own. */
+        /* flock(2) has no equivalent of F_GETLK, so a test applies to claims of both kinds. */
         if (command->type == COMMAND_TEST_LOCK)
             request.kind = claim->kind;
         if (session_at(table, claim->session)->suspect &&

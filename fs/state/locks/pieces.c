@@ -1,17 +1,20 @@
 /*
- * The lock table: pieces, which are ranges of bytes. A claim is a list of pieces. Each piece is in
- * the tree of its resource, which finds conflicts. Pieces of fcntl claims are also in a tree of all
- * that their owner holds on the file, which finds what a request replaces.
+ * Stores the byte ranges of claims. Each claim has a list of ranges. Every range is also in the
+ * interval tree of its lock or file, which is used to find conflicts. The ranges of fcntl claims
+ * are in a second tree with all that their owner holds on the file, which is used to find what a
+ * request replaces.
  *
- * Room. An *edge* is a place where a piece begins or ends. A piece is cut only where a request or
- * an unlock begins or ends. A grant gets one piece for each stretch of bytes that its owner held in
- * the same way before, so there is an edge of an older piece between two of them. Therefore an
- * owner never has more pieces on a file than there are edges, and no command adds more than two
- * edges. `table->edges` counts them, including two for each waiter, which it may need when it is
- * granted. There is room for three edges for each possible claim and waiter. Grants and waits may
- * use two of these, which is always enough while only whole files are locked; otherwise they may be
- * refused. The third is for unlocks that leave a hole. Such an unlock is refused only when others
- * have used up all of these.
+ * Memory is accounted for by counting *boundaries* (`edges` in the code), the positions where a
+ * range begins or ends. A range is split only where a request or an unlock begins or ends. A grant
+ * gets one range for each stretch of bytes that its owner previously held in the same mode, so any
+ * two of them meet at an existing boundary. An owner therefore never has more ranges on a file than
+ * boundaries, and no command adds more than two boundaries.
+ *
+ * The table counts the boundaries, and reserves two more for each waiter, which it may need when it
+ * is granted. There is room for three boundaries per possible claim and waiter. Grants and waits
+ * may use two of the three, which is always enough while only whole files are locked; otherwise
+ * they may be refused. The third is reserved for unlocks that split a range. Such an unlock is
+ * refused only when other unlocks have used up that reserve.
  */
 #include <assert.h>
 
@@ -19,7 +22,7 @@
 
 static const size_t in_claim = offsetof(struct piece, in_claim);
 
-/* Whether a piece begins or ends between a byte and the one before it. */
+/* Whether one of the owner's ranges begins at `byte` or ends just before it. */
 static bool is_edge(const struct lock_table *table, uint32_t holding, uint64_t byte)
 {
     uint32_t slot = 0;
@@ -130,7 +133,7 @@ void lock_table__remove_piece(struct lock_table *table, uint32_t slot)
 uint32_t lock_table__new_piece(struct lock_table *table, const struct piece *like)
 {
     uint32_t slot = slab_take(&table->pieces);
-    assert(slot); /* see the top of this file */
+    assert(slot); /* the limit on boundaries guarantees a free record */
     *piece_at(table, slot) = *like;
     return slot;
 }

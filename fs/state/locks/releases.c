@@ -1,4 +1,6 @@
-/* The lock table: what an unlock, a close or a CANCEL ends. */
+/*
+ * Ends claims and waiting requests when a caller unlocks or closes its file, or cancels a request.
+ */
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"
@@ -18,7 +20,8 @@ int lock_table__unlock_range(struct applying *applying, uint64_t owner, uint32_t
     if (!lock_table__holds_some(table, holding, start, end))
         return 0;
     const bool leaves_hole = lock_table__leaves_hole(table, holding, start, end);
-    /* Even a shortened piece leaves a gap, which becomes a piece if a waiter is granted it. */
+    /* The file's limit on ranges also applies to merely shortening a range. That leaves a gap,
+     * which becomes a new range if a waiter is granted it. */
     if (!lock_table__can_cut(table, holding, start, end, true) ||
         (!lock_table__file_has_room(table, file, leaves_hole) &&
          lock_table__cuts_piece(table, holding, start, end)) ||
@@ -38,7 +41,8 @@ void lock_table__drop_waits(struct applying *applying, uint32_t session, enum ef
 void lock_table__drop_waits_of(struct applying *applying, uint32_t session, uint64_t handle,
                                enum effect_cause cause)
 {
-    /* The bucket is walked only once, since it may have very many waiters of another handle. */
+    /* Continue from `next` instead of restarting, because the hash bucket may contain very many
+     * waiters of another handle. */
     for (uint32_t slot = lock_table__waiter_of(applying->table, session, handle, 0), next; slot;
          slot = next) {
         next = lock_table__waiter_of(applying->table, session, handle, slot);
@@ -61,7 +65,7 @@ bool lock_table__end_seq(struct applying *applying, uint64_t handle, uint64_t se
 {
     struct lock_table *table = applying->table;
     if (!seq)
-        return false; /* no command has this number */
+        return false; /* no request has the sequence number 0 */
     uint32_t slot = 0;
     while ((slot = lock_table__waiter_of(table, applying->session, handle, slot)))
         if (waiter_at(table, slot)->seq == seq) {

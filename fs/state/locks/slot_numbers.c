@@ -1,4 +1,7 @@
-/* The lock table: which slot of its lock a claim has (rule C31). */
+/*
+ * Slot numbers. In a lock with a limit, each exclusive flock claim gets the lowest number, counting
+ * from 1, that no other claim in that lock has (rule C31).
+ */
 #include "fs/state/lock_table_internal.h"
 
 static const size_t in_numbered = offsetof(struct claim, in_numbered);
@@ -8,7 +11,8 @@ static struct lock *lock_of(const struct lock_table *table, const struct claim *
     return lock_at(table, file_at(table, claim->file)->lock);
 }
 
-/* Each such claim counts for the limit by itself, so there are never more numbers than slots. */
+/* Only exclusive flock claims get a number. Each of them counts separately against the lock's
+ * limit, so there are never more numbers in use than the limit. */
 static bool may_have_number(const struct lock_table *table, const struct claim *claim)
 {
     return claim->kind == CLAIM_FLOCK && claim->mode == CLAIM_EXCLUSIVE &&

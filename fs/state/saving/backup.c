@@ -1,4 +1,10 @@
-/* Backups: see backup.h. */
+/*
+ * Writes the lock table as a text backup, restores a table from one, and prepares it as the state
+ * of a new cluster. backup.h describes the format.
+ *
+ * A backup from release 0.9.0 may mix several states of the table, so the restore tolerates lines
+ * that are out of order or contradict each other.
+ */
 #include "backup.h"
 
 #include <assert.h>
@@ -14,7 +20,7 @@ enum section {
     LINES_TIME,
     LINES_SETTINGS,
     LINES_LOCKS,
-    LINES_FILES, /* a restore counts these as LINES_LOCKS */
+    LINES_FILES, /* used only for writing; a restore treats these lines as LINES_LOCKS */
     LINES_MANUALS,
     LINES_JOBS,
     LINES_END,
@@ -23,7 +29,7 @@ enum section {
 
 enum { VERSION = 1, CHECKSUM_DIGITS = 16 };
 
-/* What precedes each text in the line of a record. */
+/* Returns the prefix that is written before each text column of this kind of record. */
 static const char *text_mark(enum snapshot_part part)
 {
     return part == PART_JOBS || part == PART_RUNS ? ":" : "";
@@ -49,7 +55,7 @@ static void add_word(struct text *line, const char *mark, struct span word)
 static void add_columns(struct text *line, struct saved_fields fields, const char *base,
                         const char *mark);
 
-/* Returns false if the member is 0 or empty. */
+/* Appends the column for one member. Returns false if the member is 0 or empty. */
 static bool add_column(struct text *line, const struct saved_field *field, const char *base,
                        const char *mark)
 {
@@ -64,7 +70,7 @@ static bool add_column(struct text *line, const struct saved_field *field, const
         return *member != '\0';
     }
     const uint64_t number = flat_load(member, field->size);
-    assert(field->type <= SAVED_WORD); /* a backup has no ids and no payers */
+    assert(field->type <= SAVED_WORD); /* backups contain no references or charged users */
     text_string(line, " ");
     if (field->type == SAVED_WORD)
         text_string(line, field->words[number]);
@@ -84,7 +90,7 @@ static void add_columns(struct text *line, struct saved_fields fields, const cha
     line->len = needed;
 }
 
-/* Adds the members of a record that backups keep. */
+/* Appends those fields of a record that are included in backups. */
 static void add_record(struct text *line, enum snapshot_part part, const struct saved *saved)
 {
     add_columns(line, saved_fields_of(part), (const char *)saved, text_mark(part));
@@ -108,7 +114,8 @@ static void add_file_path(const struct lock_table *table, const char *word, uint
              line);
 }
 
-/* A directory is judged by all files in it, so the result is kept for their names. */
+/* Whether a name is a lockfile that backups leave out. For a directory this depends on all the
+ * files in it, so the answer is cached instead of being computed again for each of them. */
 static bool would_expire(const struct lock_table *table, uint32_t slot)
 {
     if (!dentry_at(table, slot)->lockfile.session)
@@ -124,9 +131,10 @@ static bool would_expire(const struct lock_table *table, uint32_t slot)
     return !inode->is_data;
 }
 
-/* Lockfiles and what is in them are left out, since no machine of the old cluster would ever remove
- * them. One that its holder has locked is saved: it keeps nobody out who goes by that lock. The
- * file of a manual claim is always saved. */
+/* Whether a name belongs in a backup. Lockfiles and the files in them are left out, because no node
+ * of the old cluster would ever remove them. A lockfile that its holder has also locked is saved,
+ * since programs that rely on that lock are not blocked by the file. The file of a manual claim is
+ * always saved. */
 static bool is_saved(const struct lock_table *table, uint32_t slot)
 {
     return !dentry_at(table, slot)->is_former && !would_expire(table, name_above(table, slot)) &&
@@ -144,7 +152,8 @@ static uint32_t saved_name_beside(const struct lock_table *table, uint32_t slot,
     return slot;
 }
 
-/* Adds a `data` or a `link` line of the last file. False if there are no more. */
+/* Appends the next `data` or `link` line for the current file. Returns false if there are no
+ * more. */
 static bool add_rest_of_file(const struct lock_table *table, struct backup_cursor *cursor,
                              struct text *line)
 {
@@ -313,7 +322,7 @@ void backup_read(const struct lock_table *table, struct backup_reader *reader, i
 
 /* Reading */
 
-/* The rest of a line, in which a blank precedes each word. */
+/* The unparsed rest of a line. Each word in it is preceded by a space. */
 struct words {
     struct span rest;
     bool is_damaged; /* a word was missing or not valid */
@@ -331,7 +340,7 @@ static struct span take_word(struct words *words)
     return (struct span){rest.data + 1, len - 1};
 }
 
-/* Whether all words were taken, and were valid. */
+/* Whether the whole line has been parsed without error. */
 static bool is_finished(const struct words *words)
 {
     return !words->is_damaged && !words->rest.len;
@@ -356,7 +365,7 @@ static uint64_t take_mode(struct words *words, uint64_t max)
     return mode;
 }
 
-/* Returns the position of the next word among those of the field. */
+/* Parses the next word, and returns its index in `field->words`. */
 static uint64_t take_choice(struct words *words, const struct saved_field *field)
 {
     const struct span word = take_word(words);
@@ -367,7 +376,7 @@ static uint64_t take_choice(struct words *words, const struct saved_field *field
     return 0;
 }
 
-/* Takes a word that add_word() has written. */
+/* Parses a word that add_word() has written, and decodes it into `buffer`. */
 static struct span take_bytes(struct words *words, const char *mark, char *buffer, size_t size)
 {
     const struct span word = take_word(words);
@@ -378,14 +387,14 @@ static struct span take_bytes(struct words *words, const char *mark, char *buffe
     return (struct span){buffer, text.len};
 }
 
-/* The same for a string, into an array of zeros. */
+/* Like take_bytes(), for a C string. `array` must be zeroed. */
 static void take_text(struct words *words, const char *mark, char *array, size_t max_len)
 {
     const size_t len = take_bytes(words, mark, array, max_len).len;
     words->is_damaged |= len != strlen(array);
 }
 
-/* The path is kept in `saved->name_bytes`. */
+/* Parses a path with a leading slash. The result points into `saved->name_bytes`. */
 static struct span take_path(struct words *words, struct saved *saved)
 {
     const struct span path = take_bytes(words, "", saved->name_bytes, sizeof saved->name_bytes);
@@ -414,8 +423,8 @@ static void take_columns(struct words *words, struct saved_fields fields, char *
     }
 }
 
-/* Reads the rest of a line as the members that backups keep. All others become 0. Returns false if
- * the line is damaged. */
+/* Parses the rest of a line as the fields that are included in backups, and sets all other fields
+ * to 0. Returns false if the line is damaged. */
 static bool take_record(struct words *words, enum snapshot_part part, struct saved *ret_saved)
 {
     saved_clear(part, ret_saved);
@@ -440,14 +449,15 @@ static bool fits(struct span name)
     return name.len && name.len <= LIMIT_NAME_BYTES;
 }
 
-/* Release 0.9.0 has let users take the name `.fence`. The control file would hide it now. */
+/* Release 0.9.0 allowed users to create the name `.fence`, which the control file of that name
+ * would now hide. */
 static bool is_hidden_name(struct span name)
 {
     return text_equals(name, ".fence");
 }
 
-/* Returns the lock at a path. It and its parents are made if they are missing, since their own
- * lines may come later. Returns 0 if there can be no such lock. */
+/* Returns the lock at `path`. The lock and its parents are created if they are missing, since their
+ * own lines may come later. Returns 0 if no such lock can exist. */
 static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t time_ms)
 {
     uint32_t lock = lock_table__lock(table, LOCK_TABLE_ROOT);
@@ -459,7 +469,8 @@ static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t
         struct applying applying = {.table = table, .command = &command};
         if (!fits(command.name) || is_hidden_name(command.name))
             return 0;
-        /* A directory for lockfiles could have locks in it, and then stays a lock. */
+        /* In an old backup, a directory for lockfiles may contain locks. A directory for files
+         * cannot, so turn it back into a lock, unless it is the root or already contains files. */
         const uint32_t top = lock_table__inode(table, lock_at(table, lock)->id);
         if (top && lock_at(table, lock)->parent && !inode_at(table, top)->dentries.head) {
             lock_table__end_inode(table, top);
@@ -490,7 +501,8 @@ static bool put_lock(struct lock_table *table, int64_t time_ms, struct span path
         saved->lock.release =
             table->settings.default_directory_created ? RELEASE_NEVER : RELEASE_CLOSE;
     if (lock->release == RELEASE_NEVER) {
-        /* The lock was removed and made again while the backup was read. It keeps its files. */
+        /* The lock was removed and recreated while the backup was being taken. It stays a directory
+         * for files. */
         saved->lock.release = RELEASE_NEVER;
         saved->lock.limit = 0;
     } else if (saved->lock.release == RELEASE_NEVER &&
@@ -515,8 +527,8 @@ static bool restore_lock(struct lock_table *table, struct backup_restoring *rest
                                      put_lock(table, restoring->time_ms, path, &saved));
 }
 
-/* Makes a name without changing the mtime of its directory. The result has the inode, also if it
- * was there before. */
+/* Creates a name without changing the mtime of its directory. The result contains the inode, even
+ * if the name already existed. */
 static struct command_result make_name(struct lock_table *table, const struct command *command)
 {
     struct applying applying = {.table = table, .command = command};
@@ -528,9 +540,9 @@ static struct command_result make_name(struct lock_table *table, const struct co
     return (struct command_result){.error = error, .inode = applying.result.inode};
 }
 
-/* Applies FILE_CREATE or FILE_LINK at a path, and makes the directories on the way: their own lines
- * may follow. `ret_inode` is 0 if the path contradicts earlier lines, because things have changed
- * between them. False if it is no path, or there is no room. */
+/* Applies the FILE_CREATE or FILE_LINK `last` at `path`, and creates missing parent directories,
+ * whose own lines may follow. `ret_inode` receives 0 if the path contradicts earlier lines. Returns
+ * false if the path is invalid or there is no room. */
 static bool make_path(struct lock_table *table, struct span path, struct command last,
                       uint64_t *ret_inode)
 {
@@ -612,8 +624,8 @@ static bool restore_link(struct lock_table *table, struct backup_restoring *rest
     return is_finished(words) && count_line(restoring, make_path(table, path, link, &inode));
 }
 
-/* The file for a claim on `name` of a lock. An ordinary file is made if it is newer than the `file`
- * lines. 0: there can be no such claim. */
+/* Returns the struct file for a manual claim on `name` in a lock, or 0 if there can be no such
+ * claim. An ordinary file is created if the backup had no `file` line for it yet. */
 static uint32_t file_to_claim(struct lock_table *table, uint32_t lock, struct span name,
                               const struct claim *claim)
 {
@@ -657,7 +669,8 @@ static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct spa
     lock_table__add_piece(table, slot,
                           &(struct piece){.range = {.end = UINT64_MAX, .exclusive = true}});
     lock_at(table, lock)->last_token = table->token = claim->order;
-    lock_table__restore_number(table, slot, slot_number); /* a number in conflict is dropped */
+    /* A slot number that is already taken is dropped. */
+    lock_table__restore_number(table, slot, slot_number);
     saved->manual.id = table->next_id++;
     return lock_table__put_manual(table, slot, &saved->manual);
 }
@@ -681,7 +694,7 @@ static bool restore_manual(struct lock_table *table, struct backup_restoring *re
     return count_line(restoring, put_manual_claim(table, lock, name, &saved));
 }
 
-/* The lock that has a path, or the last one on the way to it. */
+/* Returns the id of the lock at `path`, or of the deepest lock on the way to it. */
 static uint64_t lock_on(const struct lock_table *table, struct span path)
 {
     uint64_t lock = LOCK_TABLE_ROOT;
@@ -706,7 +719,7 @@ static bool restore_job(struct lock_table *table, struct backup_restoring *resto
     return saved_put_job(table, &saved);
 }
 
-/* A run that was in progress has failed, since its node is not in the new cluster. */
+/* A run that was in progress is restored as failed, because its node is not in the new cluster. */
 static bool restore_run(struct lock_table *table, struct backup_restoring *restoring,
                         struct words *words)
 {
@@ -812,10 +825,11 @@ int64_t backup_earliest_ms(const struct lock_table *table)
     return (int64_t)((table->token + LIMIT_TOKEN_GAP + 999) / 1000);
 }
 
-/* No cluster grants a claim every microsecond. So tokens that start at the clock, in microseconds,
- * never overtake it, and a cluster that is restored later starts above them, whichever backup it
- * uses. If the clock is ignored, the age of the backup covers at least the tokens that an earlier
- * restore of the same backup has granted. */
+/* Returns the token counter for a restored cluster. No cluster grants a claim every microsecond, so
+ * tokens that start at the clock's value in microseconds never overtake the clock. A cluster that
+ * is restored later therefore starts above them, whichever backup it uses. If the clock is ignored,
+ * adding the backup's age at least skips the tokens granted after an earlier restore of the same
+ * backup. */
 static uint64_t token_floor(uint64_t token, int64_t backup_ms, int64_t wall_ms, bool ignores_clock)
 {
     const uint64_t age_us = wall_ms > backup_ms ? (uint64_t)(wall_ms - backup_ms) * 1000 : 0;

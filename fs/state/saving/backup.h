@@ -1,39 +1,39 @@
 /*
- * A backup: what a new cluster needs of an old one, as lines of text. It has the settings of the
- * cluster, the locks and their settings, and the counter of tokens (rule C14). Of the claims, it
- * has only the manual ones. It has no history. The columns behind a path are the members that
- * description.h marks as kept, in the order of its rows.
+ * Backups. A backup is a text file with what a new cluster needs from an old one: the cluster's
+ * settings, the locks and their settings, ordinary files, jobs, and the token counter (rule C14).
+ * It has no history, and no claims except manual ones. The columns after a path are the members
+ * that description.h marks as KEPT, in the order of its rows.
  *
- *     lockfs-backup 1                                  the version of this format
- *     time 1766484000000                               when it was made, in ms since 1970
- *     settings 10000 500 100 50 1 60000 1              as struct settings_view; `away` and `fence`
- *                                                      come last, and may be missing if they are 0
- *     lock /backup 755 0 0 1 0 close 0                 path, mode, uid, gid, limit, ttl_ms,
- *                                                      release, delay_ms, and perhaps `unfenced`
- *     token 4711                                       the highest that was granted
- *     end 8c73e7a9a2a1b0cd                             a checksum of all that is above
+ *     lockfs-backup 1                              the version of this format
+ *     time 1766484000000                           when it was taken, in ms since 1970
+ *     settings 10000 500 100 50 1 60000 1          as in struct settings_view; `away` and
+ *                                                  `fence` come last, and may be missing if 0
+ *     lock /backup 755 0 0 1 0 close 0             path, mode, uid, gid, limit, ttl_ms,
+ *                                                  release, delay_ms, and perhaps `unfenced`
+ *     token 4711                                   the highest token granted
+ *     end 8c73e7a9a2a1b0cd                         a checksum of all preceding lines
  *
- * A backup shows the state after one entry of the log. One that release 0.9.0 has written may mix
- * several states, so its lines may contradict each other, and a lock may come before its parent.
+ * A backup shows the state after one log entry. However, a backup written by release 0.9.0 may mix
+ * several states. Its lines may then contradict each other, and a lock may come before its parent.
  *
- * What is in file directories follows the locks:
+ * The ordinary files follow the locks:
  *
- *     file /files/d/pid plain 644 0 0 17664840000      path, type, mode, uid, gid, mtime in ns
- *     data 42\012                                      up to 4 KiB more of its content
- *     link /files/lock                                 a further name of it
+ *     file /files/d/pid plain 644 0 0 17664840000  path, type, mode, uid, gid, mtime in ns
+ *     data 42\012                                  the next 4 KiB or less of its content
+ *     link /files/lock                             a hard link to the same file
  *
- * Manual claims follow these, in the order of their tokens:
+ * Then come the manual claims, in order of token:
  *
  *     manual /db web1.77 7 0 1766484000000 0 0 web1 ops freeze
- *         lock, file, token, uid, time of the grant, ms that are left (0: it has no time),
- *         whether it is a learner's, node, holder, reason, and its slot number if it has one
+ *         lock, file, token, uid, time of the grant, remaining ms (0: no time limit),
+ *         whether learners may end it, node, holder, reason, and its slot number if any
  *
  * Jobs come last, each followed by its runs:
  *
- *     job /nightly.lock 1 0 0 ... :day :UTC ...        path, whether its lock exists, numbers,
- *                                                      texts, and the numbers of each tally
- *     run 7 0 ... :web1 :nightly.sh :                  a run of that job: numbers, texts
- *     dropped 1766448000                               when the periods of dropped jobs had ended
+ *     job /nightly.lock 1 0 0 ... :day :UTC ...    path, whether its lock exists, numbers,
+ *                                                  texts, and the numbers of each period
+ *     run 7 0 ... :web1 :nightly.sh :              a run of that job: numbers, texts
+ *     dropped 1766448000                           the last period end of any evicted job
  */
 #ifndef FS_STATE_SAVING_BACKUP_H
 #define FS_STATE_SAVING_BACKUP_H
@@ -41,25 +41,26 @@
 #include "fs/base/text.h"
 #include "fs/state/lock_table.h"
 
-/* Where a backup is being written or read. All zeros at first. */
+/* The position in a backup that is being written or read. Zero it before the first line. */
 struct backup_cursor {
     uint32_t part;
-    uint32_t lock; /* the slots of the last `lock`, `file`, `link` and `manual` lines */
+    uint32_t lock; /* the table slots of the last `lock`, `file`, `link` and `manual` written */
     uint32_t file;
     uint32_t link;
     uint32_t manual;
-    uint32_t offset; /* in the content of that file */
-    uint64_t sum;    /* of the lines so far */
-    uint64_t job;    /* the ids of the last `job` line, and of the last `run` line behind it */
+    uint32_t offset; /* position in the content of the current file */
+    uint64_t sum;    /* checksum of the lines so far */
+    uint64_t job;    /* the ids of the last job, and of the last of its runs */
     uint64_t run;
 };
 
-/* Adds the next line of a backup. False after the last one. The table must not change between
- * the first line and the last. */
+/* Appends the next line of a backup to `line`. Returns false when there are no more. The table must
+ * not change between the first line and the last. */
 bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, int64_t wall_ms,
                  struct text *line);
 
-/* The line that backup_read() has rendered last. All zeros at first. */
+/* The state of backup_read(), including the last line that it has generated. Zero it before the
+ * first call. */
 struct backup_reader {
     struct backup_cursor cursor;
     uint64_t offset;
@@ -67,33 +68,35 @@ struct backup_reader {
     char line[LIMIT_CONTROL_LINE_BYTES];
 };
 
-/* Fills `text` with the bytes of a backup from `offset` on, as far as there are any. */
+/* Fills `text` with the bytes of a backup, starting at `offset`, until `text` is full or the backup
+ * ends. */
 void backup_read(const struct lock_table *table, struct backup_reader *reader, int64_t wall_ms,
                  uint64_t offset, struct text *text);
 
-/* What was read of a backup. All zeros at first. */
+/* The progress of backup_restore(). Zero it before the first line. */
 struct backup_restoring {
     struct backup_cursor cursor;
-    int64_t time_ms;   /* when it was made */
-    uint64_t inode;    /* of the last `file` line; 0: it was left out */
-    uint64_t left_out; /* lines that contradict earlier ones */
+    int64_t time_ms;   /* when the backup was taken */
+    uint64_t inode;    /* inode of the last `file` line; 0 if that line was skipped */
+    uint64_t left_out; /* number of lines skipped because they contradict earlier ones */
     bool is_whole;     /* the last line was read */
 };
 
-/* Restores the next line, with its newline, into a table that began empty. Returns false if the
- * line is not valid at this point; the table cannot be used then. */
+/* Restores the next line, including its newline, into a table that was empty before the first line.
+ * Returns false if the line is not valid at this point; the table is then unusable. */
 bool backup_restore(struct lock_table *table, struct backup_restoring *restoring, struct span line);
 
-/* The time, in ms since 1970, from which the clock is far enough above the tokens of a table. A
- * cluster that begins earlier must ignore the clock, and its tokens are ahead of it. */
+/* A restored cluster starts its tokens at the clock's value in microseconds. Returns the earliest
+ * time, in ms since 1970, at which that is far enough above the table's tokens. A cluster that
+ * starts earlier must ignore the clock, and its tokens are then ahead of it. */
 int64_t backup_earliest_ms(const struct lock_table *table);
 
-/* Makes a restored table the first state of a new cluster (rule C14). `ttl_max_ms` is the longest
- * time for which a node of the old cluster may still hold a claim; 0: none of them runs. The first
- * leader logs its own settings, as in any new cluster. */
+/* Turns a restored table into the initial state of a new cluster (rule C14). Nothing is granted for
+ * `ttl_max_ms`, the longest time for which a node of the old cluster may still hold a claim; pass 0
+ * if none of them is running. The first leader logs its own settings, as in any new cluster. */
 void backup_begin_cluster(struct lock_table *table, const struct backup_restoring *restoring,
                           int64_t wall_ms, bool ignores_clock, uint32_t ttl_max_ms);
-/* Records that `token` was granted after the backup was made. */
+/* Raises the token counter to `token`, which the old cluster granted after the backup was taken. */
 void backup_note_token(struct lock_table *table, uint64_t token);
 /* Overrides the setting `fence`, which the new cluster otherwise keeps. */
 void backup_set_fence(struct lock_table *table, enum fence_mode fence);

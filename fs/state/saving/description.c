@@ -1,7 +1,11 @@
 /*
- * Turns the lists of description.h into tables, and encodes and decodes records by them. A record
- * is a protocol buffer with one field, whose number tells the part and whose own fields are the
- * rows of that part's list. So it can stand beside the SnapshotRecords of wire/lockfs.proto.
+ * Turns the member lists of description.h into tables, and uses them to encode and decode snapshot
+ * records.
+ *
+ * A record is a protobuf message with a single field. The field's number says which part of the
+ * snapshot it belongs to, and its value is a nested message with one field for each row of that
+ * part's list. These records can therefore share a file with the SnapshotRecords of
+ * fs/wire/lockfs.proto.
  */
 #include "description.h"
 
@@ -58,10 +62,10 @@ static const struct saved_field PIECE_ROWS[] = {PIECE_FIELDS(ROW)};
 static const struct saved_field TALLY_ROWS[] = {TALLY_FIELDS(ROW)};
 
 static const struct {
-    uint32_t number; /* of its field in a record; SnapshotRecord has 8 */
+    uint32_t number; /* the part's protobuf field number; 8 is taken by SnapshotRecord */
     const struct saved_field *rows;
     size_t rows_count;
-    size_t used_bytes; /* of struct saved */
+    size_t used_bytes; /* how much of struct saved this part uses */
 } parts[PARTS] = {
     [PART_TABLE] = PART(1, TABLE_FIELDS, table),
     [PART_MEMBERS] = PART(2, MEMBER_FIELDS, member),
@@ -178,7 +182,8 @@ size_t saved_encode(const struct lock_table *table, enum snapshot_part part,
 static bool take_message(const struct flat_field *message, const struct lock_table *table,
                          struct saved_fields fields, char *base);
 
-/* `elements` counts those of the message's group or list. */
+/* Decodes one field into its member. `elements` counts the elements of the message's group or list
+ * that have been read so far. */
 static bool take_field(const struct flat_field *from, const struct lock_table *table,
                        const struct saved_field *field, char *base, size_t *elements)
 {
@@ -213,7 +218,7 @@ static bool take_field(const struct flat_field *from, const struct lock_table *t
     }
 }
 
-/* Skips the fields that only later versions know. */
+/* Decodes all fields of a message, skipping those that only later versions know. */
 static bool take_message(const struct flat_field *message, const struct lock_table *table,
                          struct saved_fields fields, char *base)
 {

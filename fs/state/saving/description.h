@@ -1,7 +1,7 @@
 /*
- * The description of the replicated state: for each kind of record, the members that belong to it.
- * Snapshots, their size bounds, the digest and backups all follow from these lists, so a new member
- * needs one new row here.
+ * Describes the replicated state: for each kind of record, a list of the members that are saved.
+ * Snapshots, their size bounds, the digest and backups are all derived from these lists, so a new
+ * member needs just one new row here.
  *
  * A row is F(type, member, argument, backup), where `member` is a member of struct saved.
  *
@@ -9,41 +9,42 @@
  *     NUMBER     an integer, enum or bool              its largest valid value, or ANY
  *     MODE       permissions, in octal in a backup     its largest valid value
  *     WORD       an enum or bool, a word in a backup   the array of words in description.c
- *     PAYER      a struct payer
+ *     `PAYER`    the user charged for the record
  *     REFERENCE  a slot, which is saved as an id       the kind of record that it refers to
  *     TEXT       a string in an array
  *     ARRAY      an array of bytes
  *     SPAN       a struct span                         its largest length
  *     GROUP      a struct                              the list of its members
- *     LIST       an array of structs                   the list of the members of its first element
+ *     LIST       an array of structs                   the list for its first element
  *
- * The length of a LIST is the member of the same name with `_count`, whose row must come first. A
- * record has at most one GROUP or LIST.
+ * The length of a LIST is in the member with the same name plus `_count`, whose row must come
+ * first. A record has at most one GROUP or LIST.
  *
- * `backup` is NO, KEPT, or KEPT_IF_SET for a column that may be missing at the end of its line and
- * then is 0. Only the records of the table, locks, inodes, manual claims, jobs and runs have lines.
+ * `backup` says whether backups include the member: NO, KEPT, or KEPT_IF_SET for a column that may
+ * be missing at the end of its line and is then 0. Backups have lines only for the table itself and
+ * for locks, inodes, manual claims, jobs and runs.
  *
- * The position of a row is its field number in snapshots, and decides its column in backups. So add
- * rows only at the end of a list. A member that is 0 or empty is not written. As long as a new
- * member is 0, nodes that know it and nodes that do not therefore have the same digest.
+ * A row's position is its field number in snapshots, and determines its column in backups, so add
+ * rows only at the end of a list. Snapshots omit a member that is 0 or empty. As long as a new
+ * member is 0, nodes that know it and nodes that do not therefore compute the same digest.
  */
 #ifndef FS_STATE_SAVING_DESCRIPTION_H
 #define FS_STATE_SAVING_DESCRIPTION_H
 
 #include "fs/state/lock_table_internal.h"
 
-/* One record on its way out of the lock table, or into it. */
+/* A temporary copy of one record that is being saved from the lock table or loaded into it. */
 struct saved {
-    /* What the record's own struct lacks, or has in another form. */
+    /* Values that the record's own struct does not have, or stores in a different form. */
     uint64_t count;
-    uint64_t node; /* these two name a session */
+    uint64_t node; /* `node` and `incarnation` identify a session */
     uint64_t incarnation;
     struct span name;
     struct span content;
-    uint32_t offset; /* of `content` in an inode */
+    uint32_t offset; /* position of `content` within an inode's data */
     uint32_t size;
-    bool is_claimed; /* of an inode with ROLE_PREDECESSOR */
-    bool is_creator; /* the claim has created its file */
+    bool is_claimed; /* an inode with ROLE_PREDECESSOR has claims or waiters of its own */
+    bool is_creator; /* this is the O_EXCL claim that created its file */
     struct label label;
     struct holding holding;
     struct piece piece;
@@ -66,13 +67,14 @@ struct saved {
         struct run run;
         struct history_page page;
     };
-    /* Room for `name` and `content`, or for the path in a line of a backup. */
+    /* Buffers for `name` and `content`, or for the path in a line of a backup. */
     char name_bytes[LIMIT_PATH_BYTES];
     char content_bytes[LIMIT_CONTENT_BYTES];
 };
 
 /* clang-format off */
-/* `count` is the number of claims, for which the loader sizes its indexes. */
+/* The table's settings and counters. `count` is the number of claims, from which the loader sizes
+ * its indexes. */
 #define TABLE_FIELDS(F) \
     F(NUMBER, table.settings.ttl_ms, ANY, KEPT) \
     F(NUMBER, table.settings.election_ms, ANY, KEPT) \
@@ -186,12 +188,13 @@ struct saved {
     F(NUMBER, file.stamp_ms, ANY, NO) \
     F(NUMBER, file.had_manual_claim, ANY, NO)
 
-/* The pieces of a claim after its first one follow it, in records that have only these members. */
+/* Each byte range of a claim after the first follows the claim in a separate record, which has only
+ * these members. */
 #define FURTHER_PIECE_FIELDS(F) \
     F(NUMBER, claim.order, ANY, NO) \
     F(GROUP, piece, PIECE, NO)
 
-/* A claim with its first piece, or a waiter with the range that it wants. */
+/* A claim with its first byte range, or a waiter with the range that it requests. */
 #define CLAIM_FIELDS(F) \
     FURTHER_PIECE_FIELDS(F) \
     F(NUMBER, claim.kind, CLAIM_FCNTL, NO) \
@@ -243,7 +246,8 @@ struct saved {
     F(NUMBER, delay.delay_ms, ANY, NO) \
     F(NUMBER, delay.stamp_ms, ANY, NO)
 
-/* A manual claim. A backup has no records of claims, so this repeats what it needs of them. */
+/* A manual claim. Backups have no claim records, so this list repeats the members of the claim that
+ * they need. */
 #define MANUAL_FIELDS(F) \
     F(NUMBER, manual.id, ANY, NO) \
     F(NUMBER, claim.order, ANY, KEPT) \
@@ -257,7 +261,7 @@ struct saved {
     F(TEXT, manual.view.reason, ANY, KEPT) \
     F(NUMBER, claim.slot_number, LIMIT_SLOT_NUMBERS, KEPT_IF_SET)
 
-/* A long content takes several records, which differ in `offset` and `content`. */
+/* An inode. A large file takes several records, which differ only in `offset` and `content`. */
 #define INODE_FIELDS(F) \
     F(NUMBER, inode.id, ANY, NO) \
     F(WORD, inode.type, type_words, KEPT) \
@@ -282,7 +286,7 @@ struct saved {
     F(NUMBER, offset, ANY, NO) \
     F(SPAN, content, LIMIT_CONTENT_BYTES, NO)
 
-/* Only a lockfile names a session. */
+/* A name of an ordinary file. `node` and `incarnation` are set only for a lockfile. */
 #define DENTRY_FIELDS(F) \
     F(NUMBER, dentry.id, ANY, NO) \
     F(REFERENCE, dentry.directory, inode, NO) \
@@ -330,7 +334,7 @@ struct saved {
     F(NUMBER, holder.fence.is_copy, ANY, NO) \
     F(NUMBER, holder.fence.is_broken, ANY, NO)
 
-/* `name` is the path. */
+/* A job of `lockfs run`. `name` holds its path. */
 #define JOB_FIELDS(F) \
     F(NUMBER, job.id, ANY, NO) \
     F(SPAN, name, LIMIT_JOB_PATH_BYTES, NO) \
@@ -356,7 +360,8 @@ struct saved {
     F(NUMBER, job.paused_ms, ANY, KEPT_IF_SET) \
     F(NUMBER, job.resumed_ms, ANY, KEPT_IF_SET)
 
-/* Tallies stand in the middle of their job's line, so backups can keep no further member. */
+/* The attempts in one period of a job. In a backup these columns are in the middle of the job's
+ * line, so no further member can be marked as KEPT. */
 #define TALLY_FIELDS(F) \
     F(NUMBER, job.tallies[0].begin_s, LIMIT_JOB_TIME_S, KEPT) \
     F(NUMBER, job.tallies[0].end_s, LIMIT_JOB_TIME_S, KEPT) \
@@ -392,7 +397,7 @@ struct saved {
     F(NUMBER, run.is_by_hand, ANY, KEPT_IF_SET) \
     F(NUMBER, run.is_broken, ANY, KEPT_IF_SET)
 
-/* A page of the history, with its events as jobs/history.h describes them. */
+/* A page of the history. `content` holds its events, in the format of fs/state/jobs/history.h. */
 #define HISTORY_PAGE_FIELDS(F) \
     F(NUMBER, page.place.kind, ANY, NO) \
     F(NUMBER, page.place.is_learner, ANY, NO) \
@@ -401,7 +406,7 @@ struct saved {
     F(NUMBER, page.day, ANY, NO) \
     F(SPAN, content, LIMIT_HISTORY_PAGE_BYTES, NO)
 
-/* The last record has the number of those before it. */
+/* The last record of a snapshot contains the number of records before it. */
 #define END_FIELDS(F) F(NUMBER, count, ANY, NO)
 /* clang-format on */
 
@@ -429,7 +434,7 @@ enum snapshot_part {
     PARTS
 };
 
-/* The lists as tables. */
+/* The types below represent the lists above as tables, for use at run time. */
 
 enum saved_type {
     SAVED_NUMBER,
@@ -452,13 +457,13 @@ struct saved_fields {
 struct saved_field {
     enum saved_type type;
     enum { BACKUP_NO, BACKUP_KEPT, BACKUP_KEPT_IF_SET } backup;
-    uint32_t offset; /* in struct saved */
+    uint32_t offset; /* offset of the member in struct saved */
     uint32_t size;
     uint64_t max; /* the largest value or length */
     const char *const *words;
-    uint32_t slab_offset; /* of a reference, in struct lock_table */
+    uint32_t slab_offset; /* REFERENCE: offset of the target's slab in struct lock_table */
     uint32_t (*find)(const struct lock_table *table, uint64_t id);
-    struct saved_fields element; /* of a group or list */
+    struct saved_fields element; /* GROUP, LIST: the fields of one element */
     uint32_t element_size;
     uint32_t count_offset;
 };
@@ -466,28 +471,29 @@ struct saved_field {
 struct saved_fields saved_fields_of(enum snapshot_part part);
 /* How many elements a group or list has. `base` is a struct saved. */
 uint32_t saved_count_of(const struct saved_field *field, const char *base);
-/* Sets all members that a record of this part uses to 0. */
+/* Sets all fields that a record of this part uses to 0. */
 void saved_clear(enum snapshot_part part, struct saved *ret_saved);
-/* Copies the described members, or only those that backups keep, into a record of the table. Its
- * other members, such as links, stay as they are. */
+/* Copies the described fields, or only those that backups keep, into a record of the table. Its
+ * other fields, such as links, stay as they are. */
 void saved_copy(enum snapshot_part part, const struct saved *saved, bool only_kept, void *record);
 
 /* Encodes a record into `buffer`, which has LIMIT_SNAPSHOT_RECORD_BYTES. Returns its length. */
 size_t saved_encode(const struct lock_table *table, enum snapshot_part part,
                     const struct saved *saved, char *buffer);
 /* Decodes a record of the part `*part` or of a later one, and sets `*part`. Returns false if it is
- * no such record, if a member is out of its range, or if a reference leads nowhere. The spans of
- * the result point into `bytes`. */
+ * no such record, if a field is out of its range, or if a reference has no target. The spans of the
+ * result point into `bytes`. */
 bool saved_decode(const struct lock_table *table, struct span bytes, uint32_t *part,
                   struct saved *ret_saved);
 
-/* snapshot_load.c: these check a record, and add it to the table. False if it is not valid, or if
- * there is no room. Restoring a backup uses them, too. */
+/* These functions of snapshot_load.c validate a record and add it to the table. They return false
+ * if it is invalid or there is no room. Restoring a backup uses them too. */
 bool saved_put_job(struct lock_table *table, struct saved *saved);
 bool saved_put_run(struct lock_table *table, const struct saved *saved);
 
-/* The most bytes that the fields of a list take. A field has a tag of up to two bytes, and then a
- * number with seven bits in each byte, or a length of up to two bytes and its data. */
+/* BYTES_OF() computes the largest encoded size of a list's fields. A field is a tag of up to two
+ * bytes, followed either by a varint with seven bits per byte, or by a length of up to two bytes
+ * and the data. */
 /* NOLINTBEGIN(bugprone-macro-parentheses): the arguments are names of members */
 #define SAVED_SIZE(member)                     sizeof(((struct saved *)0)->member)
 #define BYTES_OF(list)                         (0 list(BYTES_OF_FIELD))

@@ -5,18 +5,21 @@
 
 #include "fs/state/lock_table.h"
 
-/* Snapshots: the whole table as a sequence of records, which are the same for equal states. */
+/* Snapshots store the whole table as a sequence of records. Equal states produce identical
+ * records. */
 
-/* The position in the sequence of records. All zeros at first. */
+/* The position of lock_table_save() in the sequence of records. Zero it before the first call. */
 struct lock_table_cursor {
     uint32_t part;
     uint32_t lock;
     uint32_t slot;
     uint32_t piece;
-    uint32_t offset; /* in the content of an ordinary file */
+    uint32_t offset; /* position in the content of the ordinary file being saved */
     uint64_t seq;
-    uint64_t records;                   /* so far */
-    uint32_t heads[1 + LIMIT_SESSIONS]; /* of the manual claims, and of each session */
+    uint64_t records; /* number of records written so far */
+    /* The next item in each list that is being merged: the manual claims at index 0, and then one
+     * list for each session. */
+    uint32_t heads[1 + LIMIT_SESSIONS];
 };
 
 /* Encodes the next record into `buffer`, which has LIMIT_SNAPSHOT_RECORD_BYTES, and returns its
@@ -24,30 +27,31 @@ struct lock_table_cursor {
 size_t lock_table_save(const struct lock_table *table, struct lock_table_cursor *cursor,
                        char *buffer);
 
-/* The largest size that the records can have in a file. */
+/* Returns an upper bound for the size of the table's records in a snapshot file. */
 uint64_t lock_table_snapshot_bytes(const struct lock_table *table);
-/* The most that a command can add to that size. A command that only ends something adds nothing,
- * even if grants or a delay follow from it. */
+/* Returns the most that a command can add to lock_table_snapshot_bytes(). A command that only ends
+ * something adds nothing, even if it leads to grants or a delay. */
 uint64_t lock_table_snapshot_growth(const struct command *command);
 
-/* The progress of a restoration. All zeros at first. */
+/* The progress of lock_table_restore(). Zero it before the first call. */
 struct lock_table_restoring {
     uint32_t part;
     uint64_t last;    /* the last id or token in this part, or a count of its records */
-    uint64_t records; /* so far */
-    uint32_t offset;  /* in the content of the last ordinary file; 0: it is complete */
+    uint64_t records; /* number of records read so far */
+    uint32_t offset;  /* bytes read of the last ordinary file's content; 0 if it is complete */
     bool is_complete; /* the last record was read, and the table is valid */
 };
 
-/* Reads the next record into a table that is as lock_table_init() made it. False if the record is
- * not valid or there is no room for it; the table cannot be used then. */
+/* Loads the next snapshot record into a table, which must be empty before the first record. Returns
+ * false if the record is invalid or there is no room for it; the table is then unusable. */
 bool lock_table_restore(struct lock_table *table, struct lock_table_restoring *restoring,
                         struct span record);
 
-/* A hash of the records, by which members compare their tables (rule C16). */
+/* Returns a hash of all snapshot records. Members compare it to detect diverging tables (rule
+ * C16). */
 uint64_t lock_table_digest(const struct lock_table *table);
-/* Like lock_table_digest(), with another hash function. The simulator
- * compares tables after each entry, and needs a faster one than the format prescribes. */
+/* lock_table_digest_by() is like lock_table_digest() with a different hash function. The simulator
+ * compares tables after every entry, and needs a faster hash than the format prescribes. */
 typedef uint64_t bytes_hash(uint64_t seed, const void *data, size_t len);
 uint64_t lock_table_digest_by(const struct lock_table *table, bytes_hash *hash);
 

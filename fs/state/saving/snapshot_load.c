@@ -1,7 +1,7 @@
 /*
- * Reads the lock table from a sequence of records, see snapshot.c. Decoding has checked the range
- * of each member. This file checks everything else on which the assertions of the table rely. It
- * does not check whether claims conflict, because nothing here relies on that.
+ * Loads the lock table from the records that snapshot.c has written. The decoder has already
+ * checked the range of each member. This file checks everything else that the table's assertions
+ * rely on. It does not check whether claims conflict, because no assertion depends on that.
  */
 #include <string.h>
 
@@ -19,7 +19,8 @@ static bool is_next_number(struct lock_table_restoring *restoring, uint64_t numb
     return is_larger;
 }
 
-/* Sizes the indexes for twice the count, since the log after the snapshot may add more. */
+/* Sizes the indexes for twice the number of claims in the snapshot, since the log that follows may
+ * add more. */
 static void expect_claims(struct lock_table *table, uint64_t count)
 {
     index_expect(&table->files_by_id, 2 * count);
@@ -67,7 +68,8 @@ static bool restore_result(struct lock_table *table, uint64_t node, const struct
     return true;
 }
 
-/* The root exists already, and is the first record. It is charged to nobody. */
+/* Restores the root, which is the first lock record and already exists in the table. It is charged
+ * to nobody. */
 static bool restore_root(struct lock_table *table, const struct saved *saved)
 {
     if (saved->lock.id != LOCK_TABLE_ROOT || saved->lock.parent || saved->name.len ||
@@ -77,7 +79,7 @@ static bool restore_root(struct lock_table *table, const struct saved *saved)
     return true;
 }
 
-/* The locks in one parent come in the order of their ids. */
+/* Restores a lock. The children of each lock must arrive in the order of their ids. */
 static bool restore_lock(struct lock_table *table, struct lock_table_restoring *restoring,
                          struct saved *saved)
 {
@@ -102,7 +104,7 @@ static bool restore_lock(struct lock_table *table, struct lock_table_restoring *
     return true;
 }
 
-/* The files of one lock come in the order of their ids. */
+/* Restores a claimed file. The files of each lock must arrive in the order of their ids. */
 static bool restore_file(struct lock_table *table, const struct saved *saved)
 {
     const struct file *file = &saved->file;
@@ -123,7 +125,8 @@ static bool restore_file(struct lock_table *table, const struct saved *saved)
     return true;
 }
 
-/* Only an fcntl claim can have a part of a file, and only where bytes decide about conflicts. */
+/* Whether a byte range is valid for a claim. Only fcntl can lock part of a file, and only if the
+ * lock is unlimited or has limit 1. */
 static bool is_piece_of(const struct lock_table *table, const struct claim *claim,
                         const struct piece *piece)
 {
@@ -133,7 +136,8 @@ static bool is_piece_of(const struct lock_table *table, const struct claim *clai
             (is_fcntl && has_bytes(limit_of_file(table, claim->file))));
 }
 
-/* Checks and completes what claims and waiters have in common. */
+/* Validates the members that claims and waiters have in common, and fills in those that are
+ * derived. */
 static bool complete_claim(struct lock_table *table, struct saved *saved)
 {
     struct claim *claim = &saved->claim;
@@ -155,7 +159,7 @@ static bool complete_claim(struct lock_table *table, struct saved *saved)
     return claim->label != 0;
 }
 
-/* Restores the next piece of a claim. It must not overlap another piece of the same owner. */
+/* Restores the next byte range of a claim. It must not overlap another range of the same owner. */
 static bool restore_piece(struct lock_table *table, uint32_t slot, const struct piece *piece)
 {
     struct claim *claim = claim_at(table, slot);
@@ -276,7 +280,8 @@ static void put_inode(struct lock_table *table, const struct saved *saved)
     lock_table__set_lock_number(table, slot, saved->inode.inherited_lock, saved->inode.role);
     saved_copy(PART_INODES, saved, false, inode);
     lock_table__set_size(table, inode, saved->size);
-    /* The list depends on the claims, which are counted only when all inodes are there. */
+    /* Which list the inode belongs in depends on whether it has claims. Those are counted only
+     * after all inodes are loaded, so set the count temporarily. */
     inode->claims_count = saved->is_claimed;
     lock_table__list_inode(table, slot);
     inode->claims_count = 0;
@@ -340,7 +345,7 @@ static bool restore_holder(struct lock_table *table, const struct holder *holder
 
 /* Jobs */
 
-/* What the arithmetic of jobs/jobs.c relies on. */
+/* Checks the conditions on a job's period that the arithmetic in fs/state/jobs/jobs.c relies on. */
 static bool is_tally(const struct job_tally *tally)
 {
     return tally->attempts && tally->begin_s <= tally->first_due_s &&
@@ -372,7 +377,7 @@ bool saved_put_run(struct lock_table *table, const struct saved *saved)
     return true;
 }
 
-/* The end */
+/* Checks after the last record */
 
 static void count_claims(struct lock_table *table, const struct slab *claims)
 {
@@ -384,7 +389,7 @@ static void count_claims(struct lock_table *table, const struct slab *claims)
     }
 }
 
-/* Whether the inodes have all their names, and form trees. */
+/* Whether each inode has as many names as its link count says, and the directories form trees. */
 static bool are_inodes_complete(const struct lock_table *table)
 {
     for (uint32_t slot = 0; (slot = lock_table__next_inode(table, slot));) {
