@@ -1,6 +1,7 @@
 /*
- * The member's side of a join (rule C15): it checks the invitation of a new node, and admits the
- * node. join.c describes the protocol.
+ * The existing member's side of a join (rule C15): it checks the new node's join token, logs a
+ * member record, and then sends the node its id and key. join.c describes the protocol. This file
+ * also handles hellos from members that have a valid key but are not known here yet.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -35,7 +36,7 @@ static void answer_with_cluster(struct membership *membership, const struct memb
                       cluster_encode(theirs, membership->carried, sizeof membership->carried)};
 }
 
-/* A member that has never run may ask again with the same invitation, because the first answer may
+/* A member that has never run may ask again with the same join token, because the first answer may
  * have been lost. If a member that has run asks again, it has lost its log and its votes. */
 static bool has_run(const struct membership *membership, uint64_t id)
 {
@@ -75,7 +76,8 @@ static void probe_port(const struct membership *membership, const struct peer_he
         membership->edge->send_probe(membership->context, address, hello->identity);
 }
 
-/* A member that has never run can repeat its request at will, so repeated messages are limited. */
+/* A member that has never run can repeat its request at will, so repeated log messages are
+ * rate-limited. */
 static void report_admission(struct membership *membership, uint64_t id, const char *address)
 {
     uint64_t left_out;
@@ -88,7 +90,7 @@ static void report_admission(struct membership *membership, uint64_t id, const c
                        id, address);
 }
 
-/* Answers the hello of a node that has an invitation, and connects from the host `from`. */
+/* Answers the hello of a node that has a join token and connects from the host `from`. */
 static void admit(struct membership *membership, const char *from, const struct peer_hello *hello,
                   struct peer_answer *answer)
 {
@@ -152,7 +154,8 @@ void membership_stranger(struct membership *membership, const char *address,
         membership__answer_with_voters(membership, answer);
         return;
     }
-    /* Its start and generation are taken when its hello is accepted, as those of any member. */
+    /* Add the unknown member. Its start count and generation are recorded later, when its hello is
+     * accepted like any other member's. */
     const struct cluster_member *said = cluster_member(theirs, theirs->id);
     struct cluster_member member = {
         .id = said->id, .identity = said->identity, .learner = hello->learner};

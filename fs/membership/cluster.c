@@ -1,4 +1,6 @@
-/* The description of a cluster, and its encoding. */
+/*
+ * Creates, queries, encodes and decodes struct cluster, a node's stored description of its cluster.
+ */
 #include "cluster.h"
 
 #include <assert.h>
@@ -13,8 +15,8 @@
 #include "fs/wire/flat_codec.h"
 #include "lockfs.pb.h"
 
-/* A member and a name each have a tag and a length before them. No field is twice as long in bytes
- * as in memory. */
+/* Each member and each name is preceded by 3 bytes of tag and length. No other field takes twice as
+ * much space encoded as in memory. */
 static_assert(lockfs_ClusterMember_size + 3 + lockfs_MemberName_size + 3 <= CLUSTER_MEMBER_BYTES &&
                   2 * sizeof(lockfs_Cluster) + (size_t)LIMIT_MEMBERS * CLUSTER_MEMBER_BYTES <=
                       CLUSTER_BYTES,

@@ -1,7 +1,10 @@
 /*
- * What a data directory knows of its cluster before it has read its log: the id of this node, the
- * key, the settings, the members to connect to, and their names. It is kept in the file `cluster`,
- * which only its owner can read and which is always replaced as a whole.
+ * What a node knows about its cluster before it has read its log: its own id, the key, the
+ * settings, and the members' addresses and names. This is stored in the file `cluster` of the data
+ * directory, which only its owner can read and which is always replaced as a whole.
+ *
+ * Nodes send an excerpt of it in the hello, the first message on each connection. That lets them
+ * detect a clone, a node that runs on a copy of a member's data directory.
  */
 #ifndef FS_MEMBERSHIP_CLUSTER_H
 #define FS_MEMBERSHIP_CLUSTER_H
@@ -15,8 +18,8 @@
 #include "fs/wire/command.h"
 
 enum {
-    CLUSTER_FIRST_ID = 1, /* of the node with which every cluster begins */
-    CLUSTER_ADDRESS_BYTES = LIMIT_ADDRESS_BYTES + 1, /* "host:port" with its zero byte */
+    CLUSTER_FIRST_ID = 1,                            /* the id of the node that founds a cluster */
+    CLUSTER_ADDRESS_BYTES = LIMIT_ADDRESS_BYTES + 1, /* "host:port" and a terminating NUL */
     CLUSTER_MEMBER_BYTES = 512,                      /* enough for an encoded member and its name */
     CLUSTER_BYTES = 8192 + LIMIT_MEMBERS * CLUSTER_MEMBER_BYTES,
 };
@@ -31,7 +34,7 @@ struct cluster_settings {
 /* The term and the voters according to a node's own log. */
 struct cluster_view {
     uint64_t term;
-    uint32_t voters; /* how many there are; 0 if the node is none of them */
+    uint32_t voters; /* the number of voters; 0 if the node itself is not one */
 };
 
 struct cluster_name {
@@ -39,60 +42,67 @@ struct cluster_name {
 };
 
 struct cluster_member {
-    uint64_t id;       /* not 0 */
-    uint64_t identity; /* of its data directory */
-    /* `starts` counts the daemons that have voted or acknowledged anything with this directory, and
-     * `last_start` is a random number that the last of them drew. If a hello has fewer starts than
-     * the receiver has stored, or as many with another number, the sender has an older copy. */
+    uint64_t id;       /* never 0 */
+    uint64_t identity; /* a random number that identifies its data directory */
+    /* `starts` counts the daemon runs that have voted or acknowledged anything with this data
+     * directory, and `last_start` is a random number chosen by the latest one. If a hello shows
+     * fewer starts than the receiver has stored, or the same count with a different random number,
+     * the sender's data directory is outdated. */
     uint64_t starts;
     uint64_t last_start;
-    /* 0 for the directory that has joined. A copy that replaces it gets a larger generation.
-     * Generations are compared before `starts`, so the old original cannot catch up by restarting
-     * often. */
+    /* 0 for the data directory that originally joined. A clone that replaces it gets a higher
+     * generation. Generations are compared before `starts`, so the replaced original cannot
+     * overtake the clone by restarting often. */
     uint64_t generation;
-    struct log_position progress;        /* the most that its pings have reported (rule C33) */
+    /* The highest log position that the member has reported, kept to detect a rollback of its disk
+     * (rule C33). */
+    struct log_position progress;
     bool learner;                        /* it never votes, and nobody connects to it */
-    char address[CLUSTER_ADDRESS_BYTES]; /* of a learner: the host from which it connects */
+    char address[CLUSTER_ADDRESS_BYTES]; /* for a learner, the host from which it connects */
 };
 
 struct cluster {
-    uint64_t id; /* of this node */
-    /* The format of the cluster, and so of all files in the data directory: see wire/format.h. It
-     * is 0 until it is read from the log. cluster_encode() leaves it out. */
+    uint64_t id; /* this node's id */
+    /* The format version of the cluster, and so of all files in the data directory
+     * (fs/wire/format.h). It is 0 until it has been read from the log. cluster_encode() omits
+     * it. */
     uint32_t format;
     uint64_t number; /* random and not 0; identifies the cluster */
     struct peer_keys keys;
     struct cluster_settings settings;
-    /* The TTL with which the cluster began. settings.ttl_ms is the present one. */
+    /* The TTL with which the cluster was created; settings.ttl_ms is the current one. */
     uint32_t ttl_began_ms;
-    char listen[CLUSTER_ADDRESS_BYTES];  /* empty: this node has no port yet */
-    char address[CLUSTER_ADDRESS_BYTES]; /* where others reach that port; empty: as `listen` says */
-    /* Of a learner: all addresses in its latest invitation, which it tries if no known member
+    char listen[CLUSTER_ADDRESS_BYTES];  /* where this node listens; empty if it has no port yet */
+    char address[CLUSTER_ADDRESS_BYTES]; /* the advertised address; if empty, `listen` is used */
+    /* On a learner, the addresses in its latest join token, which it tries if no known member
      * answers. */
     char invited_at[LIMIT_INVITATION_ADDRESSES][CLUSTER_ADDRESS_BYTES];
     size_t invited_at_count;
-    uint64_t session_boot; /* stands for the boot in which a session last began; 0: unknown */
-    bool is_new;           /* this node has not made its log yet, so a missing one is no loss */
+    uint64_t session_boot; /* hash of the boot ID when a session last began; 0 if unknown */
+    bool is_new;           /* the log was not created yet, so its absence is no data loss */
     bool removed;          /* this node is no longer a member */
-    /* This data directory lacks what its node has confirmed to others, and must not be used. */
+    /* This data directory lacks data that the node has acknowledged to others, so it must not be
+     * used. */
     bool outdated;
-    bool is_copy;             /* see store/data_dir.h; each start finds that out anew */
-    struct cluster_view view; /* only in hellos */
+    bool is_copy;             /* the data directory is a clone; detected again at each start */
+    struct cluster_view view; /* used only in hellos */
     size_t members_count;
-    /* Sorted by id, including this node. The lists come last, so that unused items take no memory.
-     */
+    /* The members, including this node, sorted by id. The arrays come last, so that their unused
+     * pages take no memory. */
     struct cluster_member members[LIMIT_MEMBERS];
-    /* These include the other learners, which a learner does not have in `members`. */
+    /* The names of all members. On a learner this includes the other learners, which are not in
+     * `members`. */
     struct member_names names;
 };
 
-/* These two touch no unused member, as an initializer or an assignment would. */
+/* Use these instead of an initializer or an assignment, which would touch the unused parts of the
+ * large arrays. */
 void cluster_clear(struct cluster *cluster);
 void cluster_copy(struct cluster *to, const struct cluster *from);
 /* Whether `cluster` was changed after `copy` was made by cluster_copy(). */
 bool cluster_has_changed(const struct cluster *cluster, const struct cluster *copy);
-/* Begins the part of `cluster` that is sent to another node: its number and its settings, as those
- * of the member `id`. The caller adds the members. */
+/* Starts an excerpt of `cluster` to be sent to another node. It has the cluster's number and
+ * settings, and `id` as the node's own id. The caller adds the members. */
 void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cluster *ret_excerpt);
 
 /* Random bytes for a new cluster. */
@@ -101,8 +111,8 @@ struct cluster_seed {
     struct peer_key key;
 };
 
-/* Completes a cluster that has only settings and addresses: this node becomes its only member, and
- * it gets a number and a key. */
+/* Founds a cluster. `cluster` must already have its settings and addresses. This makes the node its
+ * only member, and gives it a number and a key. */
 void cluster_begin(struct cluster *cluster, uint64_t identity, const struct cluster_seed *seed);
 
 /* Encodes a cluster in at most CLUSTER_BYTES. Returns the length, or 0 if it does not fit. */
@@ -111,23 +121,23 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size);
  * id. `ret_cluster` is overwritten in either case. */
 bool cluster_decode(struct span bytes, struct cluster *ret_cluster);
 
-/* Whether no other node depends on this one, so that it may join anew. This is false for a learner
- * that has no log yet, because that learner has only just joined. */
+/* Whether no other node depends on this one, so that it may abandon its cluster and join again.
+ * This is false for a learner without a log, because that learner has only just joined. */
 bool cluster_can_be_left(const struct cluster *cluster);
 
 /* The index of the first member whose id is not below this one. */
 size_t cluster_lower_bound(const struct cluster *cluster, uint64_t id);
 /* The index of a member, which must exist. */
 size_t cluster_index(const struct cluster *cluster, uint64_t id);
-/* Returns NULL if there is no such member. */
+/* Looks up a member by id. Returns NULL if there is none. */
 const struct cluster_member *cluster_member(const struct cluster *cluster, uint64_t id);
 /* Whether this node is a learner. */
 bool cluster_is_learner(const struct cluster *cluster);
 /* The name of a node for messages, or its id while the name is not known. */
 struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id);
 
-/* Hellos: see cluster_hello.c. Both functions overwrite `scratch`, which is too large for a stack.
- */
+/* Hellos. Both functions overwrite `scratch`, which the caller provides because it is too large for
+ * the stack. */
 
 /* Encodes this node's description of itself for the member `to` in a hello, or in the answer to
  * one. Returns the length. */
@@ -141,12 +151,12 @@ enum cluster_verdict {
      * the member whose id it uses, or both are copies. A learner also refuses a clone with a new
      * generation. */
     CLUSTER_REFUSED,
-    /* The other node's data directory is an older copy. That node must be told, because it may have
-     * no other way to find out. */
+    /* The other node's data directory is outdated. The refusal must say so, because that node may
+     * have no other way to find out. */
     CLUSTER_REFUSED_OUTDATED,
-    CLUSTER_REFUSED_COPY, /* the other node is a copy, and its original runs */
-    /* The other node claims to know of a later start of this node. See participation.h for the
-     * consequences. */
+    CLUSTER_REFUSED_COPY, /* the other node is a clone, and its original is running */
+    /* The other node claims to know of a later start of this node, which would mean that this
+     * node's data directory is outdated. participation.h decides what follows. */
     CLUSTER_OUTDATED,
 };
 
@@ -155,14 +165,15 @@ struct cluster_sender {
     struct cluster_member member;
     bool is_copy;
     struct cluster_view view;
-    bool knows_generation;                 /* the sender has stored the receiver's generation */
-    struct log_position receiver_progress; /* as the sender remembers it */
+    bool knows_generation; /* the sender has stored the receiver's generation */
+    /* The log position that the sender has recorded for the receiver. */
+    struct log_position receiver_progress;
 };
 
-/* Checks the description that the node `from` has sent. That node need not be a member yet.
- * `original_runs` means that another connection leads to a running node with that id, whose data
- * directory is no copy. Fills in `ret_sender` unless the verdict is REFUSED, and puts the reason
- * into `message` unless it is FINE. */
+/* Checks the description that node `from` has sent of itself. That node need not be a member yet.
+ * Set `original_runs` if another connection leads to a live node with the same id that is not a
+ * clone. Fills in `ret_sender` unless the verdict is CLUSTER_REFUSED, and writes the reason to
+ * `message` unless it is CLUSTER_FINE. */
 enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct cluster *cluster,
                                          uint64_t from, bool original_runs, struct span description,
                                          struct cluster_sender *ret_sender, char *message,

@@ -1,7 +1,8 @@
 /*
- * The check of identities when two members connect. Each sends its own record, and the record that
- * it has stored of the other. This detects a node that runs on another data directory or on an
- * older copy, and so has forgotten how it voted (rule C15). Pure.
+ * Checks identities when two members connect. Each sends its own record, and the record that it has
+ * stored for the other. This detects a node that runs on a different or outdated data directory,
+ * and so has forgotten how it voted (rule C15). It also restricts clones, which are nodes that run
+ * on a copy of a data directory.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -84,7 +85,8 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
                  its.text);
         return CLUSTER_REFUSED_OUTDATED;
     }
-    /* Copies of the same moment agree with each other, however old they are. */
+    /* Clones cannot vouch for each other: two that were made at the same moment agree however old
+     * they are. */
     if (cluster->is_copy && theirs->is_copy) {
         snprintf(message, size,
                  "the data directories of nodes %s and %s are both copies, and may be out of date; "
@@ -92,7 +94,7 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
                  own.text, its.text);
         return CLUSTER_REFUSED;
     }
-    /* A copy and its original have the same count of starts, and would keep displacing each other's
+    /* A clone and its original have the same start count, and would keep displacing each other's
      * connections. */
     if (theirs->is_copy && original_runs) {
         snprintf(message, size, "node %s is still running, so its clone is refused", its.text);

@@ -1,10 +1,11 @@
-/* The keys that a node has, and the addresses of an invitation. */
+/* Maintains a node's list of keys, and the list of addresses in a join token. */
 #include "credentials.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* Two members that draw at the same time get different numbers. */
+/* The step is random, so that two members that create keys at the same time get different
+ * numbers. */
 struct peer_key peer_key_after(uint64_t after, struct peer_key random)
 {
     random.number = after + 1 + random.number % PEER_KEY_STEP_MAX;

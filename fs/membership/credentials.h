@@ -1,14 +1,14 @@
 /*
- * What lets a node connect: keys and invitations.
+ * The credentials with which a node connects: keys and join tokens.
  *
- * The key of a cluster is 256 random bits, which its voters and spares have. Anyone who has it can
- * act as any member. A learner has only a key of its own, which is derived from the cluster's key
- * and the learner's id (rule C24). Keys are kept in the file `cluster` of the data directory.
+ * The cluster key consists of 256 random bits, and is shared by the voters and spares. Anyone who
+ * has it can act as any member. A learner has only its own key, which is derived from the cluster
+ * key and the learner's id (rule C24). Keys are stored in the file `cluster` of the data directory.
  *
- * With an invitation a new machine joins a cluster. Its secret is the PSK of a TLS handshake with a
- * member, which computes it from the cluster's key and the invitation's number. So no secret is in
- * the log, and a new key voids all invitations. How often and how long it may be used is in the
- * lock table, under the same number.
+ * A join token lets a new node join. Its secret is the pre-shared key for a TLS handshake with a
+ * member, which recomputes it from the cluster key and the token's number. So the log contains no
+ * secrets, and changing the cluster key invalidates all join tokens. The lock table records, under
+ * the token's number, how often and until when it may be used.
  */
 #ifndef FS_MEMBERSHIP_CREDENTIALS_H
 #define FS_MEMBERSHIP_CREDENTIALS_H
@@ -27,18 +27,18 @@ enum { PEER_KEY_BYTES = 32, PEER_KEYS_MAX = 4 };
 
 struct peer_key {
     unsigned char bytes[PEER_KEY_BYTES];
-    uint64_t number; /* not secret; a later key has a larger one */
+    uint64_t number; /* identifies the key and is not secret; newer keys have higher numbers */
 };
 
-/* The key that a node uses, followed by the keys that were offered as its successor, sorted by
- * number. A node accepts connections with any of them: see rekey.c. */
+/* The key in use, followed by the keys that were offered as its successor during a key change,
+ * sorted by number. A node accepts connections with any of them. */
 struct peer_keys {
     struct peer_key items[PEER_KEYS_MAX];
     size_t count;
-    uint64_t learner; /* the id of the learner whose keys these are; 0: they are the cluster's */
+    uint64_t learner; /* the learner that these keys are for; 0 for cluster keys */
 };
 
-/* Makes a key whose number is above `after`, from one in which everything is random. */
+/* Turns a struct filled with random bytes into a key whose number is above `after`. */
 struct peer_key peer_key_after(uint64_t after, struct peer_key random);
 
 /* Derives all keys of a learner from those of the cluster. Returns false if `derive` does. */
@@ -46,12 +46,12 @@ bool peer_keys_of_learner(const struct peer_keys *keys, uint64_t id,
                           bool (*derive)(const struct peer_key *, uint64_t, struct peer_key *),
                           struct peer_keys *ret_keys);
 
-/* Returns NULL if there is no key with this number. */
+/* Looks up a key by number. Returns NULL if there is none. */
 const struct peer_key *peer_keys_find(const struct peer_keys *keys, uint64_t number);
 uint64_t peer_keys_newest(const struct peer_keys *keys);
 
-/* Adds a key. Returns false, and changes nothing, unless it is newer than all others, and there is
- * room. */
+/* Adds an offered key. Returns false without a change if it is not newer than all others or there
+ * is no room. */
 bool peer_keys_offer(struct peer_keys *keys, const struct peer_key *key);
 void peer_keys_drop(struct peer_keys *keys, size_t at);
 
@@ -61,19 +61,20 @@ bool peer_keys_adopt(struct peer_keys *keys, uint64_t number);
 
 enum {
     INVITATION_CODE_CHARS = 64,
-    /* With its zero byte. */
+    /* The maximum size of a join token as text, including the terminating NUL. */
     INVITATION_BYTES = LIMIT_INVITATION_ADDRESSES * PEER_ADDRESS_BYTES + 1 + INVITATION_CODE_CHARS,
 };
 
 struct invitation {
-    struct peer_address addresses[LIMIT_INVITATION_ADDRESSES]; /* of members; any one will do */
+    struct peer_address addresses[LIMIT_INVITATION_ADDRESSES]; /* members to contact */
     size_t addresses_count;
     uint64_t cluster; /* the cluster's number */
-    uint64_t number;  /* not 0 */
+    uint64_t number;  /* identifies the join token; never 0 */
     unsigned char secret[PEER_KEY_BYTES];
 };
 
-/* Returns false if the text is no address with a port, or if there is no room for it. */
+/* Adds a member's address to a join token. Returns false if `text` is not HOST:PORT or there is no
+ * room. */
 bool invitation_add_address(struct invitation *invitation, const char *text);
 
 #endif

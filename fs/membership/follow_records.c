@@ -1,11 +1,14 @@
-/* The lock table has a record of each member. The file `cluster` and the connections follow those
- * records. */
+/*
+ * The replicated lock table has a record of each member. This file updates the local file `cluster`
+ * and the connections to match those records.
+ */
 #include <string.h>
 
 #include "membership_internal.h"
 
-/* The stored names stay while the table is catching up. Once a session has begun the table is
- * current, even if the cluster has lost entries that this node had applied. */
+/* Copies the members' names from the lock table, unless the table is still catching up and the
+ * stored names are newer. Once a session has begun the table is authoritative, even if the cluster
+ * has lost entries that this node had applied. */
 static void note_names(struct membership *membership)
 {
     const struct lock_table *table = node_table(membership->node);
@@ -41,8 +44,9 @@ static void follow(struct membership *membership, uint64_t below)
     membership__choose_connections(membership);
 }
 
-/* A member that has just joined does not listen yet, and will connect to this node when it does. So
- * a later member is not dialled here, except by a learner, to which nobody connects. */
+/* Applies changes to the lock table's member records. A member that has just joined is not
+ * listening yet, and will connect to this node once it is. So this node connects only to members
+ * with lower ids. A learner connects regardless of id, because nobody connects to a learner. */
 void membership__follow_changes(struct membership *membership)
 {
     const uint64_t changes = lock_table_member_changes(node_table(membership->node));

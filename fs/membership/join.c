@@ -1,12 +1,16 @@
 /*
- * How a machine joins the cluster (rule C15). A voter makes an invitation, and the new node dials
- * any voter or spare with that. That member proposes a member record, which uses the invitation up,
- * and refuses the node until the record is applied. Only then does its answer contain the key. The
- * leader does the rest.
+ * The new node's side of a join (rule C15); admit.c has the member's side.
  *
- * The new node asks without a port first, which is enough for a learner. Any other node is told to
- * open a port, and gets no record before the member's probe has arrived there. This file has the
- * new node's side, and admit.c the member's.
+ * A voter creates a join token, with which the new node connects to any voter or spare. That member
+ * proposes a member record, which counts as a use of the token, and asks the node to retry until
+ * the record is applied. Only then does its answer contain the key. The leader then adds the node
+ * to the Raft configuration.
+ *
+ * The new node first asks without opening a port, which is enough for a learner. Any other node is
+ * asked to open one, and gets no record until the member's probe has arrived there.
+ *
+ * An inquiry tries a list of addresses ("entries") in rounds. A learner also uses an inquiry to
+ * test whether its key is still valid.
  */
 #include <assert.h>
 #include <errno.h>
@@ -18,8 +22,8 @@
 #include "fs/base/defaults.h"
 #include "membership_internal.h"
 
-/* A member that has answered may have proposed a record, so MEMBERSHIP_TRY_JOIN keeps asking for
- * this long. */
+/* A member that has answered may already have proposed this node's member record, so
+ * MEMBERSHIP_TRY_JOIN keeps retrying for this long. */
 enum { RECORD_WAIT_MS = 30000 };
 
 /* Whom to ask */
@@ -34,8 +38,8 @@ static void add_entry(struct inquiry *inquiry, const struct peer_address *addres
         inquiry->entries[inquiry->entries_count++] = *address;
 }
 
-/* The voters that an invitation names may all have been replaced. So a former member also asks the
- * members that it has known, beginning with the latest. */
+/* The voters named in the join token may all have been replaced. So a former member also asks the
+ * members that it knew, newest first. */
 static void choose_entries(struct membership *membership)
 {
     const struct invitation *invitation = membership->config.invitation;
@@ -72,7 +76,8 @@ void membership__begin_join(struct membership *membership)
         return;
     }
     inquiry->answer = ANSWER_NONE;
-    /* A machine that comes and goes must not pile up old copies of the same cluster. */
+    /* When rejoining the same cluster, delete the old data, so that it does not pile up on a
+     * machine that comes and goes. */
     inquiry->discards_old_data =
         membership->cluster.number == membership->config.invitation->cluster;
     /* A learner that seemed locked out may have a valid key after all. Only its next start can find
@@ -80,18 +85,19 @@ void membership__begin_join(struct membership *membership)
     if (inquiry->discards_old_data && !membership->cluster.removed)
         inquiry->end_ms = read_clock_ms(membership) + RECORD_WAIT_MS;
     choose_entries(membership);
-    /* It may still describe the cluster that this node leaves. */
+    /* Forget the cluster that this node is leaving. */
     cluster_clear(&membership->cluster);
 }
 
-/* Asking */
+/* Trying the addresses */
 
 static void note_answer(struct inquiry *inquiry, enum answer answer)
 {
     inquiry->answer = MAX(inquiry->answer, answer);
 }
 
-/* Returns true only the first time that the present entry brings this answer. */
+/* Returns true only the first time that the current address gives this answer, so that it is
+ * reported once. */
 static bool note_first_report(struct membership *membership, enum answer answer)
 {
     uint8_t *reported = &membership->reported_answers[membership->inquiry.next_entry - 1];
@@ -127,7 +133,8 @@ static void resolve_next_entry(struct membership *membership)
 static void choose_port(struct membership *membership, struct peer_address address)
 {
     strcpy(membership->inquiry.listen, membership->config.listen);
-    /* The invitation may lead into a tunnel, while the members come from the network. */
+    /* A loopback address in the join token may be a tunnel, while the members connect over the
+     * network. So prefer --address. */
     if (peer_address_is_loopback(&address) && membership->config.address[0])
         peer_address_parse(membership->config.address, &address, NULL, 0);
     if (!membership->inquiry.listen[0])
@@ -151,7 +158,7 @@ static struct peers_options options_of_question(const struct membership *members
         .heartbeat_ms = cluster->settings.heartbeat_ms};
 }
 
-/* Returns false if no connection could be begun. */
+/* Starts to connect to `address`. Returns false if that fails at once. */
 static bool ask(struct membership *membership, const struct peer_address *address)
 {
     struct inquiry *inquiry = &membership->inquiry;
@@ -227,7 +234,7 @@ int membership__inquire(struct membership *membership)
     return end_round(membership);
 }
 
-/* One question. A learner tries its key by asking for the voters. */
+/* The exchange with one member. A learner tests its key by asking for the list of voters. */
 
 static void hang_up(struct membership *membership, enum answer answer)
 {
@@ -312,8 +319,8 @@ void membership_unreachable(struct membership *membership, const char *why)
     hang_up(membership, ANSWER_NONE);
 }
 
-/* Returns false after reporting why this node cannot join. `address` is where the member sends its
- * probe. */
+/* Opens the port on the first call, and then checks whether the member's probe to `address` has
+ * timed out. Returns false after reporting why this node cannot join. */
 static bool await_probe(struct membership *membership, const char *address)
 {
     struct inquiry *inquiry = &membership->inquiry;
@@ -346,7 +353,7 @@ static void take_refusal_of_join(struct membership *membership, enum peer_refusa
     if (refusal == PEER_REFUSED_YET) {
         inquiry->answered_ms = read_clock_ms(membership);
         if (!reason[0])
-            return; /* there is no obstacle: the member record is being committed */
+            return; /* the member record is being committed, so just retry */
         if (note_first_report(membership, ANSWER_WAIT))
             membership__report(membership, MEMBERSHIP_INFO,
                                "waiting for the member at %s, which says: %s", inquiry->member,
@@ -369,7 +376,8 @@ static void take_refusal_of_join(struct membership *membership, enum peer_refusa
     }
 }
 
-/* Any refusal but that of the handshake comes from a member that accepts a learner's key. */
+/* When a learner tests its key, any refusal after a successful TLS handshake shows that the key is
+ * valid. */
 void membership__question_refused(struct membership *membership, enum peer_refusal refusal,
                                   const char *reason)
 {

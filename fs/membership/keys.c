@@ -1,6 +1,7 @@
 /*
- * What each member does in a change of the key: it stores an offered key, and later adopts it.
- * rekey.c describes the protocol.
+ * Each member's part in a key change. A voter offers a new key in its pings. The member stores it
+ * next to the current one, and adopts it once it sees the key in use. rekey.c describes the whole
+ * protocol.
  */
 #include "membership_internal.h"
 
@@ -20,9 +21,10 @@ struct peer_key membership__offer_for(const struct membership *membership, const
                : offer;
 }
 
-/* Whether the voter that has offered this key may have begun to use it, or still may. A ping
- * without the offer shows that it has given up, because it would otherwise name the key as the one
- * in use. A key from before this start may come from any voter that has not pinged since. */
+/* Whether the voter that offered this key may be using it, or may still switch to it. A ping
+ * without the offer shows that the voter has given up, because it would otherwise name the key as
+ * the one in use. A key stored before this daemon started may come from any voter that has not
+ * pinged since. */
 static bool may_be_used(const struct membership *membership, uint64_t number)
 {
     const bool is_from_earlier_start = !membership->first_offer || number < membership->first_offer;
@@ -34,8 +36,9 @@ static bool may_be_used(const struct membership *membership, uint64_t number)
     return number == membership->rekey.key.number;
 }
 
-/* Returns the index of the offer that can make room for another, or 0 if there is none. No change
- * waits for a learner, which would be locked out without the newest key, so it gives up any. */
+/* Returns the index of an offered key that can be dropped to make room, or 0 if there is none. A
+ * learner always drops one, because key changes do not wait for it and it would be locked out
+ * without the newest key. */
 static size_t spare_offer(const struct membership *membership)
 {
     const struct peer_keys *keys = &membership->cluster.keys;

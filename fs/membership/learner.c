@@ -1,19 +1,21 @@
 /*
- * Which members a learner connects to (rule C15). Nobody connects to a learner, so it must find the
- * leader by itself. It keeps a connection to each voter of its log. That log may be old, so it also
- * dials the voters that other members name in their pings. While no leader pings the learner, it
- * asks for the voters at one address after another: those of its invitation, and those of the
- * members that it does not reach. Another member than the expected one may answer there, as when
- * all have been replaced.
+ * Decides which members a learner connects to (rule C15). Nobody connects to a learner, so it must
+ * find the leader itself.
  *
- * If the learner is refused for its key instead, it may have missed a change of the key. Such a
- * refusal is not authenticated, so the learner discards nothing here. It starts over, and that
- * start tries the key on all members.
+ * It keeps a connection to each voter in its log. That log may be old, so it also dials the voters
+ * that other members name in their pings. While no leader pings it, it asks for the list of voters
+ * at one address after another: those in its join token, and those of the members that it cannot
+ * reach. Any member may answer there, since the expected one may have been replaced.
+ *
+ * If its key is refused, the learner may have missed a key change. Such a refusal is not
+ * authenticated, so the learner discards nothing yet. It restarts, and tests the key on all members
+ * during startup.
  */
 #include "membership_internal.h"
 
-/* Silence is measured from the moment when a connection is first expected. Otherwise a spare that
- * becomes a voter would think that all learners have long been silent. */
+/* The time since a peer's last heartbeat counts from when a connection is first expected. Learners
+ * connect only to voters, so a newly promoted spare would otherwise think that they have all been
+ * down for long. */
 static void expect(struct node_edge_peer *peer, bool is_expected, uint64_t now_ms)
 {
     if (is_expected && !peer->heard_ms)
@@ -48,7 +50,8 @@ void membership__dial_voter(struct membership *membership, uint64_t id)
     struct member *member = membership__find(membership, id);
     if (!cluster_is_learner(&membership->cluster) || id == membership->cluster.id || !member)
         return;
-    /* A connection takes three round trips, of which each is shorter than an election timeout. */
+    /* Allow time to connect, which takes three round trips, each shorter than an election
+     * timeout. */
     member->named_until_ms = read_clock_ms(membership) + LIMIT_SILENT_MS +
                              3 * (uint64_t)membership->cluster.settings.election_ms;
     membership->edge->set_wanted(membership->peers, id, true);
@@ -59,7 +62,8 @@ void membership__postpone_search(struct membership *membership)
     membership->search = (struct search){.due_ms = read_clock_ms(membership) + LIMIT_SILENT_MS};
 }
 
-/* Returns NULL for this node, and for a member that is up, whose pings name the voters anyway. */
+/* Returns the search's address number `at`. Returns NULL for this node, and for a member that is
+ * up, whose pings name the voters anyway. */
 static const char *address_at(const struct membership *membership, size_t at)
 {
     if (at < membership->cluster.invited_at_count)
@@ -95,8 +99,8 @@ bool membership_doubts_key(const struct membership *membership)
     return membership->search.key == KEY_REFUSED;
 }
 
-/* A claim that is still held may yet be saved by a voter that comes back. Lockfiles outlast a
- * restart. */
+/* Restarts the daemon to test a refused key, but not while it holds claims, which a returning voter
+ * could still save. Lockfiles survive a restart, so they are no obstacle. */
 static void doubt_key(struct membership *membership)
 {
     if (reaches_member(membership) || node_claims_held(membership->node) ||

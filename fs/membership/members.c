@@ -1,7 +1,7 @@
 /*
- * The list of members, and their addresses. The address in a member's record in the lock table is
- * only the first one that is tried. Later the address in the member's own hellos counts, so a
- * member can move without a majority.
+ * Maintains the local list of members and their addresses. The address in the lock table's member
+ * record is only the first one tried. After that, the address that the member announces when it
+ * connects takes precedence, so a member can move without a quorum.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -56,7 +56,7 @@ void membership__name_peers(const struct membership *membership)
 
 #define SHIFT(list, to, from, count) memmove(&(list)[to], &(list)[from], (count) * sizeof *(list))
 
-/* Shifts the members from the index `from` on to the index `to`. */
+/* Moves the members from index `from` onwards to index `to`, in all three parallel arrays. */
 static void shift(struct membership *membership, size_t to, size_t from)
 {
     const size_t count = membership->cluster.members_count - from;
@@ -66,7 +66,7 @@ static void shift(struct membership *membership, size_t to, size_t from)
     membership->cluster.members_count = to + count;
 }
 
-/* After a failure this is tried again by membership__follow_all(). */
+/* If this fails, membership__follow_all() retries it within a second. */
 void membership__add_member(struct membership *membership, const struct cluster_member *stored)
 {
     struct peer_endpoint endpoint;
@@ -126,7 +126,7 @@ int membership__endpoint_of(const struct cluster_member *stored, struct peer_end
 
 static const char *unmapped(const char *host)
 {
-    static const char mapped[] = "::ffff:"; /* as an IPv6 socket shows an IPv4 address */
+    static const char mapped[] = "::ffff:"; /* the prefix of an IPv4-mapped IPv6 address */
     const bool is_mapped = strncmp(host, mapped, strlen(mapped)) == 0 && strchr(host, '.');
     return is_mapped ? host + strlen(mapped) : host;
 }

@@ -1,11 +1,15 @@
-/* The steps by which a copy comes to take part, and by which an original is refused. */
+/*
+ * Tallies the voters' assessments of this node's data directory. They decide when a clone (a node
+ * on a copied data directory) may take part in the cluster, and when an outdated original must
+ * stop.
+ */
 #include "participation.h"
 
 #include "fs/base/limits.h"
 
 struct tally {
-    /* The log of a copy may be older than the growth of its cluster, so this is the largest number
-     * that any voter has reported. */
+    /* The largest number of voters that anybody has reported, because the cluster may have grown
+     * since a clone's log was written. */
     size_t voters;
     size_t accept;
     size_t know;
@@ -59,9 +63,9 @@ void participation_update(struct participation *participation, const struct asse
     const struct tally tally = count_assessments(voters, count);
     const bool is_copy = participation->state != PARTICIPATION_ORIGINAL;
 
-    /* One voter may be wrong, so it takes two to refuse an original for good. But that voter may
-     * also be right, so the original abstains from elections meanwhile. For a copy one objection is
-     * enough. */
+    /* One voter may be wrong, so it takes two to exclude an original permanently. But that voter
+     * may also be right, so the original abstains from elections meanwhile. For a clone, one
+     * objection is enough. */
     participation->abstains_until_ms =
         tally.call_outdated ? tally.accused_ms + LIMIT_ABSTAIN_MS : 0;
     if (tally.call_outdated >= 2 || (is_copy && (tally.call_outdated || tally.hear_original))) {
@@ -107,8 +111,8 @@ bool participation_may_send(const struct participation *participation,
                             const struct raft_message *message, uint64_t now_ms)
 {
     const bool elects = is_of_election(message);
-    /* A copy may lack entries that its original has acknowledged, and would then help to elect a
-     * leader that lacks them too. */
+    /* A clone stays out of elections. It may lack entries that its original has acknowledged, and
+     * could help to elect a leader that lacks them too. */
     if (participation->state == PARTICIPATION_COPY_CATCHES_UP)
         return !elects && message->term >= participation->term_min;
     return participation->state == PARTICIPATION_ORIGINAL &&

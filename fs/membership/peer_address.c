@@ -1,4 +1,4 @@
-/* Where a node listens. */
+/* Parses, formats and classifies node addresses of the form HOST:PORT. */
 #include "peer_address.h"
 
 #include <arpa/inet.h>
@@ -19,7 +19,7 @@ static bool is_letter(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 }
 
-/* The zone after a % is not checked. */
+/* Accepts an optional zone after a %, without checking that such an interface exists. */
 static bool is_ipv6(const char *host, struct in6_addr *ret_address)
 {
     char address[INET6_ADDRSTRLEN];
@@ -39,7 +39,8 @@ static bool is_ipv6(const char *host, struct in6_addr *ret_address)
     return inet_pton(AF_INET6, address, ret_address) == 1;
 }
 
-/* The resolver also accepts forms such as 1.2, 0x7f.1 and 2130706433 as addresses. */
+/* Whether the resolver would treat the host as a numeric address. It also accepts forms such as
+ * 1.2, 0x7f.1 and 2130706433. */
 static bool is_numeric(const char *host)
 {
     size_t end = strlen(host);

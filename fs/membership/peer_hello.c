@@ -1,4 +1,4 @@
-/* How a connection between two nodes begins, as bytes. */
+/* Encodes and decodes the hello that opens a connection between two nodes, and the answer to it. */
 #include "peer_hello.h"
 
 #include <assert.h>
@@ -10,7 +10,7 @@
 #include "fs/wire/format.h"
 #include "lockfs.pb.h"
 
-/* "lckP" */
+/* The bytes "lckP" as a little-endian number. */
 #define MAGIC UINT32_C(0x506b636c)
 
 static_assert(lockfs_PeerHello_size <= LIMIT_PEER_HELLO_BYTES, "base/limits.h");
@@ -37,7 +37,7 @@ static bool decode(const pb_msgdesc_t *fields, struct span bytes, void *ret_mess
     return pb_decode(&stream, fields, ret_message);
 }
 
-/* `to` has room. */
+/* Copies the payload to `to`, which must have room for LIMIT_PEER_CARRIED_BYTES. */
 static pb_size_t put_carried(pb_byte_t *to, struct span carried)
 {
     assert(carried.len <= LIMIT_PEER_CARRIED_BYTES);

@@ -1,6 +1,7 @@
 /*
- * The beginning of a connection between two nodes, as bytes: the hello of the node that has
- * connected, and the answer to it. No I/O.
+ * Encodes and decodes the first exchange on a connection between nodes, which follows the TLS
+ * handshake. The connecting node sends a hello, and the other answers with a welcome or a refusal.
+ * This does no I/O.
  */
 #ifndef FS_MEMBERSHIP_PEER_HELLO_H
 #define FS_MEMBERSHIP_PEER_HELLO_H
@@ -8,44 +9,45 @@
 #include "credentials.h"
 #include "fs/wire/command.h"
 
-/* Replaces both ids in the hello of a node that wants to join a cluster, and knows neither id
- * yet. */
+/* A joining node uses this as both `from` and `to`, because it knows neither id yet. */
 #define PEER_JOINING UINT64_MAX
-/* In place of `to` in the hello of a learner that asks whichever member has the address. */
+/* A learner uses this as `to` when it queries whichever member is at an address. */
 #define PEER_ANYONE (UINT64_MAX - 1)
 
 struct peer_hello {
     uint64_t from;
     uint64_t to;
-    uint64_t identity;   /* of its data directory */
-    struct span carried; /* belongs to the caller, up to LIMIT_PEER_CARRIED_BYTES */
-    /* Only of PEER_JOINING. The receiver computes `identity` from it: see net/invitation.h. */
+    uint64_t identity;   /* identifies the sender's data directory */
+    struct span carried; /* payload of up to LIMIT_PEER_CARRIED_BYTES, owned by the caller */
+    /* Sent only by a joining node. The receiver hashes it to get `identity`, so that knowing an
+     * identity is not enough to claim it. */
     unsigned char secret[PEER_KEY_BYTES];
-    bool was_reached; /* PEER_JOINING: a probe has arrived at its port */
-    /* Not sent, but proven by the handshake: the number of the sender's key, or, if it is
-     * PEER_JOINING, that of its invitation; and whether that is the key of a learner. */
+    bool was_reached; /* a member's probe has reached the joining node's port */
+    /* These two are not sent, but come from the TLS handshake: the number of the sender's key or
+     * join token, and whether it is a learner's key. */
     uint64_t credential;
     bool learner;
 };
 
-/* Why a hello is refused. These numbers are sent to other nodes. "Owner" marks the refusals that
- * come from a struct peers_handler, and "it" is the sender of the hello. */
+/* Why a hello is refused. The numbers are part of the wire protocol. The network layer decides on
+ * VERSION, NOT_ME, UNKNOWN, KEY and HANDSHAKE, and its struct peers_handler on the others. */
 enum peer_refusal {
-    PEER_WELCOME = 0, /* it is not refused */
+    PEER_WELCOME = 0, /* the hello is accepted */
     PEER_REFUSED_VERSION = 1,
     PEER_REFUSED_NOT_ME = 2,     /* `to` is another node */
     PEER_REFUSED_UNKNOWN = 3,    /* `from` is not a node that this one knows */
-    PEER_REFUSED_CLUSTER = 4,    /* owner: `carried` does not match this cluster */
-    PEER_REFUSED_INVITATION = 5, /* owner: it cannot join with this invitation */
-    PEER_REFUSED_OUTDATED = 6,   /* owner: its data directory is an older copy */
-    PEER_REFUSED_KEY = 7,        /* never sent: the keys differ, which is not authenticated */
-    PEER_REFUSED_REMOVED = 8,    /* owner: it was a member, and has left */
-    PEER_REFUSED_YET = 9,        /* owner: it is being admitted, and should ask again */
-    PEER_REFUSED_COPY = 10,      /* owner: it is a copy, and its original runs */
-    /* Owner: it is invited as a voter, and no probe has reached it yet (net/peer_probe.h). The
-     * reason is the address that is probed, or empty if the hello names none. */
+    PEER_REFUSED_CLUSTER = 4,    /* the payload does not match this cluster */
+    PEER_REFUSED_INVITATION = 5, /* the sender cannot join with this join token */
+    PEER_REFUSED_OUTDATED = 6,   /* the sender's data directory is outdated */
+    PEER_REFUSED_KEY = 7,        /* the keys seem to differ; local only, and not authenticated */
+    PEER_REFUSED_REMOVED = 8,    /* the sender is no longer a member */
+    PEER_REFUSED_YET = 9,        /* the sender is being admitted, and should retry */
+    PEER_REFUSED_COPY = 10,      /* the sender is a clone of a running member */
+    /* The sender wants to join as a possible voter, but no probe has reached its port yet
+     * (fs/net/peer_probe.h). The reason text is the address being probed, or empty if the hello
+     * names none. */
     PEER_REFUSED_UNREACHED = 11,
-    PEER_REFUSED_HANDSHAKE = 12, /* never sent: the TLS handshake has failed for another reason */
+    PEER_REFUSED_HANDSHAKE = 12, /* the TLS handshake failed for another reason; local only */
 };
 
 static inline bool peer_handshake_has_failed(enum peer_refusal refusal)
@@ -56,36 +58,37 @@ static inline bool peer_handshake_has_failed(enum peer_refusal refusal)
 struct peer_welcome {
     uint64_t from;
     uint64_t identity;
-    struct span carried; /* as above */
+    struct span carried; /* payload, owned by the caller */
 };
 
 struct peer_answer {
     enum peer_refusal refusal;
-    char reason[LIMIT_PEER_REASON_BYTES + 1]; /* of a refusal, for people */
-    struct peer_welcome welcome;              /* if there is no refusal */
+    char reason[LIMIT_PEER_REASON_BYTES + 1]; /* explains a refusal to the operator */
+    struct peer_welcome welcome;              /* valid if the hello was accepted */
 };
 
-/* Memory for what a decoded hello or answer points to. */
+/* Storage for the payload of a decoded hello or answer. */
 struct peer_carried {
     char bytes[LIMIT_PEER_CARRIED_BYTES];
 };
 
-/* Each returns the length. */
+/* Both return the encoded length. */
 size_t peer_encode_hello(const struct peer_hello *hello, char buffer[LIMIT_PEER_HELLO_BYTES]);
 size_t peer_encode_answer(const struct peer_answer *answer, char buffer[LIMIT_PEER_HELLO_BYTES]);
 
 enum peer_decoded {
     PEER_DECODED = 1,
     PEER_NO_HELLO,
-    PEER_OTHER_FORMAT, /* the sender does not know `format` */
+    PEER_OTHER_FORMAT, /* the sender does not support the cluster's format version */
 };
 
-/* Writes `ret_latest`, the latest format that the node knows, unless the result is NO_HELLO, and
- * `ret_hello` for DECODED. */
+/* Decodes a hello for a cluster with this `format` version. Stores the newest version that the
+ * sender supports in `ret_latest` unless the result is PEER_NO_HELLO, and fills in `ret_hello` if
+ * it is PEER_DECODED. */
 enum peer_decoded peer_decode_hello(struct span bytes, uint32_t format,
                                     struct peer_carried *storage, struct peer_hello *ret_hello,
                                     uint32_t *ret_latest);
-/* False if the bytes are not an answer. */
+/* Returns false if the bytes are not a valid answer. */
 bool peer_decode_answer(struct span bytes, struct peer_carried *storage,
                         struct peer_answer *ret_answer);
 

@@ -1,4 +1,6 @@
-/* Whom a node connects to, and with which credentials: the options of peers_open() in net/peer.h.
+/*
+ * The options of peers_open() in fs/net/peer.h: where a node listens, whom it connects to, and with
+ * which credentials.
  */
 #ifndef FS_MEMBERSHIP_PEER_OPTIONS_H
 #define FS_MEMBERSHIP_PEER_OPTIONS_H
@@ -9,8 +11,8 @@
 struct peer_endpoint {
     uint64_t id;
     struct peer_address address;
-    /* A learner has a key of its own and is never dialled, so of its address only the host counts.
-     * peers_move() does not change this. */
+    /* A learner has its own key and is never dialled, so the port of its address is unused.
+     * peers_move() does not change this flag. */
     bool learner;
 };
 
@@ -18,23 +20,24 @@ struct peers_options {
     /* The id of this node. A node that joins a cluster uses PEER_JOINING, and has one peer with the
      * same id, which stands for any member. */
     uint64_t id;
-    bool only_dials; /* this node has no port, and receives on the connections it makes */
+    bool only_dials; /* this node does not listen, and receives over its outgoing connections */
     struct peer_address listen;
-    /* If positive, the listening socket of an earlier process, which the caller still owns. A copy
-     * of it is used if it is bound to `listen`, or if that is a host name with the same port.
-     * Otherwise it is shut down, in all processes. */
+    /* If positive, a listening socket inherited from an earlier process, which the caller still
+     * owns. It is duplicated and reused if it is bound to `listen`, or if `listen` is a host name
+     * with the same port. Otherwise it is shut down for all processes. */
     int inherited_listener;
-    /* The other nodes, copied. No id is that of this node, 0, or there twice. */
+    /* The other nodes. The array is copied. Their ids must be unique, nonzero and different from
+     * this node's. */
     const struct peer_endpoint *peers;
-    size_t peers_count; /* up to LIMIT_PEERS */
-    uint32_t format;    /* of the cluster; 0: the oldest one that this daemon knows */
+    size_t peers_count; /* at most LIMIT_PEERS */
+    uint32_t format;    /* the cluster's format version; 0 for the oldest supported one */
     uint32_t election_ms;
     uint32_t heartbeat_ms;
-    uint64_t seed; /* for the pauses between attempts; different on each node */
-    /* One of these two, which must stay valid. The owner may change the keys: see
+    uint64_t seed; /* randomizes the retry delays; must differ between nodes */
+    /* Set exactly one of these credentials, and keep it valid. After switching to another key, call
      * peers_key_changed(). */
     const struct peer_keys *keys;
-    const struct invitation *invitation; /* of a node that is PEER_JOINING */
+    const struct invitation *invitation; /* for a joining node */
 };
 
 #endif

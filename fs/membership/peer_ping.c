@@ -1,4 +1,7 @@
-/* Pings, as bytes. */
+/*
+ * Encodes and decodes the pings by which members show that they are alive and exchange their
+ * status.
+ */
 #include "peer_ping.h"
 
 #include <assert.h>
@@ -9,7 +12,8 @@
 
 #include "lockfs.pb.h"
 
-/* As a message of a session, this would have an empty head, which is not valid. */
+/* The prefix of every ping. It cannot be confused with a session message, where it would mean an
+ * empty header, which is invalid. */
 static const char mark[] = {0, 0, 'P'};
 
 static_assert(sizeof mark + lockfs_Ping_size <= PEER_PING_BYTES, "peer_ping.h");

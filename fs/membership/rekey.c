@@ -1,25 +1,29 @@
 /*
- * A new key for the cluster, in two phases, so that a crash at any point leaves members that can
- * connect to each other. The key is never in the log.
+ * Changes the cluster key. The change has two phases, so that the members can still connect to each
+ * other after a crash at any point. The key is never written to the log.
  *
- * A voter offers the key in its pings. Each member stores it beside the one in use, accepts both,
- * and confirms that in its own pings. The voter switches to the new key when every member has
- * either confirmed it or fallen silent, and a majority of the voters has confirmed. It stores the
- * switch first, or a restart would undo it. Another member switches, and forgets the old key, when
- * it accepts a connection with the new key, or a ping says that this key is in use.
+ * First, a voter offers the new key in its pings. Each member stores it next to the current one,
+ * accepts both, and confirms this in its own pings.
  *
- * Several voters may make a change at once. A member keeps each key that it has confirmed until it
- * uses a later one, or knows that the change was given up. If it has no room, it confirms no more.
+ * Second, the voter switches to the new key, once a quorum of the voters has confirmed it and every
+ * other member has either confirmed it or stopped responding. It writes the switch to disk first,
+ * or a restart would undo it. The other members switch, and forget the old key, when they accept a
+ * connection with the new key or a ping says that it is in use.
  *
- * A learner is offered only its own next key. It can neither begin nor prevent a change. A spare
- * begins one only if there are no learners, since they do not connect to it.
+ * Several voters may run a change at once. A member keeps each key that it has confirmed until it
+ * uses a later one or knows that the change was abandoned. If it has no room, it confirms no more
+ * keys.
+ *
+ * A learner is offered only its own derived key, and can neither start nor prevent a change. A
+ * spare may start one only if there are no learners, because they do not connect to spares.
  */
 #include <sys/param.h>
 
 #include "fs/base/text.h"
 #include "membership_internal.h"
 
-/* Long enough for a member that has just died to count as silent. */
+/* How long to wait for confirmations. This is long enough for a member that has just died to count
+ * as down. */
 enum { CONFIRM_MS = 2 * LIMIT_SILENT_MS };
 
 /* Returns the highest key number that any member has, since a member may hold an offer that never
@@ -37,12 +41,14 @@ static uint64_t newest_key(const struct membership *membership)
     return newest;
 }
 
-/* Returns NULL if this node can offer a key to all members that are up. */
+/* Returns why this node cannot change the key now, or NULL if it can offer one to all members that
+ * are up. */
 static const char *why_not_now(const struct membership *membership)
 {
     if (membership->rekey.stage != REKEY_IDLE || membership->next_offer.number)
         return "a key change is already in progress";
-    /* A node that is cut off may not know who votes. */
+    /* Check this first, because a node that is cut off from the cluster may not know who the voters
+     * are. */
     const char *problem = node_log_problem(membership->node);
     if (problem || is_voter(membership, membership->cluster.id))
         return problem;
@@ -88,9 +94,9 @@ void membership__own_key_stored(struct membership *membership, int error)
         end_rekey(membership, true, "a new key cannot be written to the data directory");
         return;
     }
-    /* The new key voids all invitations, which must not keep their slots. They are withdrawn now:
-     * doing so at the end could also withdraw one that another voter has already made with the new
-     * key. */
+    /* The new key invalidates all join tokens, so revoke them to free their slots. Doing this at
+     * the end of the change could also revoke a token that another voter has already created with
+     * the new key. */
     step_node(membership, (struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
                                               .member_command = &withdraw_invitations});
     membership->rekey.stage = REKEY_OFFERS_KEY;
@@ -103,9 +109,10 @@ static bool has_confirmed(const struct membership *membership, const struct memb
            member->newest_key == membership->rekey.key.number;
 }
 
-/* A member that misses the key is locked out for good. So silence does not count before the offer
- * or after the deadline, since all members seem silent to a daemon that was paused. A learner that
- * answers without confirming delays the change by one ping interval at most. */
+/* Whether the change may proceed without this member, which locks it out permanently. To a daemon
+ * that was paused all members seem down, so only the time between the offer and the deadline
+ * counts. A learner that answers without confirming can delay the change by one more ping interval
+ * at most. */
 static bool is_away(const struct membership *membership, const struct member *member,
                     uint64_t now_ms)
 {
@@ -161,7 +168,7 @@ static void finish(struct membership *membership, bool failed)
 void membership__switch_stored(struct membership *membership, int error)
 {
     if (error) {
-        /* A write that has failed may have changed the file all the same. */
+        /* The failed write may still have changed the file, so write it again. */
         membership__store_later(membership);
         end_rekey(membership, true,
                   "the key was not changed, because the data directory cannot be written");
@@ -181,7 +188,7 @@ void membership__advance_rekey(struct membership *membership)
         if (now_ms >= membership->rekey.end_ms)
             finish(membership, true);
     } else if (!membership_is_storing(membership)) {
-        /* Otherwise this is decided anew when the present write has ended. */
+        /* If a write is in flight, this function runs again when it completes. */
         membership->rekey.stage = REKEY_STORES_SWITCH;
         membership__store_later(membership);
     }

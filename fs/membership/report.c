@@ -1,10 +1,10 @@
-/* Messages to the operator. */
+/* Formats messages for the operator, and passes them to the I/O layer. */
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "membership_internal.h"
 
-/* Enough for the path of the data directory and the longest sentence. */
+/* Enough for the path of the data directory and the longest message. */
 enum { TEXT_BYTES = 6144 };
 
 void membership__report(const struct membership *membership, enum membership_level level,

@@ -1,12 +1,16 @@
-/* A node that has joined waits a little for its name and its role, and reports them. */
+/*
+ * After a join, waits briefly until the node has its name and role (voter, spare or learner), and
+ * reports them to the operator.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "membership_internal.h"
 
-/* How long it waits. */
+/* The normal time to wait. */
 enum { ROLE_WAIT_MS = 5000 };
-/* The same while a leader is bringing it up to date. A service manager allows 90 s. */
+/* The time to wait while the node is catching up with a leader. A service manager allows 90 s for
+ * the start. */
 enum { CATCH_UP_WAIT_MS = 60000 };
 
 /* Describes the role of this node. Returns false if that is still about to change. */

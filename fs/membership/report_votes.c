@@ -1,6 +1,6 @@
 /*
- * Tells the operator where the votes are. They move by themselves (rule C23), so the machines that
- * a cluster needs for its next start may be others than those with which it began.
+ * Reports to the operator which members are the voters. Votes move automatically (rule C23), so the
+ * nodes that a cluster needs for its next start may differ from those that it began with.
  */
 #include "fs/base/memory.h"
 #include "fs/base/text.h"
@@ -10,11 +10,12 @@ enum { NAMES_BYTES = RAFT_VOTERS_MAX * (LIMIT_MEMBER_NAME_BYTES + CLUSTER_ADDRES
 
 struct voters {
     size_t count;
-    uint64_t hash; /* of their ids */
+    uint64_t hash; /* hash of the voters' ids */
     char names[NAMES_BYTES];
 };
 
-/* Without a majority the names may not be known yet, so the addresses are given too. */
+/* Lists the voters with their addresses, because without a quorum their names may not be known
+ * yet. */
 static void add_voters(const struct membership *membership, struct voters *voters)
 {
     struct text text = {.data = voters->names, .size = sizeof voters->names - 1};

@@ -1,18 +1,22 @@
 /*
- * How the rollback of a whole disk comes to light (rule C33). Voters and spares are witnesses of
- * each other's progress: pings report it, the file `cluster` keeps it, and hellos bring it back.
+ * Detects the rollback of a whole disk, for example to a snapshot of a virtual machine (rule C33).
+ * Nothing on such a disk shows the loss, so voters and spares record each other's log positions.
+ * Each reports its position in its pings, and its peers store that in their file `cluster`. On each
+ * new connection, their hello reports the position back. If the node's log no longer reaches it,
+ * the disk was rolled back.
  */
 #include "fs/base/hash.h"
 #include "membership_internal.h"
 
-/* A learner is not trusted, and has no vote that a witness could guard. */
+/* Learners take no part: they are not trusted, and have no vote that a rollback could make
+ * unsafe. */
 static bool is_witnessed(const struct membership *membership, const struct member *member)
 {
     return !member->stored->learner && !cluster_is_learner(&membership->cluster);
 }
 
-/* A copy takes entries before it is accepted. If it never is, its original must not be thought to
- * have lost them. */
+/* A cloned node reports no position. It stores entries before the voters accept it, and if they
+ * never do, its original would appear to have lost those entries. */
 struct log_position membership__progress_for(const struct membership *membership,
                                              const struct member *to)
 {
@@ -21,7 +25,8 @@ struct log_position membership__progress_for(const struct membership *membership
                : (struct log_position){0, 0};
 }
 
-/* A node that has just started knows of fewer commits than before, so the maximum counts. */
+/* Keep the highest position, because a node that has just restarted knows of fewer commits than
+ * before. */
 void membership__witness(const struct membership *membership, struct member *member,
                          struct log_position progress)
 {
@@ -32,8 +37,8 @@ void membership__witness(const struct membership *membership, struct member *mem
     member->progress_is_unstored = true;
 }
 
-/* A disk is rolled back while its machine is away, so the progress of a silent member cannot wait.
- */
+/* A disk is rolled back while its machine is down, so the position of a member that stops
+ * responding is written at once. */
 void membership__store_progress(struct membership *membership, uint64_t now_ms, bool is_last_chance)
 {
     bool is_due = false;
