@@ -1,4 +1,7 @@
-/* Owners of subordinate uids. See accounts.h. */
+/*
+ * Maps subordinate UIDs to their owners according to subuid(5), so that all of a user's containers
+ * share that user's quota.
+ */
 #include "accounts.h"
 
 #include <pwd.h>
@@ -35,13 +38,14 @@ static bool parse(const char *line, struct named *ret_named)
         return false;
     ret_named->range.first = (uint32_t)first;
     ret_named->range.last = (uint32_t)(first + count - 1);
-    /* If the owner is unknown, the range counts as one user: its first uid. The same goes for
-     * ranges of root, which serve other people's containers and would otherwise have no quota. */
+    /* If the owner is unknown, the whole range is charged to its first UID. The same applies to
+     * ranges owned by root, which serve other people's containers and would otherwise be exempt
+     * from quotas. */
     ret_named->range.owner = (uint32_t)first;
     const unsigned long owner = strtoul(ret_named->name, &end, 10);
     if (*end != '\0' || owner > UINT32_MAX)
         return true;
-    ret_named->name[0] = '\0'; /* a number is not looked up */
+    ret_named->name[0] = '\0'; /* a numeric owner needs no lookup in the passwd file */
     if (owner != 0)
         ret_named->range.owner = (uint32_t)owner;
     return true;
@@ -92,7 +96,8 @@ static void read_ranges(struct accounts *accounts)
         qsort(accounts->ranges, accounts->count, sizeof *accounts->ranges, compare);
 }
 
-/* `accounts` must have no ranges. Returns whether the file has changed. */
+/* Loads the ranges if the subuid file has changed, and returns whether it has. `accounts->ranges`
+ * is overwritten without being freed. */
 static bool read_if_changed(struct accounts *accounts)
 {
     struct stat now;
@@ -116,7 +121,7 @@ void accounts_open(struct accounts *accounts, const char *subuid, const char *pa
 
 struct accounts_refresh {
     uv_work_t work;
-    struct accounts *owner; /* NULL: it is closed */
+    struct accounts *owner; /* NULL after accounts_close() */
     struct accounts found;
     bool has_changed;
 };

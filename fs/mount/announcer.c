@@ -1,4 +1,8 @@
-/* See announcer.h. */
+/*
+ * The announcer process, and the worker's connection to it. The kernel generates inotify events
+ * only for local system calls. When another node removes, links or renames a file, the announcer
+ * therefore makes the corresponding call in a special directory of the mount.
+ */
 #include "announcer.h"
 
 #include <errno.h>
@@ -21,9 +25,9 @@
 #include "fs/os/report.h"
 #include "fs/os/service.h"
 
-/* The server's side */
+/* Code that runs in the worker */
 
-/* Returns 0 or an errno. */
+/* Starts the announcer process. Returns 0 or a positive errno. */
 static int start(struct announcer *announcer, const char *mount_point)
 {
     char name[] = "lockfsd: announcer";
@@ -79,7 +83,7 @@ void announcer_close(struct announcer *announcer)
     announcer->pid = 0;
 }
 
-/* The announcer's side */
+/* Code that runs in the announcer */
 
 enum { DROP_PAUSE_MS = 100 };
 
@@ -91,7 +95,8 @@ static bool kernel_prunes(void)
     return uname(&system) == 0 && strverscmp(system.release, "6.18") >= 0;
 }
 
-/* Something else may be on the mount point by now, and nothing must be removed there. */
+/* Changes into the announcer's directory, and verifies its inode number. A different filesystem may
+ * be on the mount point by now, and nothing must be removed there. */
 static bool enter_directory(const char *mount_point)
 {
     char path[PATH_MAX + sizeof "/.lockfs/" ANNOUNCER_DIRECTORY];
@@ -101,7 +106,8 @@ static bool enter_directory(const char *mount_point)
     return chdir(path) == 0 && stat(".", &status) == 0 && status.st_ino == ANNOUNCER_DIRECTORY_INO;
 }
 
-/* Makes the kernel look a name up, and drop it from its cache if the server does not have it. */
+/* Makes the kernel look up a name, and drop it from its cache if the worker says that it does not
+ * exist. */
 static void look_up(const char *name)
 {
     const int found = open(name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
@@ -112,7 +118,8 @@ static void look_up(const char *name)
 
 static void carry_out(const struct announcement *announcement)
 {
-    static const char target[] = "target"; /* no name of an announcement, so it is never found */
+    /* Not a valid announcement, so a lookup never finds it. */
+    static const char target[] = "target";
     const char *name = announcement->name;
     struct announcement done = *announcement;
 
@@ -131,7 +138,8 @@ static void carry_out(const struct announcement *announcement)
             look_up(target);
         break;
     case ANNOUNCE_DIRECTORY:
-        /* This finds the directory without asking for its attributes, which are gone. */
+        /* unlink(2) makes the kernel look up the removed directory without asking for its
+         * attributes, which no longer exist. */
         if (unlink(name) == -1 && errno == EISDIR)
             look_up(done.name);
         break;
@@ -157,7 +165,7 @@ void announcer_run(const char *mount_point)
 
     close_from(STDIN_FILENO + 1);
     service_name_survivor("lockfs-announce");
-    /* While it waits, the announcer is outside the mount, which can therefore be unmounted. */
+    /* Leave the mount before waiting, so that the announcer does not prevent unmounting. */
     while (chdir("/") == 0 && receive(&announcement, 0)) {
         bool has_removed = false;
         unsigned count = 0;
@@ -167,8 +175,9 @@ void announcer_run(const char *mount_point)
             carry_out(&announcement);
             has_removed = has_removed || announcement.name[0] == ANNOUNCE_REMOVAL;
         } while (++count < LIMIT_ANNOUNCE_STEPS && receive(&announcement, MSG_DONTWAIT));
-        /* IN_DELETE_SELF waits for the end of the old name. An older kernel can only be made to
-         * drop all unused names, as by fuse_edge_trim(), so that is not done too often. */
+        /* The kernel sends IN_DELETE_SELF only when it has dropped the file's old dentry. Without
+         * FUSE_NOTIFY_PRUNE the only way to force that is to drop all unused dentries, so pause
+         * afterwards to limit how often this happens. */
         if (has_removed && !kernel_prunes() && mounts_drop_unused_names("../..") && chdir("/") == 0)
             poll(NULL, 0, DROP_PAUSE_MS);
     }

@@ -1,9 +1,12 @@
 /*
- * The announcer: a process that makes the system calls of step/announcement.h (rule C32).
+ * The announcer is a helper process that makes inotify report changes from other nodes (rule C32).
+ * The kernel generates inotify events only for local system calls, so the announcer repeats each
+ * change as a call such as unlink(2) on the mount. fs/step/announcement.h describes these calls.
  *
- * Each of these calls waits for the server. A thread that waited so would keep a dying server
- * alive, and with it /dev/fuse. The announcer is an ordinary caller instead: it has no descriptor
- * but a socket, nobody waits for it, and it exits when the server has closed that socket.
+ * Each call waits for a reply from the worker process. A thread of the worker could not do this,
+ * since a blocked thread would keep a dying worker alive, and /dev/fuse open. The announcer is an
+ * ordinary client of the mount instead. Its only descriptor is a socket, nobody waits for it, and
+ * it exits when the worker closes that socket.
  */
 #ifndef FS_MOUNT_ANNOUNCER_H
 #define FS_MOUNT_ANNOUNCER_H
@@ -12,18 +15,19 @@
 
 #include "fs/step/announcement.h"
 
-/* lockfsd is the announcer if it has this variable, whose value is the mount point. Its standard
- * input is then the socket. */
+/* If this environment variable is set, lockfsd runs as the announcer. The value is the mount point,
+ * and standard input is the socket to the worker. */
 #define ANNOUNCER_VARIABLE "LOCKFSD_ANNOUNCER"
 
-/* The server's side. All zeros at first. */
+/* The worker's connection to the announcer. Initialize it to zeros. */
 struct announcer {
-    pid_t pid; /* 0: there is none, and no socket */
+    pid_t pid; /* 0 if no announcer is running; `socket` is then invalid */
     int socket;
     uint64_t started_ms;
 };
 
-/* Starts an announcer unless one runs. Never waits. The announcement may be lost. */
+/* Sends an announcement, starting the announcer if necessary. Never blocks, and does not guarantee
+ * delivery. */
 void announcer_send(struct announcer *announcer, const char *mount_point,
                     const struct announcement *announcement);
 

@@ -1,4 +1,8 @@
-/* See closed_directory.h. */
+/*
+ * Mounts on a "closed" directory, which has no permission bits so that nobody can take local locks
+ * in it. fusermount3 needs access to the directory, so a child process moves it aside to a
+ * temporary name, grants access during the mount, closes it again, and moves it back.
+ */
 #include "closed_directory.h"
 
 #include <dirent.h>
@@ -27,19 +31,20 @@
 #include "fs/os/report.h"
 #include "fuse_internal.h"
 
-/* How long to wait for another lockfsd that mounts in the same parent directory, and for those
- * of other machines, of which many may start at once. */
+/* How long to wait for another lockfsd that is mounting in the same parent directory. The timeout
+ * is longer on a shared filesystem, where daemons on many machines may start at once. */
 enum { TURN_MS = 5000, SHARED_TURN_MS = 60000, TURN_PAUSE_MS = 10 };
 
 #define TURN_SUFFIX ".lockfs-lock"
 
 struct opening {
     const char *path;
-    char aside[PATH_MAX + sizeof GUARD_SOURCE + 2]; /* the other name; empty: none can be used */
+    /* The directory's temporary name; empty if it cannot be renamed. */
+    char aside[PATH_MAX + sizeof GUARD_SOURCE + 2];
     mode_t closed_mode;
-    int turn;       /* of directory_take_turn() */
-    char self[32];  /* a name of the directory that leads below the mount */
-    int descriptor; /* that of `self` */
+    int turn;       /* lock descriptor from directory_take_turn() */
+    char self[32];  /* a /proc/self/fd path that reaches the directory underneath the mount */
+    int descriptor; /* the descriptor that `self` refers to */
     pid_t child;
     int channel;
 };
@@ -79,7 +84,7 @@ int directory_first_name(int directory, char *ret_name, size_t size)
     return error;
 }
 
-/* The child, which has only async-signal-safe functions */
+/* Code that runs in the child, and may call only async-signal-safe functions */
 
 static bool exchange(const struct opening *opening)
 {
@@ -99,7 +104,8 @@ static bool step_aside(const struct opening *opening)
     return false;
 }
 
-/* Opens the directory, sends whether it is aside, and closes it when the daemon has hung up. */
+/* The child's main function. Makes the directory accessible, and tells the daemon whether it was
+ * moved aside. When the daemon hangs up, closes the directory again and moves it back. */
 _Noreturn static void hold_open(const struct opening *opening, int channel)
 {
     sigset_t all;
@@ -119,7 +125,7 @@ _Noreturn static void hold_open(const struct opening *opening, int channel)
     _exit(0);
 }
 
-/* The daemon */
+/* Code that runs in the daemon */
 
 bool directory_lock(int directory, int timeout_ms)
 {
@@ -138,8 +144,9 @@ static bool is_own_file(const char *path)
     return lstat(path, &status) == 0 && S_ISREG(status.st_mode) && status.st_uid == geteuid();
 }
 
-/* A network filesystem does not pass the flock of a directory on to other machines, so a file is
- * locked there. The file stays, and so tells the file server that the directory is shared. */
+/* On a network filesystem, a flock on a directory does not reach other machines, so a lock file is
+ * used instead. That file is left in place, which lets a daemon on the file server itself see that
+ * the directory is shared. */
 int directory_take_turn(const char *path)
 {
     struct mount_stack stack;
@@ -160,8 +167,9 @@ int directory_take_turn(const char *path)
     return -1;
 }
 
-/* Chooses the other name, and removes what a crash of the machine has left under it. A shared
- * directory gets none, because other machines would lose their mounts if it were renamed. */
+/* Chooses the temporary name, and removes anything that a machine crash has left under it. A shared
+ * directory gets no temporary name, because other machines would lose their mounts if it were
+ * renamed. */
 static void reserve_aside(struct opening *opening)
 {
     const char *name = strrchr(opening->path, '/') + 1;
@@ -198,7 +206,8 @@ static int start_child(struct opening *opening)
     return error;
 }
 
-/* Returns 0 if the directory is closed, and in its place. */
+/* Lets the child finish, and waits for it. Returns 0 if the directory is closed again and back
+ * under its real name. */
 static int finish_child(const struct opening *opening)
 {
     int status = 0;
@@ -212,8 +221,9 @@ static int finish_child(const struct opening *opening)
     return -ECANCELED;
 }
 
-/* A lock that was taken and released meanwhile has left no name, but has changed the time. The
- * time must do if a file server refuses to list the directory, now that it is closed again. */
+/* Whether nobody has created a file in the directory. A lock file that was created and removed
+ * again still changes the mtime. If a file server refuses to list the directory because it is
+ * closed again, the mtime alone decides. */
 static bool is_untouched(int directory, const struct stat *before, bool is_closed)
 {
     char name[2] = "";
@@ -225,7 +235,8 @@ static bool is_untouched(int directory, const struct stat *before, bool is_close
            now.st_mtim.tv_nsec == before->st_mtim.tv_nsec;
 }
 
-/* A program whose working directory it is reaches it under any name, and flock leaves no trace. */
+/* Whether somebody holds a flock on the directory itself. A process that has it as its working
+ * directory can reach it even while it is renamed, and flock does not change the mtime. */
 static bool is_locked(int directory)
 {
     if (flock(directory, LOCK_EX | LOCK_NB) != 0)

@@ -1,15 +1,17 @@
 /*
- * Mounts on a closed directory: one without any permission, which is the guard of an ordinary user
- * (rule B8).
+ * Mounts lockfs on a "closed" directory, meaning one with no permission bits. An unprivileged
+ * daemon keeps its mount point closed, so that nobody can create a purely local lock file there
+ * while lockfs is not mounted (promise B8).
  *
- * fusermount3 mounts only where its caller could create files. So the directory changes places with
- * a closed placeholder, and is open only under another name. It returns with the mount on it. The
- * kernel renames a mount point only for a process that does not see the mount, so a child does that
- * in a mount namespace of its own. The child also finishes if the daemon is killed meanwhile.
+ * The difficulty is that fusermount3 mounts only on a directory in which its caller could create
+ * files. The directory is therefore exchanged with a closed placeholder, made accessible under the
+ * temporary name, mounted on, and exchanged back. The kernel lets a process rename a mount point
+ * only if that process does not see the mount, so a child does the renaming in a private mount
+ * namespace. The child finishes its work even if the daemon is killed.
  *
- * Without user namespaces, or the right to rename the directory, it is opened in its place. The
- * mount is then given up if anything was created in that moment. The same is done if several
- * machines share the directory.
+ * If there are no user namespaces, the directory cannot be renamed, or several machines share it,
+ * it is briefly made accessible in place. The mount is then abandoned if anything was created in
+ * that moment.
  */
 #ifndef FS_MOUNT_CLOSED_DIRECTORY_H
 #define FS_MOUNT_CLOSED_DIRECTORY_H
@@ -19,26 +21,30 @@
 
 struct fuse_session;
 
-/* Whether `path`, on which nothing is mounted, is a closed directory of this ordinary user. That
- * includes a guard that the daemon of another machine has opened just now, in order to mount. */
+/* Whether `path`, which must have nothing mounted on it, is a closed directory that belongs to this
+ * unprivileged user. A shared mount point also counts while another machine's daemon has briefly
+ * made it accessible in order to mount. */
 bool directory_is_closed(const char *path);
 
-/* Finds any name in an open directory, which may have been closed since. Leaves `ret_name`
- * unchanged if there is none. Returns 0 or a negative errno. */
+/* Stores the name of any one entry of the directory with this descriptor, or leaves `ret_name`
+ * unchanged if it is empty. The directory's permissions may have been removed since it was opened.
+ * Returns 0 or a negative errno. */
 int directory_first_name(int directory, char *ret_name, size_t size);
 
-/* Takes the flock of an open directory, so that two daemons take turns. The wait is limited,
- * because anybody who can read the directory could hold that lock. */
+/* Takes an exclusive flock on a directory descriptor, to serialize two daemons. Returns false on
+ * failure or timeout. The timeout is needed because anybody who can read the directory could hold
+ * the lock. */
 bool directory_lock(int directory, int timeout_ms);
 
-/* Waits until no other daemon of an ordinary user, on any machine, is changing the mode of the
- * mount point with this absolute path. Returns a descriptor to close afterwards. Returns -1 for
- * root, if something is mounted there, or if the wait has failed. */
+/* Takes the lock that serializes mode changes of the mount point `path` (an absolute path) among
+ * unprivileged daemons on all machines. Returns a descriptor, which the caller closes to unlock.
+ * Returns -1 if the caller is root, something is mounted there, or the lock could not be taken. */
 int directory_take_turn(const char *path);
 
-/* Like fuse_session_mount(), but `path` may be closed. libfuse may then remember another path, so
- * the caller unmounts by mounts_detach(). Returns 0, -EIO if libfuse or fusermount3 has reported
- * the reason, or another negative errno with the reason in `message`. */
+/* Like fuse_session_mount(), but also works if `path` is closed. libfuse may then remember the
+ * temporary name, so the caller must unmount with mounts_detach(). Returns 0, -EIO if libfuse or
+ * fusermount3 has already reported the error, or another negative errno with the reason in
+ * `message`. */
 int closed_directory_mount(struct fuse_session *session, const char *path, char *message,
                            size_t message_size);
 

@@ -1,8 +1,9 @@
 /*
- * A FUSE mount that has no server. See dead_mount.h.
+ * Creates a FUSE mount that no process serves, so that every lookup in it fails with ENOTCONN.
  *
- * A child serves the mount until the kernel has cached the attributes of its root for good. The
- * mount is attached to its path only afterwards, so nobody sees it unfinished.
+ * A short-lived child answers requests until the kernel has permanently cached the attributes of
+ * the root directory. Only then is the mount attached to its path, so nobody sees it in an
+ * unfinished state.
  */
 #include "dead_mount.h"
 
@@ -91,7 +92,8 @@ bool dead_mount_make(const char *source, const char *path)
     const int mounted = mount_detached(source, device);
     const pid_t server = mounted < 0 ? -1 : fork();
     if (server == 0) {
-        close(mounted); /* the mount ends with the parent, and this process with the mount */
+        /* So that the parent's death destroys the mount, which makes this child exit too. */
+        close(mounted);
         _exit(!serve_root(device));
     }
     close(device);

@@ -1,14 +1,16 @@
 /*
- * A FUSE mount that has no server. Every name in it fails with ENOTCONN, for root too. In an empty
- * filesystem of any other kind names fail with ENOENT, which programs take for a free lock.
+ * Creates a FUSE mount that no process serves, to cover the mount point while lockfsd is not
+ * running. Every lookup in it fails with ENOTCONN, even for root. In any other empty filesystem
+ * lookups would fail with ENOENT, which programs take to mean that a lock is free.
  */
 #ifndef FS_MOUNT_DEAD_MOUNT_H
 #define FS_MOUNT_DEAD_MOUNT_H
 
 #include <stdbool.h>
 
-/* Makes such a mount on `path`, under the name `source`. stat(2) of `path` itself still works, so
- * that something can be mounted on top. After a failure nothing is mounted. */
+/* Creates the mount on `path`, with `source` as its name in the mount table. stat(2) of `path`
+ * itself still works, so that lockfs can be mounted on top. On failure, returns false and leaves
+ * nothing mounted. */
 bool dead_mount_make(const char *source, const char *path);
 
 #endif

@@ -1,9 +1,13 @@
 /*
- * The server's side of gatekeeper.h: the answer to OPENDIR waits until the directory's gate is
- * shut.
+ * The worker's client for the flock blocker process (gatekeeper.h).
  *
- * The mirror has the open directories, and the address of the gatekeeper. Whenever the server
- * connects, it sends the whole list. So it does not matter which side has died, or when.
+ * The kernel grants flock(2) on a directory locally, without excluding other nodes. To prevent
+ * that, the reply to OPENDIR is delayed until the blocker holds its own flock on the directory,
+ * called a blocking flock.
+ *
+ * The list of open directories and the blocker's socket address survive a live restart in the
+ * checkpoint. The worker resends the whole list whenever it connects, so either side may die at any
+ * time.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -31,9 +35,10 @@ enum { TICK_MS = 100 };
 
 static void on_tick(uv_timer_t *timer);
 
-/* Directories without a gate */
+/* Opening directories when no blocking flock can be taken */
 
-/* The gatekeeper has the privileges of this process. That of an ordinary user needs none. */
+/* Explains an EPERM from the flock blocker by examining this process, which has the same
+ * privileges. An ordinary user's blocker needs no privileges. */
 static const char *explain_denial(void)
 {
     if (!privilege_is_root())
@@ -94,12 +99,12 @@ int fuse_edge__refusal_without_gate(struct fuse_edge *edge, int why, uint32_t fl
                        " (%s) may open a directory only with O_DIRECTORY, because "
                        "it might flock it, and the gatekeeper cannot block that: %s",
                        caller.pid, caller.comm, explain(why));
-    /* Programs expect this error from a directory. After any other, `mkdir -p a/b c/d` does not
-     * return to its working directory, and makes a/c/d. */
+    /* Programs are prepared for EACCES when they open a directory. After any other error, `mkdir -p
+     * a/b c/d` fails to return to its working directory, and creates a/c/d. */
     return EACCES;
 }
 
-/* Answers */
+/* Answering OPENDIR */
 
 static void answer(struct fuse_edge *edge, struct fuse_slot *slot, int refusal)
 {
@@ -113,7 +118,8 @@ static void answer(struct fuse_edge *edge, struct fuse_slot *slot, int refusal)
         fuse_edge__send(edge, slot,
                         &(struct node_reply){
                             .slot = FUSE_NO_SLOT, .type = NODE_REPLY_ERROR, .error = -refusal});
-        fuse_edge__answered(edge, slot, false); /* the node gets its handle back */
+        /* Makes the node release the handle that it opened. */
+        fuse_edge__answered(edge, slot, false);
     } else {
         fuse_edge__send(
             edge, slot,
@@ -122,7 +128,8 @@ static void answer(struct fuse_edge *edge, struct fuse_slot *slot, int refusal)
     fuse_edge_commit(edge);
 }
 
-/* A shortage ends by itself, and a user may bring it about. So no directory opens meanwhile. */
+/* Whether an error is a resource shortage. A shortage is temporary, and a user could cause one on
+ * purpose, so opens fail while it lasts instead of proceeding unprotected. */
 static bool is_shortage(int error)
 {
     return error == EMFILE || error == ENFILE || error == ENOMEM || error == EPIPE;
@@ -139,7 +146,8 @@ static int refusal_in_shortage(int error)
     return ENOLCK;
 }
 
-/* Whether the open fails with the gatekeeper's error, instead of going on without a gate. */
+/* Whether the open should fail with the flock blocker's error, instead of possibly proceeding
+ * without a blocking flock. */
 static bool concerns_only_this_open(const struct fuse_gates *gates, int error)
 {
     if (gates->need_paths)
@@ -147,7 +155,8 @@ static bool concerns_only_this_open(const struct fuse_gates *gates, int error)
     return error == ESTALE || error == ENOENT || error == ETIMEDOUT;
 }
 
-/* `error` is 0 if the gate is shut. */
+/* Answers a waiting OPENDIR. `error` is 0 if the blocking flock was taken, and otherwise a positive
+ * errno. */
 static void conclude(struct fuse_edge *edge, struct fuse_slot *slot, int error)
 {
     if (!error)
@@ -197,7 +206,7 @@ static void on_message(struct fuse_edge *edge, const struct gate_message *messag
         report_missing_gate(&edge->gates, message->error);
 }
 
-/* The connection */
+/* The connection to the flock blocker */
 
 static void free_handle(uv_handle_t *handle)
 {
@@ -247,7 +256,8 @@ static void on_sent(uv_write_t *request, int status)
     free(request);
 }
 
-/* Never blocks, since the gatekeeper may be waiting for this server. */
+/* Queues a message for the flock blocker. This must not block, because the blocker may be waiting
+ * for a FUSE reply from this worker. */
 static void tell_with_path(struct fuse_gates *gates, struct gate_message message, struct span path)
 {
     if (!gates->connection)
@@ -285,7 +295,7 @@ static void ask(struct fuse_edge *edge, uint64_t handle, uint32_t request)
                    (struct span){path.data, path.len});
 }
 
-/* Returns 0 or an errno. */
+/* Starts the flock blocker process. Returns 0 or a positive errno. */
 static int spawn_keeper(struct fuse_edge *edge, int listener)
 {
     char name[] = GATEKEEPER_NAME;
@@ -296,7 +306,8 @@ static int spawn_keeper(struct fuse_edge *edge, int listener)
     return child_spawn_helper(name, variable, listener, false, &edge->gates.child);
 }
 
-/* Connects `own` to the gatekeeper, which is started if none listens. Returns 0 or an errno. */
+/* Connects the socket `own` to the flock blocker, starting one if none is listening. Returns 0 or a
+ * positive errno. */
 static int reach_keeper(struct fuse_edge *edge, int own)
 {
     struct sockaddr_un name = {.sun_family = AF_UNIX};
@@ -328,14 +339,14 @@ static int reach_keeper(struct fuse_edge *edge, int own)
     return error;
 }
 
-/* Returns 0 or an errno. */
+/* Opens the connection to the flock blocker. Returns 0 or a positive errno. */
 static int open_connection(struct fuse_edge *edge)
 {
     struct fuse_gates *gates = &edge->gates;
 
     if (!gates->address && getrandom(&gates->address, sizeof gates->address, 0) < 0)
         return errno;
-    fuse_edge_commit(edge); /* a successor must find this gatekeeper */
+    fuse_edge_commit(edge); /* checkpoint the address, so that the next worker finds this blocker */
     const int own = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (own < 0)
         return errno;
@@ -357,7 +368,8 @@ static void connect_and_list(struct fuse_edge *edge)
     struct fuse_gates *gates = &edge->gates;
     const int error = gates->breaks > LIMIT_GATE_BREAKS ? EPIPE : open_connection(edge);
 
-    /* Any user can take an abstract address that has become free, or fill its queue. */
+    /* Pick a new address if necessary. Any user can bind an abstract socket address that has become
+     * free, or fill its backlog. */
     if (error == EADDRINUSE || (error == EAGAIN && gates->open == gates->awaited))
         gates->address = 0;
     if (error == EADDRINUSE || error == EAGAIN)
@@ -378,7 +390,9 @@ static void connect_and_list(struct fuse_edge *edge)
             ask(edge, edge->slots[i].handle, i);
 }
 
-/* Silence is counted in ticks, since the whole machine may have stood still. */
+/* Reconnects if necessary, and fails opens that have waited too long for the flock blocker. The
+ * wait is counted in timer ticks rather than by the clock, because the whole machine may have been
+ * suspended. */
 static void on_tick(uv_timer_t *timer)
 {
     static struct report_limit limit;
@@ -400,7 +414,7 @@ static void on_tick(uv_timer_t *timer)
         uv_timer_stop(timer);
 }
 
-/* The rest of the edge */
+/* Functions called by the rest of the FUSE I/O layer */
 
 void fuse_edge__begin_gates(struct fuse_edge *edge, uv_loop_t *loop)
 {
@@ -408,7 +422,8 @@ void fuse_edge__begin_gates(struct fuse_edge *edge, uv_loop_t *loop)
 
     uv_timer_init(loop, &edge->gates.timer);
     edge->gates.timer.data = edge;
-    /* With AT_STATX_DONT_SYNC the kernel sends no request, for which this process would wait. */
+    /* AT_STATX_DONT_SYNC keeps the kernel from sending a FUSE request, which would make this
+     * process wait for itself. */
     if (edge->gates.are_possible &&
         sys_statx(AT_FDCWD, edge->mount_point, AT_STATX_DONT_SYNC, STATX_MNT_ID, &status) == 0 &&
         status.stx_mnt_id == (uint64_t)edge->mount_id)

@@ -1,9 +1,9 @@
 /*
- * Negotiates with the kernel: its first request, FUSE_INIT, and the reply.
+ * Negotiates features with the kernel by answering its first request, FUSE_INIT.
  *
- * libfuse 3.14 omits from the reply the flags that it does not know, and FUSE_PARALLEL_DIROPS. This
- * file patches them into the bytes of the reply. It sets only what the kernel offered, because the
- * other bits and fields are reserved in older kernels.
+ * libfuse 3.14 leaves FUSE_PARALLEL_DIROPS and all flags that it does not know out of the reply, so
+ * this file patches them into the reply's bytes. It sets only what the kernel has offered, because
+ * the other bits and fields are reserved in older kernels.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -17,8 +17,8 @@
 
 /* An old linux/fuse.h lacks these flags. */
 #define OFFER_MORE_FLAGS      (UINT64_C(1) << 30) /* FUSE_INIT_EXT, Linux 5.17 */
-#define OFFER_PASSTHROUGH     (UINT64_C(1) << 37) /* Linux 6.9 */
-#define OFFER_REQUEST_TIMEOUT (UINT64_C(1) << 42) /* Linux 6.15 */
+#define OFFER_PASSTHROUGH     (UINT64_C(1) << 37) /* FUSE_PASSTHROUGH, Linux 6.9 */
+#define OFFER_REQUEST_TIMEOUT (UINT64_C(1) << 42) /* FUSE_REQUEST_TIMEOUT, Linux 6.15 */
 
 enum {
     /* The offsets of fields of the request and the reply that an old linux/fuse.h lacks. */
@@ -28,7 +28,7 @@ enum {
     ANSWER_REQUEST_TIMEOUT_AT = ANSWER_FLAGS2_AT + 8,                 /* 16 bits */
     /* The kernel's limit for stacking filesystems. */
     STACK_DEPTH_MAX = 2,
-    /* The longest timeout, in seconds. */
+    /* The longest request timeout that the reply can express, in seconds. */
     REQUEST_TIMEOUT_MAX = UINT16_MAX,
 };
 
@@ -38,8 +38,8 @@ static_assert((int)ANSWER_REQUEST_TIMEOUT_AT + 2 <= (int)sizeof(struct fuse_init
 static const char default_timeout[] = "fs.fuse.default_request_timeout";
 static const char max_timeout[] = "fs.fuse.max_request_timeout";
 
-/* To refuse a kernel, this asks for capabilities that were not offered. libfuse then fails
- * FUSE_INIT, so the mount never serves a request. */
+/* libfuse's callback for FUSE_INIT. To reject an unsuitable kernel, it asks for capabilities that
+ * were not offered. libfuse then fails the handshake, so the mount never serves a request. */
 void fuse_edge__init(void *userdata, struct fuse_conn_info *conn)
 {
     struct fuse_edge *edge = userdata;
@@ -97,7 +97,8 @@ static uint32_t read_sysctl(const char *name)
 static struct fuse_request_timeout agree_on_timeout(uint32_t default_s, uint32_t max_s,
                                                     bool *ret_ask)
 {
-    /* If neither sysctl is set, asking would introduce a timeout. */
+    /* Ask only if there is a default to override. If neither sysctl is set, asking would introduce
+     * a timeout. */
     *ret_ask = default_s != 0;
     if (max_s)
         return (struct fuse_request_timeout){max_s, max_timeout};
@@ -106,7 +107,7 @@ static struct fuse_request_timeout agree_on_timeout(uint32_t default_s, uint32_t
     return (struct fuse_request_timeout){0, NULL};
 }
 
-/* Adds to libfuse's answer what libfuse leaves out. */
+/* Fills in the parts of the FUSE_INIT reply that libfuse leaves out. */
 static void complete_answer(struct fuse_edge *edge, struct fuse_init_out *answer)
 {
     char *bytes = (char *)answer;
@@ -139,11 +140,11 @@ static void complete_answer(struct fuse_edge *edge, struct fuse_init_out *answer
 
 struct init_reply {
     struct fuse_out_header head;
-    struct fuse_init_out answer; /* a refusal has none */
+    struct fuse_init_out answer; /* absent in an error reply */
 };
 
-/* Passes FUSE_INIT to libfuse, whose descriptor is a pipe meanwhile, so that its reply does not
- * reach the kernel. Returns 0 or a negative errno. */
+/* Passes FUSE_INIT to libfuse and captures the reply, by temporarily replacing libfuse's /dev/fuse
+ * descriptor with a pipe. Returns 0 or a negative errno. */
 static int capture_reply(struct fuse_edge *edge, const struct fuse_buf *request,
                          struct init_reply *ret_reply)
 {

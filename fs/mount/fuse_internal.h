@@ -1,4 +1,12 @@
-/* What the files fuse_*.c share. Each uses only those that are listed after it. */
+/*
+ * The internal state of the FUSE I/O layer, shared by the files fuse_*.c. Each file calls only the
+ * files whose sections come after its own.
+ *
+ * A slot holds one kernel request until it is answered. A handle identifies an open file, and its
+ * low 32 bits are a table index. The shared file is an in-memory file with a checkpoint from which
+ * the next worker process continues after a live restart. The flock blocker is a helper process
+ * that holds a blocking flock on every open directory, so that the kernel cannot grant one locally.
+ */
 #ifndef FS_MOUNT_FUSE_INTERNAL_H
 #define FS_MOUNT_FUSE_INTERNAL_H
 
@@ -15,21 +23,22 @@
 #include "submounts.h"
 
 enum {
-    /* The kernel divides longer writes and reads into pieces of this size. It sends no more than
-     * 256 pages at once. Only a write that arrives in one piece can be refused as a whole. */
+    /* The kernel splits longer reads and writes into requests of this size, and never sends more
+     * than 256 pages at once. A write can be rejected as a whole only if it arrives as one
+     * request. */
     FUSE_EDGE_WRITE_BYTES = LIMIT_FILE_BYTES,
-    /* The oldest protocol that is served, 7.31 (Linux 5.2). */
+    /* The oldest supported FUSE protocol is 7.31 (Linux 5.2). */
     FUSE_EDGE_PROTOCOL_MINOR = 31,
-    /* From 7.35 on (Linux 5.16), a FUSE_NOTIFY_STORE of no bytes leaves a file's size as it is and
-     * makes the kernel ask for it again. */
+    /* Since protocol 7.35 (Linux 5.16), an empty FUSE_NOTIFY_STORE invalidates the kernel's cached
+     * size of a file without changing it. */
     FUSE_EDGE_FORGETS_SIZE_MINOR = 35,
     /* At most this many of a caller's groups are considered. */
     FUSE_EDGE_GROUPS = 1024,
     /* The largest reply to READDIR. */
     FUSE_EDGE_DIRENTS_BYTES = 32 << 10,
-    /* The size of a directory entry with the longest name in such a reply. */
+    /* The size that a directory entry with the longest name takes in a reply to READDIR. */
     FUSE_EDGE_DIRENT_BYTES = 24 + LIMIT_NAME_BYTES + 7,
-    /* The id of a mount that is unknown. */
+    /* Stands for an unknown mount ID. */
     FUSE_NO_MOUNT = -1,
 };
 
@@ -41,40 +50,42 @@ static_assert((int)FUSE_EDGE_DIRENTS_BYTES >= (int)LIMIT_DIRENTS * (int)FUSE_EDG
 
 enum fuse_slot_state {
     FUSE_SLOT_FREE = 0,
-    FUSE_SLOT_ASKED,    /* the node owes an answer */
+    FUSE_SLOT_ASKED,    /* passed to the node, which has not replied yet */
     FUSE_SLOT_ANSWERED, /* the answer is on its way to the kernel */
     FUSE_SLOT_REFUSED,  /* the reply reached nobody, so its grant must be undone */
-    FUSE_SLOT_KEPT,     /* facts about it are missing, or the node has deferred it */
-    FUSE_SLOT_GATED,    /* an OPENDIR that the node has granted, and whose gate is not shut yet */
+    FUSE_SLOT_KEPT,     /* waits for facts about the caller, or was deferred by the node */
+    FUSE_SLOT_GATED,    /* a successful OPENDIR that waits for the flock blocker */
 };
 
 /* A request from its admission until its reply has reached the kernel. */
 struct fuse_slot {
     fuse_req_t request;
-    uint64_t unique;   /* the kernel's number for it */
-    uint64_t asked_ns; /* by uv_hrtime(); 0: it does not ask for a claim */
+    uint64_t unique;   /* the kernel's ID for the request */
+    uint64_t asked_ns; /* arrival time by uv_hrtime(); 0 unless the request asks for a lock */
     uint64_t inode;
     uint64_t handle;
-    uint32_t account;     /* whose quota it is charged to */
+    uint32_t account;     /* the user whose quota the request is charged to */
     uint32_t tid;         /* the calling thread; 0: unknown */
     uint32_t size;        /* READ, READDIR, GETXATTR, LISTXATTR: the bytes that were asked for */
-    uint32_t open_flags;  /* OPENDIR */
+    uint32_t open_flags;  /* the open(2) flags of an OPENDIR */
     uint32_t next;        /* link in the free list */
-    uint32_t next_due;    /* link in the queue of slots that have an event due */
+    uint32_t next_due;    /* link in the queue of slots that need another event delivered */
     uint8_t state;        /* enum fuse_slot_state */
     uint8_t op;           /* enum node_op */
-    bool unlock;          /* FLOCK, SETLK */
-    bool exclusive;       /* SETLK */
-    bool wait;            /* SETLK */
-    uint64_t owner;       /* SETLK; and its range */
-    uint64_t range_start; /* of a kept READ, too */
+    bool unlock;          /* the request releases a lock */
+    bool exclusive;       /* a SETLK asks for a write lock */
+    bool wait;            /* a SETLK may block */
+    uint64_t owner;       /* lock owner of a SETLK */
+    uint64_t range_start; /* start of a SETLK's byte range, or offset of a deferred READ */
     uint64_t range_end;
-    uint64_t kept_ns; /* when the node deferred it, by uv_hrtime() */
+    uint64_t kept_ns; /* when the node deferred the request, by uv_hrtime() */
     uint32_t uid;
     uint32_t gid;
-    bool interrupted; /* the reply may be EINTR */
+    bool interrupted; /* the caller got a signal, so the reply may be EINTR */
     bool due;
-    bool gives; /* the answer gives something that must be given back if it reaches nobody */
+    /* The reply grants an inode reference, a handle or a lock, which must be released if the reply
+     * reaches nobody. */
+    bool gives;
 };
 
 /* Whether the caller of a slot waits for an answer. */
@@ -84,37 +95,39 @@ static inline bool fuse_edge__is_unanswered(const struct fuse_slot *slot)
            slot->state == FUSE_SLOT_GATED;
 }
 
-/* The kernel's poll of a handle. */
+/* Per-handle state for notifications to the kernel. */
 struct fuse_poller {
     uint64_t handle;
-    uint64_t kernel_handle; /* by which the pollers are woken */
-    uint64_t cached;        /* an inode of which the kernel should forget size and times; 0: none */
+    uint64_t kernel_handle; /* the kernel's ID for waking processes that poll this file */
+    uint64_t cached;        /* inode whose cached size and times must be invalidated; 0 if none */
 };
 
+/* The worker's connection to the flock blocker, and the directories that need a blocking flock. */
 struct fuse_gates {
-    uint32_t timeout_ms; /* fuse_edge_options.gate_timeout_ms */
+    uint32_t timeout_ms; /* how long to wait for an answer from the flock blocker */
     bool are_possible;
     bool need_paths;
-    uint64_t device;  /* of the mount; 0: unknown */
-    uint64_t address; /* in the name of the gatekeeper's socket; 0: none yet */
-    /* By the low half of a handle: the inode of the open directory that has a gate or waits for it.
-     * 0: the handle is no such directory. */
+    uint64_t device;  /* device number of the mount; 0 if unknown */
+    uint64_t address; /* random part of the flock blocker's socket name; 0 if not chosen yet */
+    /* Indexed by the low 32 bits of a handle. For an open directory that has or awaits a blocking
+     * flock, this is its inode. For other handles it is 0. */
     uint64_t *directories;
     struct mirror_array *mirrored;
     uint32_t directories_end;
-    uint32_t open;         /* directories */
-    uint32_t awaited;      /* slots in the state GATED */
-    uv_pipe_t *connection; /* NULL: none */
+    uint32_t open;         /* number of nonzero items in `directories` */
+    uint32_t awaited;      /* number of OPENDIR requests that wait for the flock blocker */
+    uv_pipe_t *connection; /* NULL if not connected */
     uv_timer_t timer;
     struct gate_message received;
-    pid_t child; /* the gatekeeper that this server has started and not reaped */
+    pid_t child; /* the flock blocker that this worker has started and not yet reaped */
     uint32_t silent_ms;
-    uint32_t breaks; /* of the connection, since the last answer */
-    int last_error;  /* why the last gate could not be shut; 0: it was shut */
+    uint32_t breaks; /* how often the connection has broken since the last answer */
+    int last_error;  /* errno of the last attempt to take a blocking flock; 0 on success */
 };
 
-/* Requests that were waiting together. All are read before the first is handled, so that one system
- * call checks all their callers, and the node's code stays in the processor's cache. */
+/* A group of requests that were waiting at the same time. All of them are read before the first is
+ * handled, so that one system call can check all their callers, and the node's code stays in the
+ * CPU cache. */
 struct fuse_group {
     struct fuse_buf requests[LIMIT_GROUP_REQUESTS];
     uint32_t callers[LIMIT_GROUP_REQUESTS];
@@ -136,30 +149,31 @@ struct fuse_edge {
     gid_t groups[FUSE_EDGE_GROUPS];
     struct process ancestors[LIMIT_ANCESTORS];
     struct lineage lineage;
-    char *mount_point; /* its real path */
-    char source[32];   /* what mountinfo names it by */
-    int mount_id;      /* or FUSE_NO_MOUNT */
+    char *mount_point; /* resolved path, without symlinks */
+    char source[32];   /* the mount's source name in /proc/self/mountinfo */
+    int mount_id;      /* ID in the mount table, or FUSE_NO_MOUNT */
     bool mounted;
 
-    bool init_seen;    /* the kernel's offer was read */
-    bool init_refused; /* the offer lacks something that lockfs needs */
-    uint64_t offered;  /* the kernel's flags */
-    bool caches_names; /* the kernel may cache free names, because it can be told to forget a file's
-                          size */
+    bool init_seen;    /* the kernel's FUSE_INIT has been processed */
+    bool init_refused; /* the kernel lacks a feature that lockfs needs */
+    uint64_t offered;  /* the feature flags that the kernel offered in FUSE_INIT */
+    /* The kernel may cache frequently opened names that nobody has claimed, because it supports
+     * invalidating only a file's size and times. */
+    bool caches_names;
     struct fuse_request_timeout request_timeout;
 
     uv_poll_t readable;
     struct fuse_group group;
-    uv_idle_t continuing; /* active while a part of `group` waits for the next turn */
+    uv_idle_t continuing; /* active while part of `group` waits for the next loop iteration */
     uv_idle_t giving_back;
-    uv_idle_cb on_giving_back; /* libuv asks for it at each start of `giving_back` */
+    uv_idle_cb on_giving_back; /* callback to pass each time `giving_back` is started */
     uv_timer_t rechecking;
     int handles_open;
-    bool working;        /* in the descriptor's callback, or in that of the queue */
-    bool in_step;        /* in the handler's `event` */
-    bool unmount_wanted; /* as soon as `working` ends */
+    bool working;        /* currently handling kernel requests or queued slots */
+    bool in_step;        /* currently inside the owner's `event` callback */
+    bool unmount_wanted; /* unmount as soon as `working` becomes false */
     uint64_t requests_read;
-    uint32_t late_replies; /* in this turn, to requests that had to wait */
+    uint32_t late_replies; /* replies sent in this loop iteration to requests that had to wait */
     uint32_t rechecked;    /* the slot whose caller was checked last */
     struct histogram *acquire_times;
 
@@ -167,27 +181,27 @@ struct fuse_edge {
     uint32_t slots_max;
     uint32_t slots_used;
     uint32_t slots_touched; /* slots from here on were never used, and take no memory yet */
-    uint32_t slots_free;    /* head of a list, UINT32_MAX: empty */
+    uint32_t slots_free;    /* head of the free list; FUSE_NO_SLOT if empty */
     uint32_t due_head;
     uint32_t due_tail;
-    struct quota requests; /* the slots of each user */
+    struct quota requests; /* how many slots each user occupies */
 
-    struct fuse_poller *pollers; /* by the low half of the handle */
+    struct fuse_poller *pollers; /* indexed by the low 32 bits of the handle */
     uint32_t handle_slots;
     struct fuse_gates gates;
 
     /* fuse_takeover.c */
-    struct shared_file *shared; /* NULL: no other server will take over */
+    struct shared_file *shared; /* NULL if live restarts are not possible */
     struct mirror_array *slots_mirrored;
     struct mirror_array *pollers_mirrored;
     uint64_t requests_handled;
-    uint32_t group_requests; /* the requests of this group that were read */
-    size_t group_words;      /* their size in the shared file */
+    uint32_t group_requests; /* number of requests read so far in the current group */
+    size_t group_words;      /* size of those requests in the shared file, in 8-byte words */
     uint64_t outputs;
     struct fuse_slot *reviving;
     bool holds_output;
-    bool in_group;   /* requests were handled that are not committed yet */
-    bool catches_up; /* the mirror is not loaded yet */
+    bool in_group;   /* some handled requests are not committed to the checkpoint yet */
+    bool catches_up; /* a live restart is in progress, and the checkpoint is not loaded yet */
 
     char dirents[FUSE_EDGE_DIRENTS_BYTES];
 };
@@ -201,30 +215,31 @@ extern const struct fuse_lowlevel_ops fuse_edge__ops;
 void fuse_edge__init(void *userdata, struct fuse_conn_info *conn);
 /* Answers the FUSE_INIT in `buffer`. Returns 0 or a negative errno. */
 int fuse_edge__answer_init(struct fuse_edge *edge);
-/* Tells libfuse and the edge what the first server has agreed on with the kernel. Returns 0 or a
- * negative errno. */
+/* After a live restart, replays the saved FUSE_INIT to libfuse, and restores the settings that the
+ * first worker negotiated with the kernel. Returns 0 or a negative errno. */
 int fuse_edge__repeat_init(struct fuse_edge *edge);
 
 /* fuse_requests.c */
 
-/* Passes an event to the owner. */
+/* Passes an event to the node, through the owner's `event` callback. */
 void fuse_edge__deliver(struct fuse_edge *edge, struct node_event *event);
 
-/* Gives the request a slot and passes it to the owner. `size`: the room that the caller has for an
- * answer, if that matters. */
+/* Allocates a slot for the request and passes it to the node. `size` is the size of the caller's
+ * buffer, for operations that return data. */
 void fuse_edge__submit(struct fuse_edge *edge, fuse_req_t request, struct node_event *event,
                        size_t size);
 
-/* Like fuse_edge__submit(), for a READ into the kernel's cache. The READ fails with EINVAL if the
- * caller would find old contents there next time. */
+/* Like fuse_edge__submit(), for a READ that fills the page cache. The READ fails with EINVAL if the
+ * caller could later get stale data from that cache. */
 void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
                                    struct node_event *event);
-/* Adds the facts that the node needs to a request. If these are ancestors or a namespace, its
- * process must have been identified. */
+/* Looks up the facts about the caller that `needs` asks for, and adds them to the request. For
+ * ancestors or the PID namespace, `asked->process` must already be filled in. */
 void fuse_edge__add_facts(fuse_req_t request, struct node_request *asked,
                           const struct node_needs *needs);
 
-/* Keeps the poll handle (NULL: none) in place of the handle's earlier one. */
+/* Remembers how to wake processes that poll `handle`, replacing any earlier poll handle. NULL
+ * clears it. Takes ownership of `pollhandle`. */
 void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,
                            struct fuse_pollhandle *pollhandle);
 
@@ -232,23 +247,24 @@ void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,
  * This happens at the first request through the handle, when open(2) is complete. */
 void fuse_edge__forget_size(struct fuse_edge *edge, uint64_t handle);
 
-/* A handle that the kernel has, or may be given. */
+/* Whether `handle` is within the range of valid handles. */
 static inline bool fuse_edge__is_handle(const struct fuse_edge *edge, uint64_t handle)
 {
     return (uint32_t)handle != 0 && (uint32_t)handle <= edge->handle_slots;
 }
 
-/* Delivers the events that are due for queued slots. */
+/* Processes the queued slots: reports interrupts to the node, retries deferred requests, and undoes
+ * grants whose reply reached nobody. */
 void fuse_edge__serve_due_slots(struct fuse_edge *edge);
-/* Calls fuse_edge__serve_due_slots() in a turn of its own, for slots that were queued outside the
- * edge's callbacks. */
+/* An idle callback that runs fuse_edge__serve_due_slots() for slots that were queued from outside
+ * this layer's own callbacks. */
 void fuse_edge__on_giving_back(uv_idle_t *giving_back);
-/* Checks the callers of interrupted and kept requests again, in `ms` at the latest. */
+/* Schedules another check of interrupted and deferred requests, at most `ms` from now. */
 void fuse_edge__recheck_in(struct fuse_edge *edge, uint64_t ms);
 
 /* fuse_unmount.c */
 
-/* fuse_edge_unmount(), when no callback of the edge is running. */
+/* Does the work of fuse_edge_unmount(). No callback of this layer may be running. */
 void fuse_edge__unmount_now(struct fuse_edge *edge);
 void fuse_edge__close_session(struct fuse_edge *edge);
 void fuse_edge__deallocate(struct fuse_edge *edge);
@@ -256,21 +272,26 @@ void fuse_edge__deallocate(struct fuse_edge *edge);
 /* fuse_gates.c */
 
 void fuse_edge__begin_gates(struct fuse_edge *edge, uv_loop_t *loop);
-/* After a takeover, before the first request is handled. */
+/* Reconnects to the flock blocker after a live restart. Call this before handling the first
+ * request. */
 void fuse_edge__resume_gates(struct fuse_edge *edge);
-/* The gates stay shut for as long as they are needed. `on_closed` is called for one handle. */
+/* Disconnects from the flock blocker, which keeps its locks for as long as they are needed.
+ * `on_closed` is called once, for the timer's libuv handle. */
 void fuse_edge__end_gates(struct fuse_edge *edge, uv_close_cb on_closed);
-/* Answers an OPENDIR, for which the node has given `handle`, once the directory's gate is shut. */
+/* Asks the flock blocker to lock a directory that the node has opened as `handle`, and answers the
+ * OPENDIR once it has done so. */
 void fuse_edge__shut_gate(struct fuse_edge *edge, struct fuse_slot *slot, uint64_t handle);
 void fuse_edge__release_gate(struct fuse_edge *edge, uint64_t handle);
-/* Reports that there is no gate, because of the errno `why`. Returns the errno for a thread that
- * opens a directory with `flags`, or 0 if it is unlikely to flock it. */
+/* Decides an OPENDIR when no blocking flock could be taken, and logs the cause, the errno `why`.
+ * Returns 0 if the open `flags` suggest that the caller will not flock the directory, and otherwise
+ * the errno to fail with. */
 int fuse_edge__refusal_without_gate(struct fuse_edge *edge, int why, uint32_t flags, uint32_t tid);
 
 /* fuse_reply.c */
 
-/* The errno that the caller is told. For fcntl(2), ENOLCK becomes ETIMEDOUT: some programs, such as
- * apt, take ENOLCK for a filesystem without locks and go on without one. */
+/* Converts the node's negative error into the positive errno for the caller. For fcntl(2), ENOLCK
+ * becomes ETIMEDOUT, because some programs, such as apt, take ENOLCK to mean that the filesystem
+ * has no locks, and continue without one. */
 int fuse_edge__errno(enum node_op op, int error);
 
 /* Sends the answer and ends the request. The slot may be free afterwards. */
@@ -287,30 +308,34 @@ void fuse_edge__notify(struct fuse_edge *edge, int code, void *notice, size_t le
 
 void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror);
 void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared);
-/* Sends what is held. From now on replies go straight to the kernel, and nobody can take over. */
+/* Sends the replies that were held back, and stops using the shared file. From now on replies go
+ * straight to the kernel, and no live restart is possible. */
 void fuse_edge__end_sharing(struct fuse_edge *edge);
-/* The next request is read to the beginning of the shared file. All earlier ones are committed. */
+/* Starts a new group of requests at the beginning of the shared file's request buffer. All earlier
+ * requests must be committed. */
 void fuse_edge__begin_group(struct fuse_edge *edge);
-/* As read(2), into the shared file. */
+/* Reads the next request from `fd` directly into the shared file. Returns what read(2) returns. */
 ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd);
-/* Whether one more request may be read before the next commit. */
+/* Whether one more request may be read before the next checkpoint commit. */
 bool fuse_edge__group_has_room(const struct fuse_edge *edge);
 /* Writes to the kernel, and then calls fuse_edge__answered() unless `slot` is FUSE_NO_SLOT. With a
- * shared file, both wait for the next commit. */
+ * shared file, both wait for the next checkpoint commit. */
 void fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count, uint32_t slot);
-/* Whether `buffer` has a request that the last server has read, and that is still to be handled. */
+/* After a live restart, finds the next request that the previous worker read but did not handle,
+ * and points `buffer` at it. Returns false if none is left. */
 bool fuse_edge__find_unhandled(struct fuse_edge *edge);
 
 /* fuse_slots.c */
 
-/* Asserts that the transition is allowed. */
+/* Changes a slot's state, and asserts that the transition is allowed. */
 void fuse_edge__set_state(struct fuse_slot *slot, enum fuse_slot_state state);
-/* Returns NULL if all slots are in use. */
+/* Allocates a slot and charges it to `account`. Returns NULL if all slots are in use. */
 struct fuse_slot *fuse_edge__take_slot(struct fuse_edge *edge, uint32_t account);
 void fuse_edge__free_slot(struct fuse_edge *edge, struct fuse_slot *slot);
 /* Queues a slot for fuse_edge__serve_due_slots(), unless it is queued already. */
 void fuse_edge__queue_slot(struct fuse_edge *edge, struct fuse_slot *slot);
-/* The answer of a slot was written to the kernel. `arrived`: the kernel has accepted the answer. */
+/* Call this after writing a slot's reply. `arrived` says whether the kernel accepted it. Frees the
+ * slot, or queues it if an undelivered grant must be undone. */
 void fuse_edge__answered(struct fuse_edge *edge, struct fuse_slot *slot, bool arrived);
 void fuse_edge__on_interrupt(fuse_req_t request, void *data);
 

@@ -1,4 +1,7 @@
-/* The slots of requests: the free list, and the queue of slots that have an event due. */
+/*
+ * Allocates the slots that hold FUSE requests in flight, checks their state transitions, and queues
+ * the slots that need another event delivered to the node.
+ */
 #include "fuse_internal.h"
 
 #define TO(state) (1u << FUSE_SLOT_##state)

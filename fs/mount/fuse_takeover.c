@@ -1,15 +1,18 @@
 /*
- * No request and no reply is lost when the server dies (rule C18).
+ * Ensures that no FUSE request or reply is lost when the worker process dies (rule C18). All state
+ * for this is in the shared file, an in-memory file that the next worker inherits together with the
+ * checkpoint in it.
  *
- * The kernel writes each request straight into the shared file. Requests that are waiting together
- * form a group: they lie there one behind the other, and are usually committed at once. The mirror
- * counts the requests that are handled, so the next server knows which of those that it finds there
- * it must handle. It commits each of them alone, to find out which one makes servers die.
+ * Requests are read directly into the shared file. Those that were waiting at the same time form a
+ * group, which is stored consecutively and usually committed at once. The checkpoint counts the
+ * handled requests, so the next worker knows which of the stored requests it still has to handle.
+ * It commits them one at a time, to find out whether one of them crashes workers.
  *
- * Replies, notifications and signals are the output of the steps that made them, and are held in
- * the shared file until those are committed. The mirror counts the outputs, too. The next server
- * sends the rest of a committed output, and ignores any other. It may repeat one item of it: the
- * kernel refuses a second reply with ENOENT, and never uses the number of a request again.
+ * Replies, notifications and signals are output, which is held in the shared file until the state
+ * that produced it is committed. The checkpoint also counts the outputs. The next worker sends the
+ * remainder of a committed output, and ignores an uncommitted one. It may send one item twice. For
+ * a reply this is harmless, because the kernel rejects a duplicate with ENOENT and never reuses a
+ * request ID.
  */
 #include <errno.h>
 #include <linux/fuse.h>
@@ -22,10 +25,11 @@
 
 static_assert((int)SHARED_REQUEST_BYTES >= FUSE_EDGE_WRITE_BYTES + 4096, "the longest write fits");
 
-/* An item of an output. Unless it is a signal, `len` bytes for the kernel follow. */
+/* The header of one item of held output. Unless the item is a signal, it is followed by `len` bytes
+ * for the kernel. */
 struct held {
     uint32_t len;
-    uint32_t slot; /* that it answers, or FUSE_NO_SLOT */
+    uint32_t slot; /* the slot that this reply answers, or FUSE_NO_SLOT */
     int32_t signal;
     uint32_t pid;
     uint64_t start;
@@ -121,7 +125,8 @@ ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd)
 {
     struct shared_header *header = edge->shared->header;
     edge->buffer.mem = &header->requests[edge->group_words];
-    /* The first word has the request's length, so it is not 0 once the kernel has written. */
+    /* Clear the first word, which will hold the request's length. The next worker can then tell
+     * whether the kernel has written a request here. */
     *(volatile uint64_t *)edge->buffer.mem = 0;
     header->first_request = edge->requests_handled + 1;
     header->last_request = edge->requests_handled + 1 + edge->group_requests;
@@ -138,14 +143,15 @@ bool fuse_edge__group_has_room(const struct fuse_edge *edge)
     return edge->shared && edge->group_words <= SHARED_GROUP_BYTES / 8;
 }
 
-/* Without such a request a claim or a wait would never end. */
+/* Whether a request must be retried even if it has crashed workers, because dropping it would leave
+ * a claim or a waiter in place forever. */
 static bool must_be_handled(uint32_t opcode)
 {
     return opcode == FUSE_RELEASE || opcode == FUSE_FLUSH || opcode == FUSE_INTERRUPT;
 }
 
-/* Points the buffer to the request behind the last one that is handled, if the last server has read
- * one. */
+/* Points the buffer at the first unhandled request. Returns false if the previous worker has not
+ * read one. */
 static bool find_next(struct fuse_edge *edge, struct fuse_in_header *ret_request)
 {
     struct shared_header *header = edge->shared->header;
@@ -198,7 +204,8 @@ static void write_now(struct fuse_edge *edge, const struct iovec *parts, int cou
         fuse_edge__answered(edge, &edge->slots[slot], arrived);
 }
 
-/* `own`: the slots that the output names are those of this server. */
+/* Sends the held output. `own` is false if it is the previous worker's output, whose slots are not
+ * to be updated. */
 static void send_output(struct fuse_edge *edge, bool own)
 {
     struct shared_header *header = edge->shared->header;
@@ -250,7 +257,8 @@ void fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int cou
     }
     for (int i = 0; i < count; i++)
         held.len += (uint32_t)parts[i].iov_len;
-    /* Until the takeover, the output in the shared file is the last server's. */
+    /* Until this worker has taken over, the output area belongs to the previous worker and must not
+     * be overwritten. */
     if (!edge->catches_up)
         hold(edge, &held, parts, count);
 }
@@ -277,9 +285,9 @@ void fuse_edge_commit(struct fuse_edge *edge)
 
 /* Taking over */
 
-/* libfuse reports interrupts only of requests that it has seen, but needs nothing of them except
- * their number and thread. So it is shown a STATFS with that number, whose handler puts it into the
- * slot. */
+/* Recreates libfuse's object for a request that the previous worker left unanswered, since libfuse
+ * reports interrupts only for requests that it has seen. It needs only the request ID and the
+ * thread, so it is fed a fake STATFS with those. op_statfs() stores the new object in the slot. */
 static void revive(struct fuse_edge *edge, struct fuse_slot *slot)
 {
     struct fuse_in_header request = {

@@ -1,8 +1,11 @@
 /*
- * See gatekeeper.h.
+ * The flock blocker process. The kernel would grant flock(2) on a directory locally, without
+ * excluding other nodes. This process prevents that by holding its own flock, a blocking flock, on
+ * every directory that the worker reports as open. A twin process shares its descriptor table, so
+ * the locks survive if one of the two is killed.
  *
- * Opening a gate sends requests to the server. So the gatekeeper has no descriptor of /dev/fuse,
- * and the server never blocks on the gatekeeper.
+ * Opening a directory sends FUSE requests to the worker. To avoid deadlock, the blocker has no
+ * descriptor of /dev/fuse, and the worker never blocks on the blocker.
  */
 #include "gatekeeper.h"
 
@@ -36,53 +39,55 @@
 #include "fs/proc/proc.h"
 
 enum {
-    /* The descriptors below the gates are always open, so that a server can connect even if no
-     * other number is left. While unused, they are copies of the listener. */
+    /* The descriptors below FIRST_GATE are always kept open, so that a worker can connect even when
+     * the descriptor table is full. While unused, they are duplicates of the listener. */
     LISTENER = STDIN_FILENO,
     SERVER = STDERR_FILENO + 1,
     CALLER,
     FIRST_GATE,
-    /* A search of /proc has so many open at once. */
+    /* The number of descriptors that a search of /proc needs at once. */
     PROC_DESCRIPTORS = 2,
     DESCRIPTORS = 2 * LIMIT_HANDLES,
-    /* More than the slots for handles in any server. */
+    /* Larger than the table of open files in any worker. */
     HANDLE_SLOTS = 1 << 20,
-    /* The kernel's type of file handle for a node id of FUSE and its generation. */
+    /* The file handle type that the kernel uses for a FUSE node ID and its generation. */
     FILEID_INO64_GEN = 0x81,
 };
 
 static_assert(LIMIT_HANDLES + LIMIT_PENDING_ENTRIES < HANDLE_SLOTS, "each handle has a row");
 
-/* The memory that both processes share. The index of a gate is its descriptor. */
+/* The table of blocking flocks, indexed by descriptor. It is in memory shared with the twin. */
 struct gates {
-    int end;                      /* no descriptor from here on was ever a gate */
-    uint64_t inodes[DESCRIPTORS]; /* 0: the descriptor is no gate */
+    int end;                      /* one more than the highest descriptor ever used for a lock */
+    uint64_t inodes[DESCRIPTORS]; /* the locked directory; 0 if the descriptor holds no lock */
 };
 
-/* Where the working directory is. */
+/* Where this process's working directory is: outside lockfs, in a detached clone of the mount, or
+ * in the mount itself. */
 enum place { PLACE_OUTSIDE, PLACE_COPY, PLACE_MOUNT };
 
 struct keeper {
     dev_t device;
     const char *mount_point;
     struct gates *gates;
-    int gates_max;                    /* the descriptors from here on are kept for reading /proc */
-    unsigned count;                   /* of gates */
-    uint32_t users[DESCRIPTORS];      /* for each gate, the number of handles */
-    int gate_of_handle[HANDLE_SLOTS]; /* 0: none */
+    int gates_max;  /* descriptors from this number up are reserved for reading /proc */
+    unsigned count; /* number of blocking flocks */
+    uint32_t users[DESCRIPTORS];      /* for each blocking flock, how many handles need it */
+    int gate_of_handle[HANDLE_SLOTS]; /* descriptor of each handle's blocking flock, or 0 */
     uint32_t handles_end;
     bool has_server;
-    pid_t twin; /* -1: none */
+    pid_t twin; /* PID of the twin process; -1 if there is none */
     bool opens_by_path;
     enum place place;
-    uint64_t due_ms;                      /* of the next call of tick() */
-    uint32_t waiters[LIMIT_GATE_WAITERS]; /* those that were reported */
+    uint64_t due_ms;                      /* when tick() should next run */
+    uint32_t waiters[LIMIT_GATE_WAITERS]; /* waiting PIDs already reported to the worker */
     size_t waiters_count;
-    char witness[PROC_PATH_BYTES]; /* the last descriptor in /proc that had a directory open */
-    uint32_t opaque;               /* a process whose descriptors could not be seen; 0: none */
+    /* /proc path of the directory descriptor that the last search found. */
+    char witness[PROC_PATH_BYTES];
+    uint32_t opaque; /* a process whose descriptors could not be seen; 0: none */
 };
 
-/* Gates */
+/* Taking and releasing blocking flocks */
 
 static bool is_directory_of_mount(const struct keeper *self, int at, const char *path)
 {
@@ -93,8 +98,8 @@ static bool is_directory_of_mount(const struct keeper *self, int at, const char 
            makedev(status.stx_dev_major, status.stx_dev_minor) == self->device;
 }
 
-/* Returns a descriptor of a copy of the mount, or -1. A child makes it in a user namespace, which
- * this process must stay out of in order to read /proc. */
+/* Returns a descriptor of a detached clone of the mount, or -1. Cloning needs a user namespace. A
+ * child does it, because this process must stay outside that namespace in order to read /proc. */
 static int copy_without_privilege(const struct keeper *self)
 {
     char path[PROC_PATH_BYTES];
@@ -118,15 +123,16 @@ static int copy_without_privilege(const struct keeper *self)
     return copy;
 }
 
-/* Gates are opened in a copy of the mount that is attached nowhere, so they never make umount(8)
- * fail. An ordinary user without user namespaces has only the mount itself. Returns 0 or an errno.
- */
+/* Changes into a detached clone of the mount, so that the directories opened here never make
+ * umount(8) fail. An ordinary user without user namespaces has to use the mount itself. Returns 0
+ * or a positive errno. */
 static int enter_mount(struct keeper *self)
 {
     if (self->place != PLACE_OUTSIDE)
         return 0;
     if (!self->opens_by_path) {
-        /* Under another group, the server would make this process wait for a gate of its own. */
+        /* The worker recognizes our requests by this GID. Without it, our own open would have to
+         * wait for a blocking flock from us. */
         setfsgid(GATEKEEPER_GID);
         if ((uint32_t)setfsgid(GATEKEEPER_GID) != GATEKEEPER_GID)
             return EPERM;
@@ -146,7 +152,8 @@ static int enter_mount(struct keeper *self)
     return error;
 }
 
-/* The copy would keep the daemon from noticing an unmount. */
+/* Leaves the mount. Staying in the clone would keep the FUSE connection alive, and the daemon would
+ * not notice an unmount. */
 static void leave_mount(struct keeper *self)
 {
     if (chdir("/") == 0)
@@ -169,7 +176,8 @@ static void name_inode(uint64_t inode, union inode_name *ret_name)
     memcpy(ret_name->room + sizeof ret_name->handle, words, HANDLE_BYTES);
 }
 
-/* Returns a descriptor or a negative errno. */
+/* Opens the directory `inode`, by file handle or, if unprivileged, by `path`. Returns a descriptor
+ * or a negative errno. */
 static int open_inode(const struct keeper *self, uint64_t inode, const char *path)
 {
     union inode_name wanted;
@@ -188,11 +196,13 @@ static int open_inode(const struct keeper *self, uint64_t inode, const char *pat
          memcmp(found.room, wanted.room, sizeof found.room) == 0))
         return gate;
     close(gate);
-    /* The directory was renamed. After ESTALE the kernel walks its caller's path again. */
+    /* The path now leads elsewhere, so the directory was renamed. ESTALE makes the kernel resolve
+     * the original caller's path again. */
     return -ESTALE;
 }
 
-/* Returns the directory's gate, which may be new, or a negative errno. */
+/* Returns the descriptor of the directory's blocking flock, taking the lock if necessary, or a
+ * negative errno. */
 static int find_gate(struct keeper *self, uint64_t inode, const char *path)
 {
     struct gates *gates = self->gates;
@@ -225,13 +235,15 @@ static void drop_if_unused(struct keeper *self, int gate)
     if (!self->gates->inodes[gate] || self->users[gate])
         return;
     self->gates->inodes[gate] = 0;
-    flock(gate, LOCK_UN); /* a reader of /proc may delay the effect of close(2) */
+    /* Unlock explicitly, since a reader of /proc can delay the effect of close(2). */
+    flock(gate, LOCK_UN);
     close(gate);
     if (--self->count == 0)
         self->due_ms = clock_ms() + LIMIT_GATE_LINGER_MS;
 }
 
-/* `gate` is 0 if the handle is closed. */
+/* Records which blocking flock a handle uses (0 if the handle was closed), and releases its
+ * previous one if no other handle needs that. */
 static void set_gate_of_handle(struct keeper *self, uint32_t row, int gate)
 {
     const int before = self->gate_of_handle[row];
@@ -246,7 +258,7 @@ static void set_gate_of_handle(struct keeper *self, uint32_t row, int gate)
     }
 }
 
-/* The server */
+/* The connection to the worker */
 
 static void hang_up(struct keeper *self)
 {
@@ -255,7 +267,8 @@ static void hang_up(struct keeper *self)
     self->due_ms = 0;
 }
 
-/* All gates stay shut until the new server has listed its handles. */
+/* Accepts a connection from a new worker. All blocking flocks are kept until that worker has listed
+ * its open directories. */
 static void accept_server(struct keeper *self)
 {
     struct ucred peer;
@@ -312,9 +325,10 @@ static void report_new_waiters(struct keeper *self)
     self->waiters_count = count;
 }
 
-/* Without a server */
+/* Deciding whether to keep running when there is no worker */
 
-/* /proc withholds the descriptors of a process that is not dumpable from its own user. */
+/* Whether a process belongs to our user but cannot be inspected. If a process is not dumpable,
+ * /proc hides its descriptors even from its own user. */
 static bool is_own_but_opaque(uint32_t pid)
 {
     char target[PATH_MAX];
@@ -323,7 +337,8 @@ static bool is_own_but_opaque(uint32_t pid)
            errno == EACCES && proc_runs(pid);
 }
 
-/* Sets `witness` to the descriptor that it finds. */
+/* Whether a descriptor refers to a directory of the mount. If so, its /proc path is remembered for
+ * the next check. */
 static bool is_open_directory(void *context, uint32_t pid, const char *name)
 {
     struct keeper *self = context;
@@ -334,7 +349,9 @@ static bool is_open_directory(void *context, uint32_t pid, const char *name)
     return self->witness[0] != '\0';
 }
 
-/* Only its own user can enter the mount of an ordinary user, so other processes do not count. */
+/* Whether any process may have a directory of the mount open. An ordinary user's mount is
+ * accessible only to that user, so it does not matter that other users' processes cannot be
+ * inspected. */
 static bool may_have_open_directory(struct keeper *self)
 {
     const bool can_tell = geteuid() == 0 ? ability_sees_all() : !ability_is_under_hidepid();
@@ -365,22 +382,22 @@ static bool is_needed(struct keeper *self)
         return false;
     while (!self->gates->inodes[gate])
         gate++;
-    /* The last server may have left an answer to OPENDIR for its successor to send. This request
-     * returns only when that has happened, or when the mount has ended. */
+    /* The previous worker may have left an OPENDIR reply for the next worker to send. This dummy
+     * request returns only once that has happened or the mount is gone. */
     fgetxattr(gate, "security.gate", NULL, 0);
     if (self->witness[0] && is_directory_of_mount(self, AT_FDCWD, self->witness))
         return true;
     if (self->opaque && is_own_but_opaque(self->opaque))
         return true;
     self->opaque = 0;
-    /* One search can miss a descriptor that moves to another process. */
+    /* Search twice, because one search can miss a descriptor that is moving between processes. */
     for (int search = 0; search < 2; search++)
         if (may_have_open_directory(self))
             return true;
     return proc_flock_waiters(self->device, SIZE_MAX, &waiter, 1);
 }
 
-/* The twin */
+/* The twin process */
 
 static pid_t fork_with_same_descriptors(void)
 {
@@ -391,7 +408,9 @@ static pid_t fork_with_same_descriptors(void)
 #endif
 }
 
-/* The last process may have died at any point. The server connects again, and repeats all. */
+/* Makes this process the active one. Its predecessor may have died at any point, so close all
+ * descriptors that are not recorded as locks, and hang up. The worker then reconnects and resends
+ * everything. */
 static void take_charge(struct keeper *self)
 {
     close_from(self->gates->end);
@@ -406,8 +425,8 @@ static void take_charge(struct keeper *self)
     hang_up(self);
 }
 
-/* Returns at once in the parent. In the twin it returns when the parent has died, and the twin has
- * got a twin of its own. */
+/* Starts a twin if there is none. In the parent this returns immediately. In the twin it returns
+ * only after the parent has died and the twin has started a twin of its own. */
 static void keep_twin(struct keeper *self)
 {
     sigset_t death;
@@ -426,7 +445,7 @@ static void keep_twin(struct keeper *self)
     }
 }
 
-/* The loop */
+/* The main loop */
 
 static bool server_calls(void)
 {

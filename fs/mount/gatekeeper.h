@@ -1,20 +1,23 @@
 /*
- * The process that keeps everybody from getting flock(2) of a directory (rule B8).
+ * The flock blocker is a helper process that prevents anybody from getting a flock(2) on a
+ * directory of the mount (promise B8).
  *
- * The kernel grants such a lock by itself, for this machine alone. So the gatekeeper opens each
- * directory that somebody has open, and holds the kernel's lock on it. That descriptor is the
- * directory's gate.
+ * The kernel grants such a lock locally, without asking lockfs, so it would not exclude other
+ * nodes. The blocker therefore opens every directory that somebody has open, and takes the kernel's
+ * lock first. This is called a blocking flock.
  *
- * A gate falls with its last descriptor, and the kernel then grants the lock to whoever waits. So
- * the gatekeeper is two processes with one table of descriptors, of which each replaces the other,
- * and it outlives the daemon for as long as anybody has a directory of the mount open. Root without
- * CAP_SYS_PTRACE cannot find that out, so its gatekeeper stays. So does that of an ordinary user,
- * under hidepid or while a process of that user is not dumpable.
+ * When the last descriptor of a blocking flock is closed, the kernel grants the lock to any waiter.
+ * To survive a kill, the blocker runs as two processes that share one descriptor table, and each
+ * restarts the other. It also outlives the daemon for as long as any process has a directory of the
+ * mount open. If it cannot find that out, it keeps running. This happens for root without
+ * CAP_SYS_PTRACE, and for an ordinary user under hidepid or while one of that user's processes is
+ * not dumpable.
  *
- * Root's gatekeeper opens a directory by its inode. That of an ordinary user may not, so it is sent
- * the path as well, and checks that this has led to the inode.
+ * As root, the blocker opens directories by inode number. An ordinary user may not do that, so the
+ * worker also sends the path, and the blocker verifies that it leads to the right inode.
  *
- * A gatekeeper also outlives upgrades, so the messages here never change their meaning.
+ * A running blocker outlives upgrades of the daemon, so the meaning of the messages below must
+ * never change.
  */
 #ifndef FS_MOUNT_GATEKEEPER_H
 #define FS_MOUNT_GATEKEEPER_H
@@ -23,42 +26,48 @@
 #include <limits.h>
 #include <stdint.h>
 
-/* lockfsd is the gatekeeper if it has this variable: the mount's device number, a space, and the
- * mount point. Its standard input is a listening SOCK_SEQPACKET socket, on which a server waits. */
+/* If this environment variable is set, lockfsd runs as the flock blocker. The value is the mount's
+ * device number, a space, and the mount point. Standard input is a listening SOCK_SEQPACKET socket,
+ * to which a worker has already connected. */
 #define GATEKEEPER_VARIABLE "LOCKFSD_GATEKEEPER"
-/* It differs from the daemon's name, so that `killall -9 lockfsd` opens no gate. */
+/* The process name. It differs from the daemon's, so that `killall -9 lockfsd` does not release the
+ * blocking flocks. */
 #define GATEKEEPER_NAME "lockfs-gate"
-/* The server knows the gatekeeper's requests by user 0 with this group, which only root can take.
- */
+/* The worker recognizes the blocker's own FUSE requests by UID 0 with this GID, which only root can
+ * assume. */
 #define GATEKEEPER_GID UINT32_C(0xffff4c47)
-/* It knows an open by path by the daemon's own user with these flags, which are of no use for a
- * directory. */
+/* The worker recognizes an unprivileged blocker's open(2) by the daemon's own UID together with
+ * these flags, a combination that is otherwise useless for a directory. */
 #define GATEKEEPER_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_APPEND | O_DSYNC)
 
 enum gate_message_type {
-    /* `handle` has the directory `inode` open. The answer is the same message with `error` set. */
+    /* Asks for a blocking flock on the directory `inode`, which is open as `handle`. The reply is
+     * the same message with `error` filled in. */
     GATE_SHUT,
-    GATE_RELEASED, /* `handle` is closed */
-    /* A server begins with GATE_SHUT for all open directories. This message ends that list. */
+    GATE_RELEASED, /* `handle` was closed, and no longer needs a blocking flock */
+    /* After connecting, a worker sends GATE_SHUT for every open directory. This message marks the
+     * end of that list. */
     GATE_LISTED,
-    GATE_WAITER, /* to the server: the process `pid` waits at a gate */
+    GATE_WAITER, /* sent to the worker: process `pid` is waiting for the flock of a directory */
 };
 
 struct gate_message {
     uint64_t handle;
     uint64_t inode;
     uint32_t type;    /* enum gate_message_type */
-    uint32_t request; /* means something to the server only */
+    uint32_t request; /* chosen by the worker, and returned unchanged */
     int32_t error;    /* 0 or a positive errno */
     uint32_t pid;
 };
 
-/* A GATE_SHUT may be followed by a path from the root of the mount, without a zero byte. */
+/* A message as it is sent. GATE_SHUT may be followed by the directory's path relative to the root
+ * of the mount, without a terminating NUL. */
 struct gate_packet {
     struct gate_message message;
     char path[PATH_MAX];
 };
 
+/* The flock blocker's main function. `variable` is the value of GATEKEEPER_VARIABLE. */
 _Noreturn void gatekeeper_run(const char *variable);
 
 #endif

@@ -1,4 +1,8 @@
-/* The guard of the mount point. See guard.h. */
+/*
+ * Installs and removes the guard, which makes locking in the mount point fail while lockfsd is not
+ * running. For root, the guard is a dead mount underneath lockfs plus the immutable flag on the
+ * directory. An ordinary user instead "closes" the directory by removing all its permissions.
+ */
 #include "guard.h"
 
 #include <assert.h>
@@ -25,15 +29,16 @@
 #include "fs/os/privilege.h"
 #include "fs/os/report.h"
 
-/* How long a mounted lockfs may take to answer before it counts as alive, but stuck. */
+/* If an existing lockfs mount does not answer in this time, its daemon is assumed to be alive but
+ * stuck. */
 #define PROBE_TIMEOUT_MS 3000
 #define PROBE_KILL_MS    1000
 
 /* How long to wait for another lockfsd that works on the same guard. */
 #define LOCK_TIMEOUT_MS 1000
 
-/* The directory below an early guard has this bit in its mode. It survives a reboot, and Linux
- * gives it no meaning for a directory. */
+/* This mode bit on the underlying directory marks a guard that was installed before the machine had
+ * a cluster. The bit survives a reboot, and Linux ignores it on directories. */
 #define MODE_EARLY S_ISUID
 
 static int read_stack(const char *path, struct mount_stack *ret_stack, char *message,
@@ -142,9 +147,10 @@ static int check_empty(int directory, const char *path, bool covered, char *mess
     char name[NAME_MAX + 1] = "";
     const int error = directory_first_name(directory, name, sizeof name);
 
-    /* A file server may refuse to list a directory that was closed after it was opened. */
+    /* A file server may refuse to list a directory whose permissions were removed after it was
+     * opened. */
     if (error == -EACCES && directory_is_closed(path))
-        return 0; /* closed_directory_mount() inspects it */
+        return 0; /* closed_directory_mount() will check that the directory is empty */
     if (error != 0)
         return describe_error(message, message_size, error, "%s: cannot be read: %s", path,
                               strerror(-error));
@@ -173,7 +179,7 @@ static int directory_below(const char *path, bool covered)
     int tree = sys_open_tree(AT_FDCWD, dirname(parent), OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
     if (tree >= 0)
         fd = openat(tree, name, flags);
-    else if (!covered) /* without the privilege */
+    else if (!covered) /* cloning a mount needs privileges, but nothing is in the way here */
         fd = open(path, flags);
     else
         return -errno;
@@ -196,9 +202,9 @@ static int check_directory(const char *path, bool covered, char *message, size_t
 
     int directory = directory_below(path, covered);
     if (directory < 0 && covered)
-        return 0; /* it cannot be inspected, and the guard on top of it is empty */
+        return 0; /* the directory cannot be inspected, and the guard that covers it is empty */
     if (directory == -EACCES && directory_is_closed(path))
-        return 0; /* closed_directory_mount() inspects it */
+        return 0; /* closed_directory_mount() will check that the directory is empty */
     if (directory < 0)
         return describe_error(message, message_size, directory, "%s: cannot be read: %s", path,
                               strerror(-directory));
@@ -240,7 +246,7 @@ int mount_point_prepare(const char *mount_point, char *message, size_t message_s
 /* Returns a negative errno if the filesystem lacks the flag, or the change is not permitted. */
 static int set_immutable(int directory, bool immutable, bool *ret_changed)
 {
-    unsigned int flags = 0; /* an int, whatever the name of the ioctl says */
+    unsigned int flags = 0; /* the kernel uses an int, although the ioctl is declared with a long */
 
     if (ioctl(directory, FS_IOC_GETFLAGS, &flags) != 0)
         return -errno;
@@ -257,7 +263,8 @@ static int mount_guard(const char *path, char *message, size_t message_size)
 {
     const unsigned long flags = MS_RDONLY | MS_NODEV | MS_NOSUID | MS_NOEXEC;
 
-    /* Without /dev/fuse or fsopen(2), a tmpfs at least keeps locks from being local ones. */
+    /* Without /dev/fuse or fsopen(2), fall back to a read-only tmpfs, which at least prevents local
+     * locks. */
     if (dead_mount_make(GUARD_SOURCE, path) ||
         mount(GUARD_SOURCE, path, "tmpfs", flags, "size=4k,nr_inodes=2,mode=0755") == 0)
         return 0;
@@ -284,7 +291,8 @@ static int closed_mode(const char *path)
     return (int)(status.st_mode & (CLOSED_GUARD_MODE | MODE_EARLY));
 }
 
-/* Lays the guard of an ordinary user. `directory` is negative if it could not be opened. */
+/* Installs an ordinary user's guard by removing the directory's permissions. `directory` is
+ * negative if it could not be opened. */
 static int close_directory(int directory, const char *path, char *message, size_t message_size)
 {
     struct stat status;
@@ -299,7 +307,8 @@ static int close_directory(int directory, const char *path, char *message, size_
             "%s: only root and its owner can guard the mount point against locks taken "
             "while lockfsd is not running; to run without the guard, pass --unguarded",
             path);
-    /* A file may have come since the first check. Some filesystems ignore modes. */
+    /* Verify the result. A file may have been created since the first check, and some filesystems
+     * ignore modes. */
     int error = check_empty(directory, path, false, message, message_size);
     struct stat now;
     if (error == 0 && (fstat(directory, &now) != 0 || (now.st_mode & 0777)))
@@ -339,12 +348,14 @@ int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_
         goto out;
     }
 
-    /* Immutable first: no file gets into the directory before it is covered. */
+    /* Set the immutable flag first, so that no file can be created before the mount covers the
+     * directory. */
     if (directory >= 0)
         immutable = set_immutable(directory, true, &changed) == 0;
     if (top == NULL)
         error = mount_guard(path, message, message_size);
-    /* A mount in a user namespace guards nothing outside of it. */
+    /* A mount inside a user namespace does not protect against processes outside it, so close the
+     * directory as well. */
     if (top == NULL && error == 0 && !immutable && !privilege_is_root())
         close_directory(directory, path, message, message_size);
     else if (error == -EPERM && geteuid() != 0)
@@ -518,8 +529,8 @@ int guard_remove(const char *mount_point, char *message, size_t message_size)
             goto out;
         if (stack.count == 0)
             break;
-        /* A process whose working directory is there keeps a directory in which nothing can be
-         * created. */
+        /* Unmount lazily. A process whose working directory is in the guard stays there, and still
+         * cannot create files. */
         if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
             error = describe_error(message, message_size, -errno,
                                    "%s: cannot unmount the guard: %s", path, strerror(errno));
@@ -541,7 +552,7 @@ int guard_remove(const char *mount_point, char *message, size_t message_size)
                        "%s: cannot make it mutable again (chattr -i): %s", path, strerror(-error));
         goto out;
     }
-    error = 0; /* no such flag here */
+    error = 0; /* any other error means that the filesystem has no immutable flag */
     mark_early(mount_point, false);
     if (unmounted || changed || was_closed)
         snprintf(message, message_size,

@@ -1,4 +1,7 @@
-/* See proc_reader.h. */
+/*
+ * Runs reads of /proc on helper threads, so that the caller can abandon a read that blocks because
+ * the target process is in execve(2).
+ */
 #include "proc_reader.h"
 
 #include <assert.h>
@@ -10,14 +13,14 @@
 #include "fs/os/worker.h"
 #include "fs/proc/proc.h"
 
-/* A thread. It lasts as long as the process. */
+/* A helper thread. Once started, it runs until the process exits. */
 struct reader {
     uv_sem_t wanted;
-    uv_mutex_t mutex; /* for `is_busy` */
+    uv_mutex_t mutex; /* protects `is_busy` */
     uv_cond_t ended;
     bool is_busy; /* the thread owns `function` and `data` */
     _Atomic uint32_t tid;
-    uint32_t pid; /* whom it reads */
+    uint32_t pid; /* the process that is being read */
     void (*function)(void *data);
     _Alignas(max_align_t) char data[PROC_READ_BYTES];
 };
@@ -41,7 +44,8 @@ static void serve(void *argument)
     }
 }
 
-/* Returns NULL if there can be no further thread. */
+/* Starts another helper thread. Returns NULL if the limit is reached or the thread cannot be
+ * created. */
 static struct reader *add_reader(void)
 {
     struct reader *reader = readers_count < LIMIT_PROC_READERS ? calloc(1, sizeof *reader) : NULL;
@@ -77,8 +81,9 @@ static bool sleeps_in_exec(uint32_t pid)
     return sleeps(pid, &status) && status.is_in_exec;
 }
 
-/* Time in which the thread only waits for a processor does not count. Otherwise the server of a
- * busy machine would fail to recognize its callers. */
+/* Waits for the helper thread, and returns false if it is stuck. Time in which it is merely waiting
+ * for a CPU does not count toward the timeout. Otherwise the worker would fail to identify its
+ * callers on a busy machine. */
 static bool finishes(struct reader *reader)
 {
     struct proc_status status;
@@ -107,11 +112,12 @@ static bool run(uint32_t pid, void (*function)(void *data), void *data, size_t s
         else
             is_any_stuck = true;
     }
-    /* This kernel is known to wait, so no thread is spent on a read that is bound to hang. */
+    /* A stuck thread shows that such reads block on this kernel, so do not waste another thread on
+     * one that is certain to hang. */
     if (is_any_stuck && sleeps_in_exec(pid))
         return false;
-    /* Without a thread the read is risked here. The supervisor replaces a server that hangs, which
-     * is safer than a server that knows none of its callers. */
+    /* If no thread is available, risk the read on this one. A worker that hangs is replaced by the
+     * supervisor, which is safer than a worker that cannot identify any caller. */
     if (pid == own_pid || (!reader && !(reader = add_reader()))) {
         function(data);
         return true;
@@ -129,7 +135,7 @@ static bool run(uint32_t pid, void (*function)(void *data), void *data, size_t s
 
 void proc_reader_enable(void)
 {
-    /* A child has none of its parent's threads. */
+    /* After a fork, forget the helper threads, which exist only in the parent. */
     while (own_pid != (uint32_t)getpid() && readers_count > 0)
         free(readers[--readers_count]);
     own_pid = (uint32_t)getpid();

@@ -1,8 +1,10 @@
 /*
- * Recognizes programs by their names. See program_names.h.
+ * Recognizes flock(1), shells and mv(1) by name, because their system calls alone do not reveal
+ * what they want.
  *
- * Only the last component of a path is compared. So it does not matter whether a program lies in
- * /bin, in /usr/bin or in a container, or whether an upgrade has replaced it since it started.
+ * Only the last component of the executable's path is compared. It therefore does not matter
+ * whether the program is in /bin, in /usr/bin or in a container, or whether an upgrade has replaced
+ * it since it started.
  */
 #include "program_names.h"
 
@@ -16,17 +18,17 @@
 
 static const struct {
     enum opener opener;
-    const char *names[10]; /* up to a NULL */
+    const char *names[10]; /* terminated by NULL */
 } programs[] = {
-    /* The prefixes are those of configure's --program-prefix=g, OpenWrt, Ubuntu and uutils. */
+    /* The prefixed names come from configure's --program-prefix=g, OpenWrt, Ubuntu and uutils. */
     {OPENER_LOCKER, {"flock", "gflock", "util-linux-flock"}},
     {OPENER_MV, {"mv", "gmv", "gnumv", "uu-mv", "uu_mv"}},
     {OPENER_LOCKER, {"sh", "ash", "bash", "busybox", "dash", "ksh", "lksh", "mksh", "zsh"}},
-    /* Debian lists these in /etc/shells, but they are no shells. */
+    /* Debian lists these in /etc/shells, but they are not shells. */
     {OPENER_OTHER, {"tmux", "screen"}},
 };
 
-/* What a thread of proc_reader.h finds out about a process. */
+/* Arguments and result of read_shells(), which runs on a helper thread. */
 struct program {
     char executable[NAME_MAX + 1];
     char mount_point[PATH_MAX / 2];
@@ -41,15 +43,15 @@ static bool is_variant(const char *file, const char *name)
     return strncmp(file, name, strlen(name)) == 0 && strchr(" -.0123456789", file[strlen(name)]);
 }
 
-/* The name of the process must match exactly, since a script such as mv-logs.sh has its own name
- * there. It identifies a program that was called by a link to a multi-call binary. Returns false if
- * the program is not in the table. */
+/* Looks up a process in `programs` by its executable and by its process name, and returns false if
+ * neither is there. The process name identifies a program started through a link to a multi-call
+ * binary. It must match exactly, because a script such as mv-logs.sh runs under its own name. */
 static bool find_in_table(const struct process *process, struct program *program,
                           enum opener *ret_opener)
 {
     char path[PATH_MAX];
 
-    /* /proc may hide the link. */
+    /* Fall back to the process name if /proc hides the executable. */
     snprintf(program->executable, sizeof program->executable, "%.*s", NAME_MAX,
              proc_read_link(process->pid, "exe", path) ? base_name(path) : process->comm);
     for (size_t i = 0; i < sizeof programs / sizeof *programs; i++) {
@@ -61,7 +63,8 @@ static bool find_in_table(const struct process *process, struct program *program
     return false;
 }
 
-/* /etc/shells may list a symbolic link, such as csh for bsd-csh. */
+/* Checks whether /etc/shells lists the program. Symlinks are resolved, because the file may list
+ * csh for bsd-csh, for example. */
 static void read_shells(void *data)
 {
     struct program *program = data;
@@ -89,12 +92,13 @@ enum opener program_as_opener(const struct process *process, const char *mount_p
         return OPENER_OTHER;
     if (find_in_table(process, &program, &opener))
         return opener == OPENER_LOCKER ? opener : OPENER_OTHER;
-    /* The file is read each time, so a new shell works at once. All these reads count as reads of
-     * PID 0, so at most one thread runs getusershell(3), or waits for a filesystem that hangs. */
+    /* /etc/shells is read every time, so a newly installed shell works at once. Only one read per
+     * PID runs at a time, so passing PID 0 ensures that at most one thread is in getusershell(3) or
+     * stuck on a hung filesystem. */
     snprintf(program.mount_point, sizeof program.mount_point, "%s/", mount_point);
     proc_run_read(0, read_shells, &program, sizeof program);
-    /* fish 3 opens a directory like this for cd, and elvish to complete a name. At a prompt that is
-     * far more likely than flock. */
+    /* Exclude interactive shells. fish 3 opens a directory in this way for cd, and elvish to
+     * complete a name, which at a prompt is far more likely than flock. */
     return program.is_listed && proc_read_stat(process->pid, &status) == 0 &&
                    !proc_is_interactive(&status)
                ? OPENER_LISTED_SHELL
@@ -105,7 +109,7 @@ bool program_is_mv(const struct process *process)
 {
     enum opener opener;
 
-    /* This runs for each CREATE, so /proc is read only for a likely name. */
+    /* This runs for every CREATE, so read /proc only if the process name contains "mv". */
     return strstr(process->comm, "mv") &&
            find_in_table(process, &(struct program){.is_listed = false}, &opener) &&
            opener == OPENER_MV;

@@ -1,4 +1,7 @@
-/* See refusing_mount.h. */
+/*
+ * A minimal FUSE filesystem that is mounted while the machine is not in a cluster. It shows two
+ * informational files, and refuses every attempt to lock.
+ */
 #include "refusing_mount.h"
 
 #define FUSE_USE_VERSION 314
@@ -24,7 +27,7 @@ static time_t mounted_at;
 static const struct {
     fuse_ino_t parent;
     const char *name;
-    const char *text; /* NULL: a directory */
+    const char *text; /* file content; NULL for a directory */
 } inodes[INODES_END] = {
     [REASON] = {ROOT, "NO-CLUSTER-YET", "lockfs: " NO_CLUSTER_REASON "\n"},
     [NODE] = {ROOT, ".lockfs", NULL},
@@ -44,8 +47,8 @@ static struct stat attributes(fuse_ino_t inode)
                          .st_size = text ? (off_t)strlen(text) : 0};
 }
 
-/* ENOENT would mean that a lock is free. The kernel looks a name up before it creates it, so this
- * also refuses every way of making one. */
+/* Unknown names fail with NO_CLUSTER_ERROR, because ENOENT would suggest that a lock is free. The
+ * kernel looks up a name before creating it, so this also blocks every way of creating a file. */
 static void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
 {
     for (fuse_ino_t inode = ROOT; inode < INODES_END; inode++) {
@@ -66,7 +69,8 @@ static void op_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
     fuse_reply_attr(request, &status, 0);
 }
 
-/* A file that is open for reading can be locked, too, but the kernel asks before it grants that. */
+/* Opening for reading is safe. Such a file can be locked too, but the kernel asks first, and
+ * op_flock() refuses. */
 static void op_open(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
 {
     (void)inode;
@@ -86,8 +90,8 @@ static void op_read(fuse_req_t request, fuse_ino_t inode, size_t size, off_t off
     fuse_reply_buf(request, inodes[inode].text + from, MIN(size, len - from));
 }
 
-/* The kernel grants the flock of a directory by itself. A program that opens one for that purpose
- * passes neither flag. */
+/* The kernel grants flock on a directory without asking, so refuse opens that may be for that
+ * purpose. They have neither O_DIRECTORY nor O_NOFOLLOW. */
 static void op_opendir(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
 {
     (void)inode;
@@ -97,7 +101,7 @@ static void op_opendir(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
         fuse_reply_err(request, NO_CLUSTER_ERROR);
 }
 
-/* Each reply has one name. The offset is the inode of the previous one. */
+/* Returns one entry per reply. The offset is the inode number of the previous entry. */
 static void op_readdir(fuse_req_t request, fuse_ino_t parent, size_t size, off_t offset,
                        struct fuse_file_info *file)
 {
@@ -144,7 +148,7 @@ void refusing_mount_set_join(const char *join)
              (int)getpid(), join ? "join " : "", join ? join : "", join ? "\n" : "");
 }
 
-/* What mountinfo names the mount by. */
+/* The mount's source name in /proc/self/mountinfo. */
 static char source[32];
 
 struct fuse_session *refusing_mount_open(const char *mount_point, char *message,
@@ -179,7 +183,8 @@ struct fuse_session *refusing_mount_open(const char *mount_point, char *message,
         fuse_session_destroy(session);
         return NULL;
     }
-    /* A request can be withdrawn between poll(2) and read(2). */
+    /* Reads must not block, because the kernel can withdraw a request between poll(2) and
+     * read(2). */
     fcntl(fuse_session_fd(session), F_SETFL, O_NONBLOCK);
     return session;
 }
@@ -191,7 +196,7 @@ int refusing_mount_fd(struct fuse_session *session)
 
 bool refusing_mount_answer(struct fuse_session *session)
 {
-    static struct fuse_buf buffer; /* libfuse allocates its memory once */
+    static struct fuse_buf buffer; /* static, so that libfuse allocates the memory only once */
     const int len = fuse_session_receive_buf(session, &buffer);
 
     if (len > 0)

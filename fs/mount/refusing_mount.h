@@ -1,6 +1,7 @@
 /*
- * The mount of a machine that belongs to no cluster (rule B8). It has a file with the reason, and
- * .lockfs/status. Every other name, and every lock, fails with NO_CLUSTER_ERROR.
+ * A placeholder filesystem for a machine that is not in a cluster yet, so that locking fails
+ * instead of succeeding locally (promise B8). It contains only .lockfs/status and a file that
+ * explains the situation. Every other lookup and every lock request fails with NO_CLUSTER_ERROR.
  */
 #ifndef FS_MOUNT_REFUSING_MOUNT_H
 #define FS_MOUNT_REFUSING_MOUNT_H
@@ -10,11 +11,12 @@
 
 struct fuse_session;
 
-/* Returns NULL if it cannot be mounted, with the reason in `message`. */
+/* Mounts the placeholder. On failure, returns NULL with the reason in `message`. */
 struct fuse_session *refusing_mount_open(const char *mount_point, char *message,
                                          size_t message_size);
 
-/* Sets the `join` of .lockfs/status to a word of fs/base/no_cluster.h. NULL removes it. */
+/* Sets the `join` line of .lockfs/status, which shows the progress of joining, to one of the words
+ * in fs/base/no_cluster.h. NULL removes the line. */
 void refusing_mount_set_join(const char *join);
 
 /* The descriptor that is readable when there is a request. */

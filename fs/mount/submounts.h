@@ -1,14 +1,16 @@
 /*
- * Finds the directories of this filesystem on which something is mounted, in any mount namespace,
- * as by ReadWritePaths= of systemd. The kernel would detach such a mount if the name of its
- * directory, or of one above, led to a stand-in (rule A7).
+ * Finds submounts: directories of this filesystem on which something is mounted, in any mount
+ * namespace. systemd's ReadWritePaths= creates them, for example. To support flock of a lock
+ * directory, lockfs briefly redirects the directory's name to its lock file, and the kernel would
+ * then detach all mounts on or below that directory (rule A7).
  *
- * Every mount counts, whoever has made it. The kernel offers no way to ask about one directory, so
- * the search reads the mount table of each process, and of each namespace that is bound to a file
- * in the daemon's own table. It cannot see outside of the daemon's PID namespace.
+ * Every mount counts, no matter who created it. The kernel cannot be asked about a single
+ * directory, so the search reads the mount table of every process, and of every namespace that is
+ * bind-mounted on a file in the daemon's own namespace. It cannot see beyond the daemon's PID
+ * namespace.
  *
- * Usually there is no such mount. If the kernel's own lists of namespaces and mounts prove that, no
- * process is visited. No table is remembered, because it could be polled only through an
+ * Usually there are no submounts. If the kernel's own lists of namespaces and mounts prove this, no
+ * process is examined. Mount tables are not cached, because watching one for changes requires an
  * open file, which would keep the mounts of a dead container alive.
  */
 #ifndef FS_MOUNT_SUBMOUNTS_H
@@ -19,24 +21,26 @@
 #include <stdint.h>
 #include <uv.h>
 
-/* What a search has found. All zeros at first. */
+/* The result of the last search. Initialize it to zeros. */
 struct submounts {
-    /* The paths below the root, each followed by a slash and a zero byte. */
+    /* The paths of the submounts relative to the root of lockfs, each followed by a slash and a
+     * NUL. */
     char *paths;
     size_t len;
     int error;         /* an errno if the search is incomplete */
-    uint64_t began_ns; /* by uv_hrtime() */
-    /* A cache of the 64-bit ids of mounts of other filesystems. The kernel never reuses such an id.
-     * The cache belongs to the search while one runs. */
+    uint64_t began_ns; /* when the search started, by uv_hrtime() */
+    /* A cache of the 64-bit IDs of mounts that are known to belong to other filesystems. The kernel
+     * never reuses these IDs. While a search is running, only that search may access the cache. */
     uint64_t *foreign_mounts;
     struct submount_search *running;
 };
 
-/* Begins a search on libuv's pool, unless one runs. It updates `known`, and then calls `done` from
- * the loop. `mount_id` is that of the daemon's own mount. Returns false if memory is short. */
+/* Starts a search on libuv's thread pool, unless one is already running. When it finishes, `known`
+ * is updated and `done` is called on the event loop. `mount_id` identifies the daemon's own mount.
+ * Returns false if memory runs out. */
 bool submounts_search(struct submounts *known, uv_loop_t *loop, int mount_id,
                       void (*done)(void *context), void *context);
-/* A search that still runs calls nothing afterwards. */
+/* Frees the result. If a search is still running, its `done` callback will not be called. */
 void submounts_close(struct submounts *known);
 
 #endif

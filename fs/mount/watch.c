@@ -1,4 +1,7 @@
-/* Processes that are waited for. */
+/*
+ * Detects the exit of processes, with pidfds where descriptors can be spared, and otherwise by
+ * checking them from a timer.
+ */
 #include "watch.h"
 
 #include <assert.h>
@@ -14,9 +17,9 @@ enum { LOOK_EVERY_MS = 1000, BUCKETS = 4096 };
 
 struct watch {
     struct watches *owner;
-    struct watch *next; /* in its bucket */
+    struct watch *next; /* next watch in the same hash bucket */
     struct process process;
-    int file; /* a pidfd; -1: the timer checks the process */
+    int file; /* a pidfd, or -1 if the timer checks the process */
     uv_poll_t poll;
 };
 
@@ -24,8 +27,9 @@ struct watches {
     uv_timer_t timer;
     watch_handler *handler;
     void *context;
-    struct watch *buckets[BUCKETS]; /* by process number */
-    /* The timer goes through the buckets in passes. */
+    struct watch *buckets[BUCKETS]; /* hashed by PID */
+    /* Where the timer's current pass over the buckets continues, and when the next pass is
+     * needed. */
     size_t next_bucket;
     enum next_pass { PASS_NEVER, PASS_LATER, PASS_AT_ONCE } next_pass;
 };
@@ -94,7 +98,8 @@ static void want_pass(struct watches *watches, enum next_pass pass)
         watches->next_pass = pass;
 }
 
-/* Returns how many processes were checked. The handler may add watches to any bucket. */
+/* Checks the processes in one bucket that have no pidfd, and returns their number. The handler may
+ * add watches to any bucket in the meantime. */
 static size_t check_bucket(struct watches *watches, struct watch *watch)
 {
     size_t checked = 0;
@@ -111,7 +116,8 @@ static size_t check_bucket(struct watches *watches, struct watch *watch)
     return checked;
 }
 
-/* A long pass is interrupted, so that the loop can serve peers and callers (rule C28). */
+/* Continues a pass over the buckets. A long pass is split over several timer calls, so that the
+ * event loop can serve peers and callers in between (rule C28). */
 static void on_timer(uv_timer_t *timer)
 {
     struct watches *watches = timer->data;
@@ -134,8 +140,9 @@ static bool is_watched(struct watches *watches, const struct process *process)
     return false;
 }
 
-/* Any user can have processes watched, so half of the descriptors are left for the log, the peers
- * and the callers. The kernel gives out the lowest one that is free. */
+/* Whether the daemon can afford to keep this descriptor. Any user can cause processes to be
+ * watched, so half of the limit is reserved for the log, peers and callers. The kernel assigns the
+ * lowest free number, so the number shows how many are in use. */
 static bool is_spare(int file)
 {
     struct rlimit limit;
@@ -152,7 +159,8 @@ int watches_add(struct watches *watches, const struct process *process)
     watch->owner = watches;
     watch->process = *process;
     watch->file = sys_pidfd_open((pid_t)process->pid, 0);
-    /* The descriptor may be that of another process, if ours has ended. */
+    /* Check the start time after opening the pidfd, in case the process has exited and its PID was
+     * reused. */
     const bool lives = process_alive(process->pid, process->start);
     if (watch->file >= 0 && !(lives && is_spare(watch->file))) {
         close(watch->file);

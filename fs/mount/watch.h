@@ -1,6 +1,6 @@
 /*
- * Waits for the end of processes, by their pidfds on the loop. When half of the descriptors that
- * the daemon may have are open, it checks further processes once a second instead.
+ * Reports when processes exit, by polling their pidfds on the event loop. Once the daemon has used
+ * half of its descriptor limit, further processes are checked once per second instead.
  */
 #ifndef FS_MOUNT_WATCH_H
 #define FS_MOUNT_WATCH_H
@@ -11,18 +11,19 @@
 
 struct watches;
 
-/* Called from the loop, never from within watches_add(). */
+/* Reports that a process has exited. Called from the event loop, never from within
+ * watches_add(). */
 typedef void watch_handler(void *context, const struct process *process);
 
 int watches_open(uv_loop_t *loop, watch_handler *handler, void *context,
                  struct watches **ret_watches);
 
-/* Reports the end of this process, even if it has ended already. Each process is reported once.
- * Returns 0 or -ENOMEM. */
+/* Starts watching a process. Its exit is reported once, even if it has already happened. Returns 0
+ * or -ENOMEM. */
 int watches_add(struct watches *watches, const struct process *process);
 
-/* No handler is called any more. The memory is freed in the next turns of the loop. NULL is
- * allowed. */
+/* Stops all watches, so that the handler is not called again. The memory is freed in later
+ * iterations of the event loop. NULL is allowed. */
 void watches_close(struct watches *watches);
 
 #endif

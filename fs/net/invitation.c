@@ -1,4 +1,7 @@
-/* Invitations as text. The code is cluster, number and secret in base 64. */
+/*
+ * Converts join tokens to and from text. A token is a list of addresses followed by a code, which
+ * holds the cluster's number, the token's number and the secret in Base64.
+ */
 #include "invitation.h"
 
 #include <assert.h>
@@ -36,8 +39,8 @@ uint64_t invitation_draw_identity(unsigned char ret_secret[PEER_KEY_BYTES])
                : 0;
 }
 
-/* A member never sees the cluster's number of an invitation. It is mixed into the secret, so that a
- * typo in it makes the handshake fail. A second call undoes the first. */
+/* XORs the cluster's number into the secret; a second call undoes it. That number is never sent to
+ * a member, so this is what makes a typo in it fail the handshake. */
 static void mix_cluster(char code[CODE_BYTES])
 {
     put64(code + SECRET_AT, get64(code + SECRET_AT) ^ get64(code));

@@ -1,4 +1,4 @@
-/* Sockets that listen. See listener.h. */
+/* Opens non-blocking listening TCP sockets, for other nodes and for HTTP clients. */
 #include "listener.h"
 
 #include <errno.h>

@@ -1,4 +1,7 @@
-/* A listening socket follows its host name. See name_watch.h. */
+/*
+ * Rebinds a listening socket when its host name gets a new address. A thread looks the name up
+ * periodically, and sends the results to the event loop.
+ */
 #include "name_watch.h"
 
 #include <errno.h>
@@ -18,7 +21,7 @@
 /* The thread and the loop share no memory, so either can end first. The thread sends this over a
  * socket after each lookup. */
 struct answer {
-    int error; /* of getaddrinfo(3); the hosts are then those of the last success */
+    int error; /* from getaddrinfo(3); after an error, `hosts` is from the last success */
     size_t count;
     char hosts[LIMIT_NAME_WATCH_ADDRESSES][PEER_HOST_BYTES + 1];
 };
@@ -30,13 +33,13 @@ struct resolver {
 
 struct name_watch {
     struct name_watch_options options;
-    struct peer_address bound; /* its host is empty while there is no socket */
+    struct peer_address bound; /* the socket's address; the host is empty if there is no socket */
     int channel;
     uv_poll_t poll;
-    int reported_error; /* a lasting problem is reported once */
+    int reported_error; /* the last error, so that a lasting one is reported only once */
 };
 
-/* The thread */
+/* The resolver thread */
 
 static void look_up(const char *name, struct answer *answer)
 {
@@ -85,7 +88,7 @@ static int start_resolver(const struct peer_address *name)
     return -1;
 }
 
-/* The loop */
+/* The event loop's side */
 
 /* `host` is numeric, so this does not block. Returns a socket or a negative errno. */
 static int listen_on(const struct name_watch *watch, const char *host)
@@ -102,7 +105,8 @@ static int listen_on(const struct name_watch *watch, const char *host)
     return listener;
 }
 
-/* A second socket on the same address is refused as a duplicate, unless the address has gone. */
+/* Tests whether this machine still has the bound address, by binding it again. That fails with
+ * EADDRINUSE if it does, and with EADDRNOTAVAIL if not. */
 static bool has_lost_address(const struct name_watch *watch)
 {
     const int second = listen_on(watch, watch->bound.host);
@@ -134,7 +138,8 @@ static int move_to(struct name_watch *watch, const char *host)
     return 0;
 }
 
-/* Returns 0 if the socket is where it belongs, and otherwise the most telling negative errno. */
+/* Moves the socket if necessary. Returns 0 if it is now on one of the name's addresses, and
+ * otherwise the most informative negative errno. */
 static int follow(struct name_watch *watch, const struct answer *answer)
 {
     int error = can_stay(watch, answer) ? 0 : -EADDRNOTAVAIL;

@@ -1,4 +1,7 @@
-/* The connections between the nodes of a cluster: how they begin and end, and what is sent. */
+/*
+ * The public functions of the network layer: adding and removing peers, sending messages, and
+ * reporting the status of connections.
+ */
 #include "peer.h"
 
 #include <assert.h>
@@ -267,7 +270,8 @@ void peers_commit(struct peers *peers)
     struct peer *peer = connection->peer;
     peers->building = NULL;
     if (peers->building_fails) {
-        /* A connection must have no gaps, because the node resends only after a reconnect. */
+        /* Close the connection instead of just dropping the message, because the node resends only
+         * after a reconnect. */
         peer->counts.overflows++;
         peer->counts.messages_dropped++;
         peer__lost(connection, "the send queue is full");
@@ -304,7 +308,8 @@ static void flush_some(struct peers *peers, bool to_learners)
     }
 }
 
-/* Learners come last, because a commit waits for none of them unless it has a loan. */
+/* Learners are flushed last, because a commit does not wait for a learner unless it holds a read
+ * lease. */
 void peers_flush(struct peers *peers)
 {
     assert(!peers->building);

@@ -1,7 +1,10 @@
 /*
- * Accepted connections. Messages arrive on them, and messages to a learner also leave on them.
- * Until a valid hello has come, the other side is a stranger. It may send few bytes, has little
- * time, and only a limited number of strangers is allowed.
+ * Listens for and accepts connections from other nodes. Messages arrive on these connections, and
+ * messages to a learner also leave on them.
+ *
+ * After the TLS handshake, the other side must identify itself with a hello. Until then it is a
+ * "stranger". To resist floods, the number of strangers is limited, and so are their time and the
+ * bytes that they may send.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -18,12 +21,14 @@
 #include "peer_internal.h"
 
 enum {
-    /* The limit of connections per second from one address. A node needs a few; a handshake can
-     * cost 0.2 ms of the time that this node has for its locks. */
+    /* The maximum number of connections per second from one address. A node needs only a few, and
+     * each handshake can take 0.2 ms away from serving locks. */
     CONNECTIONS_PER_S = 50,
-    /* This many accepted connections per second of each learner do not count against that limit. */
+    /* Each learner may make this many authenticated connections per second that do not count
+     * against its address's limit. */
     REFUNDS_PER_S = 3,
-    /* Connections in one turn of the loop, so that locks do not wait for strangers. */
+    /* The maximum number of connections accepted per event loop iteration, so that a flood does not
+     * delay lock requests. */
     ACCEPTS_PER_TURN = 8,
 };
 
@@ -53,7 +58,8 @@ static bool guess_by_route(struct peer_address *address, const char *far)
     return fine && set_host(address, (struct sockaddr *)&source, size);
 }
 
-/* A link-local IPv6 address means nothing without the name of the other machine's interface. */
+/* Takes the address of the first interface that is up and not loopback. Link-local IPv6 addresses
+ * are skipped, because another machine cannot use them without naming its own interface. */
 static bool guess_by_interface(struct peer_address *address, int family)
 {
     const socklen_t size =
@@ -72,7 +78,7 @@ static bool guess_by_interface(struct peer_address *address, int family)
 
 void peers_guess_host(struct peer_address *address)
 {
-    /* These two are reserved for documentation, so the default route leads there. */
+    /* These addresses are reserved for documentation, so they match only the default route. */
     static const char far_ipv4[] = "203.0.113.1";
     static const char far_ipv6[] = "2001:db8::1";
     const bool prefers_ipv6 = strchr(address->host, ':') != NULL;
@@ -163,15 +169,17 @@ static int bind_listener(const struct addrinfo *addresses, int inherited)
 {
     if (inherited > 0 && is_bound_to(inherited, addresses))
         return copy_of(inherited);
-    /* The two addresses may overlap, and close(2) frees no port while another process has it. */
+    /* Shut the inherited socket down, because its address may overlap the new one, and close(2)
+     * would not free the port while another process has the socket. */
     if (inherited > 0)
         shutdown(inherited, SHUT_RDWR);
     return listener_at(addresses, PEERS_BACKLOG);
 }
 
-/* A live restart must not depend on the resolver, because leases run out meanwhile. If the name has
- * another address by now, the owner moves the socket later (name_watch.h). It could not move one
- * that occupies the port on all addresses. */
+/* Whether to reuse the inherited socket without resolving the host name. A live restart must not
+ * wait for the resolver, because leases run out meanwhile. If the name's address has changed, the
+ * socket is moved later (name_watch.h). That would be impossible for a wildcard socket, which
+ * occupies the port on all addresses. */
 static bool inherits_without_lookup(const struct peers_options *options)
 {
     struct peer_address bound;
@@ -236,7 +244,7 @@ void peer__accept_close(struct peers *peers)
 
 static void on_strangers_timer(uv_timer_t *timer);
 
-/* Sets the timer for the timeout of the oldest stranger. */
+/* Arms the timer for the timeout of the oldest unidentified connection. */
 static void set_timer(struct peers *peers)
 {
     if (!peers->strangers) {
@@ -275,9 +283,9 @@ static void stranger_add(struct peer__connection *connection)
         set_timer(peers);
 }
 
-/* Closes one stranger if there are too many. That is the oldest, if it has had the usual timeout.
- * Otherwise it is the oldest from the same address as `newest`, if there is one. So an address that
- * floods this node displaces its own connections first. */
+/* Closes one unidentified connection if there are too many. The oldest is chosen if it has exceeded
+ * the usual timeout. Otherwise the oldest from the same address as `newest` is preferred, so an
+ * address that floods this node displaces its own connections first. */
 static void limit_strangers(const struct peer__connection *newest)
 {
     struct peers *peers = newest->peers;
@@ -328,7 +336,8 @@ static bool count_connection(struct peers *peers, const struct peer__connection 
     return false;
 }
 
-/* Any number of learners may share the address of one NAT, and all connect when a voter starts. */
+/* Takes a learner's connection off its address's rate limit. Any number of learners may share one
+ * NAT address, and all of them connect when a voter starts. */
 static void refund_connection(struct peer *learner, const struct peer__connection *connection)
 {
     struct peers *peers = learner->peers;
@@ -400,8 +409,9 @@ static void on_next_turn(uv_timer_t *timer)
         on_connection((uv_stream_t *)peers->listener, 0);
 }
 
-/* libuv accepts connections for as long as there are any, and does nothing else meanwhile. It stops
- * at one that is not accepted in the callback. */
+/* Returns true if this connection must wait for the next event loop iteration. libuv keeps
+ * accepting for as long as connections arrive, and does nothing else meanwhile. Leaving one
+ * unaccepted in the callback makes it stop. */
 static bool postpone(struct peers *peers)
 {
     if (!peers->accepts)
@@ -460,7 +470,7 @@ static void on_connection(uv_stream_t *stream, int status)
     }
 }
 
-/* Hello */
+/* Checking the hello */
 
 static void send_answer(struct peer__connection *connection, const struct peer_answer *answer)
 {
@@ -472,7 +482,8 @@ static void send_answer(struct peer__connection *connection, const struct peer_a
         peer__flush(connection);
 }
 
-/* The connection stays a stranger, with its timeout, until the answer is sent. */
+/* Sends the answer and then closes the connection. Until then it still counts as unidentified, and
+ * its timeout applies. */
 static void answer_and_end(struct peer__connection *connection, const struct peer_answer *answer)
 {
     connection->ends_when_sent = true;
@@ -487,7 +498,7 @@ static void refuse_unknown(struct peer__connection *connection, const struct pee
     answer_and_end(connection, refusal);
 }
 
-/* OpenSSL may have an alert to send. */
+/* Flushes before closing, because OpenSSL may have an alert to send. */
 static void on_handshake_failed(struct peer__connection *connection, const char *why)
 {
     connection->peers->counts.refusals++;
@@ -548,8 +559,8 @@ static void take_known(struct peer__connection *connection, struct peer *peer,
     }
 }
 
-/* Returns the peer if the owner has added the stranger as one. Otherwise the hello is answered
- * here, and the result is NULL. */
+/* Passes a hello from an unknown node to the handler. Returns the peer if the handler has added it
+ * as one. Otherwise answers the hello and returns NULL. */
 static struct peer *take_stranger(struct peer__connection *connection,
                                   const struct peer_hello *hello)
 {
@@ -572,8 +583,8 @@ static struct peer *take_stranger(struct peer__connection *connection,
     return NULL;
 }
 
-/* Answers a hello to PEER_ANYONE. This connection then ends, and any other one of the learner
- * stays. */
+/* Answers a learner that asks any member for the list of voters. This connection is then closed,
+ * and does not replace the learner's regular one. */
 static void take_question(struct peer__connection *connection, const struct peer_hello *hello)
 {
     struct peers *peers = connection->peers;

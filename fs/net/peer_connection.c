@@ -1,6 +1,6 @@
 /*
- * One TCP connection between two nodes: frames in both directions, and its end. All bytes go
- * through send_bytes() and take_bytes(); encryption (peer_tls.c) is between these and the socket.
+ * Sends and receives frames on one TCP connection between two nodes, and closes it. All data passes
+ * through send_bytes() and take_bytes(), with encryption (peer_tls.c) between them and the socket.
  */
 #include <assert.h>
 #include <errno.h>
@@ -180,8 +180,8 @@ static bool seal(struct peer__connection *connection)
     return true;
 }
 
-/* Passes the queued bytes to the kernel. It tries a direct write first, so that most turns need no
- * write request of libuv. */
+/* Encrypts the queued bytes and writes them to the socket. It tries a direct write first, which
+ * usually avoids a libuv write request. */
 static int send_bytes(struct peer__connection *connection)
 {
     uv_stream_t *stream = (uv_stream_t *)&connection->tcp;
@@ -227,7 +227,8 @@ static struct peer__connection *longest_backlog(const struct peers *peers)
     return longest;
 }
 
-/* One invitation may make hundreds of learners, which could all refuse to read. */
+/* Limits the total size of the send queues to learners, by closing the connections with the longest
+ * ones. One join token can admit hundreds of learners, which could all refuse to read. */
 static void count_backlog(struct peer__connection *connection)
 {
     struct peers *peers = connection->peers;

@@ -1,6 +1,6 @@
 /*
- * Connections that this node makes. It sends on them, and a learner also receives on them. In
- * order: when to connect, how a name becomes a connection, and the hello with its answer.
+ * Outgoing connections. This node sends on them, and a learner also receives on them. The file
+ * covers retry timing, name resolution, and the hello with which this node identifies itself.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -13,7 +13,7 @@
 #include "fs/base/memory.h"
 #include "peer_internal.h"
 
-/* The first pause of a node that waits for its record to be committed; each further pause is longer
+/* The first retry delay of a joining node that waits to be admitted. Each further delay is longer
  * by this much. */
 enum { JOIN_PAUSE_MS = 20 };
 
@@ -91,7 +91,7 @@ static uint64_t pause_ms(struct peer *peer)
     return passed_ms < apart_ms ? apart_ms - passed_ms : 0;
 }
 
-/* The connection has ended, or could not be made. */
+/* The connection has ended, or could not be established. */
 static void on_lost(struct peer__connection *connection, const char *why)
 {
     struct peer *peer = connection->peer;
@@ -104,15 +104,15 @@ static void on_lost(struct peer__connection *connection, const char *why)
     peer->reported_away = true;
     report_limited(&peer->lost_limit, REPORT_WARNING, "the connection to %s is lost: %s",
                    peer->name, why);
-    /* Only a connection that has lasted resets the count. Otherwise two daemons with the same id
-     * would displace each other without a pause. */
+    /* Reset the failure count only if the connection has lasted a while. Otherwise two daemons with
+     * the same id would displace each other in a tight loop. */
     if (uv_now(peers->loop) - peer->connected_ms >= LIMIT_PEER_STEADY_MS)
         peer->failures = 0;
     peer->failures++;
     wait_ms(peer, pause_ms(peer));
 }
 
-/* No address is left. */
+/* Called when all of the peer's addresses have failed. */
 static void cannot_reach(struct peer *peer, const char *why)
 {
     const struct peers_handler *handler = peer->peers->handler;
@@ -141,7 +141,8 @@ static void wait_after_refusal(struct peer *peer)
                 random_between(peer->peers, LIMIT_PEER_REFUSED_MS, LIMIT_PEER_REFUSED_MS * 5 / 4));
 }
 
-/* An earlier release only says that this one is too new, since it cannot know what to do. */
+/* A node of an older release can only say that this one is too new, so add the advice on how to
+ * upgrade. */
 static void add_advice(struct peer_answer *answer)
 {
     const size_t len = strlen(answer->reason);
@@ -198,8 +199,8 @@ static bool is_established(const struct peer__connection *connection)
     return uv_tcp_getpeername(&connection->tcp, (struct sockaddr *)&address, &size) == 0;
 }
 
-/* A handshake takes several turns of both loops. With a fixed timeout an overloaded node would
- * begin one handshake after another, and never complete one. */
+/* A handshake takes several event loop iterations on both nodes. With a fixed timeout, an
+ * overloaded node would start one handshake after another and never complete any. */
 static void double_answer_timeout(struct peer *peer)
 {
     const uint32_t first_ms = peer__timeout_ms(peer->peers);
@@ -216,10 +217,12 @@ static void on_timer(uv_timer_t *timer)
         return;
     }
     assert(peer->state == PEER__CONNECTING || peer->state == PEER__GREETING);
-    /* After a long turn libuv runs the timers first, and calls on_connected() only then. */
+    /* After a slow iteration, libuv runs timers before I/O callbacks. So the connect may have
+     * succeeded although on_connected() has not run yet. */
     if (peer->state == PEER__CONNECTING && is_established(peer->out))
         return;
-    /* The next question to anyone goes to another address, whose speed is not known. */
+    /* A learner's next query to PEER_ANYONE goes to a different address, so this timeout says
+     * nothing about it. */
     if (peer->state == PEER__GREETING && peer->id != PEER_ANYONE)
         double_answer_timeout(peer);
     snprintf(why, sizeof why, "no answer within %" PRIu64 " ms%s",
@@ -309,7 +312,7 @@ static void next_address(struct peer *peer, const char *why)
  * fails, an ordinary port is used. */
 static void bind_privileged(struct peers *peers, int file, int family)
 {
-    enum { PORT_FIRST = 914, PORT_LAST = 952 }; /* no service is known by these */
+    enum { PORT_FIRST = 914, PORT_LAST = 952 }; /* no known service uses these ports */
     const uint16_t port = htons((uint16_t)random_between(peers, PORT_FIRST, PORT_LAST));
     const struct sockaddr_in ipv4 = {.sin_family = AF_INET, .sin_port = port};
     const struct sockaddr_in6 ipv6 = {.sin6_family = AF_INET6, .sin6_port = port};
@@ -329,7 +332,7 @@ static int set_options(struct peer *peer, int family)
         error = peer__connection_set_timeout(peer->out);
     if (error)
         return error;
-    /* For one attempt only, since a firewall may drop what comes from such a port. */
+    /* Use a privileged port for one attempt only, because a firewall may drop packets from it. */
     if (peer->was_hung_up)
         bind_privileged(peer->peers, file, family);
     peer->was_hung_up = false;

@@ -1,4 +1,7 @@
-/* Frames between nodes. */
+/*
+ * Writes and checks the header of a frame, which holds the length and checksum of a message between
+ * nodes.
+ */
 #include "peer_frame.h"
 
 #include <assert.h>

@@ -1,6 +1,7 @@
 /*
- * Frames, in which nodes send messages: 4 bytes for the length of the payload, 4 bytes for the
- * CRC32C of length and payload, and the payload, which is not empty. No I/O.
+ * The framing of messages between nodes. A frame consists of the payload's length (4 bytes), a
+ * CRC32C of length and payload (4 bytes), and the payload, which must not be empty. This does no
+ * I/O.
  */
 #ifndef FS_NET_PEER_FRAME_H
 #define FS_NET_PEER_FRAME_H
@@ -9,7 +10,7 @@
 
 enum { PEER_FRAME_HEADER_BYTES = 8 };
 
-/* Writes the header of a frame. The payload already follows it. */
+/* Writes the header at `frame`. The payload must already be in place after it. */
 void peer_frame_seal(char *frame, size_t payload_len);
 
 enum peer_frame_state {
@@ -21,7 +22,7 @@ enum peer_frame_state {
 };
 
 struct peer_frame {
-    size_t bytes; /* WHOLE: of the frame. PART: needed to decide */
+    size_t bytes; /* the frame's size or, for a partial one, the bytes needed to continue */
     struct span payload;
 };
 
@@ -29,7 +30,7 @@ struct peer_frame {
 enum peer_frame_state peer_frame_read(char *bytes, size_t len, size_t payload_max,
                                       struct peer_frame *ret_frame);
 
-/* What is wrong with a frame that is neither WHOLE nor PART, as text. */
+/* Returns a description of the error, for a state other than WHOLE and PART. */
 const char *peer_frame_fault(enum peer_frame_state state);
 
 #endif

@@ -1,7 +1,11 @@
 /*
- * What the files peer*.c share. From top to bottom: peer.c opens, closes and sends. peer_dial.c
- * makes connections, and peer_accept.c accepts them. peer_connection.c moves the bytes of one
- * connection. Below these are peer_strangers.c, peer_set.c, peer_tls.c and peer_buffer.c.
+ * The private state of the connections between nodes. From top to bottom: peer.c opens, closes and
+ * sends. peer_dial.c makes outgoing connections, and peer_accept.c accepts incoming ones.
+ * peer_connection.c moves the bytes of one connection. Below these are peer_strangers.c,
+ * peer_set.c, peer_tls.c and peer_buffer.c.
+ *
+ * After the TLS handshake, the connecting node identifies itself with a hello. Until that is
+ * accepted, an incoming connection is called a stranger. A turn is one iteration of the event loop.
  */
 #ifndef FS_NET_PEER_INTERNAL_H
 #define FS_NET_PEER_INTERNAL_H
@@ -43,7 +47,7 @@ struct peer__connection {
     struct peer *peer; /* NULL for an accepted connection until its hello is accepted */
     bool closing;
     bool ends_when_sent; /* close after the queue is sent; input is ignored */
-    bool has_had_turn;   /* the last read has filled its buffer */
+    bool has_had_turn;   /* the last read filled its buffer, so a learner must now yield */
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_write_t write;
@@ -53,24 +57,24 @@ struct peer__connection {
     struct peer__buffer sending; /* the bytes that libuv is writing */
     struct peer__buffer held;    /* an incomplete frame; `size` is the length that is needed */
     size_t frame_bytes_max;
-    size_t backlog; /* its part of `learners_room` */
+    size_t backlog; /* the unsent bytes that are charged to `learners_room` */
     uint64_t accepted_ms;
-    bool is_privileged;             /* accepted: it comes from a port that only root can have */
-    char address[PEER__FROM_BYTES]; /* accepted: where it comes from, without the port */
-    struct peer__connection *next;  /* among the strangers, oldest first */
+    bool is_privileged;             /* incoming from a port that only root can bind */
+    char address[PEER__FROM_BYTES]; /* the source of an incoming connection, without the port */
+    struct peer__connection *next;  /* link in the list of strangers, oldest first */
 };
 
-/* An address whose behaviour was reported recently. */
+/* Rate-limits the log messages about one source address. */
 struct peer__reported {
     char address[PEER__FROM_BYTES];
-    uint64_t reported_ms; /* 0: this slot is free */
+    uint64_t reported_ms; /* time of the last message; 0 if this slot is free */
     uint64_t left_out;
 };
 
-/* An address that has connected lately, and how often since `since_ms`. */
+/* Counts the connections from one address since `since_ms`, to limit their rate. */
 struct peer__source {
     char address[PEER__FROM_BYTES];
-    bool is_privileged; /* root is counted apart from the users of its machine */
+    bool is_privileged; /* privileged ports are counted separately from the others */
     uint64_t since_ms;
     uint32_t count;
 };
@@ -78,7 +82,7 @@ struct peer__source {
 enum { PEER__SOURCES = 32 };
 
 enum peer__state {
-    PEER__WAITING = 1, /* for the timer, to dial */
+    PEER__WAITING = 1, /* waiting for the timer before dialling */
     PEER__RESOLVING,
     PEER__CONNECTING,
     PEER__GREETING, /* the hello is sent, and its answer is awaited */
@@ -92,17 +96,21 @@ struct peer {
     bool learner;
     struct peer_address address;
     char address_text[PEER_ADDRESS_BYTES];
-    char member_name[LIMIT_MEMBER_NAME_BYTES + 1];                /* at first its id */
-    char name[LIMIT_MEMBER_NAME_BYTES + PEER_ADDRESS_BYTES + 16]; /* both, for messages */
+    char member_name[LIMIT_MEMBER_NAME_BYTES + 1]; /* the id, until a name is set */
+    /* Name and address, for log messages. */
+    char name[LIMIT_MEMBER_NAME_BYTES + PEER_ADDRESS_BYTES + 16];
     enum peer__state state;
-    uv_timer_t timer; /* the timeout or pause of the present state */
+    uv_timer_t timer; /* the timeout or retry delay of the current state */
     uv_getaddrinfo_t resolve;
     struct addrinfo *addresses;
-    const struct addrinfo *next_address; /* to try after the present one */
-    /* These two are the same connection between a learner and another node. */
+    const struct addrinfo *next_address; /* tried if the current address fails */
+    /* The connections for sending and for receiving. They are the same if either side is a
+     * learner. */
     struct peer__connection *out;
     struct peer__connection *in;
-    uint64_t refunds_since_ms; /* see refund_connection() */
+    /* Start of the current second, in which `refunds` counts a learner's connections. The first few
+     * are exempt from the rate limit of its address. */
+    uint64_t refunds_since_ms;
     uint32_t refunds;
     uint32_t failures;      /* consecutive failures to connect */
     uint32_t keys_refused;  /* consecutive keys that the peer has refused */
@@ -120,7 +128,7 @@ struct peer {
     bool timer_is_closed;
     bool is_unflushed;
     bool removed;
-    bool resolves; /* removed: its name is still being resolved */
+    bool resolves; /* the peer was removed while its name is being resolved */
     struct peer *next_removed;
 };
 
@@ -129,32 +137,32 @@ struct peers {
     const struct peers_handler *handler;
     void *context;
     uint64_t id;
-    uint32_t format; /* of the cluster */
+    uint32_t format; /* the cluster's format version */
     uint32_t election_ms;
     uint32_t heartbeat_ms;
     uint64_t random;
     struct peer__tls_context *tls;
-    uint32_t alive; /* handles and requests that libuv still has */
+    uint32_t alive; /* reference count: libuv handles and requests still open */
     bool only_dials;
     bool closed;
-    bool in_turn; /* a turn_end() is due */
+    bool in_turn; /* the handler's turn_end() must be called */
     uint16_t port;
-    uv_tcp_t *listener; /* NULL: there is none */
+    uv_tcp_t *listener; /* NULL if this node does not listen */
     uv_tcp_t hung_up;   /* accepts and closes a connection for which there is no memory */
     enum {
         PEER__HUNG_UP_FREE,
         PEER__HUNG_UP_CLOSING,
         PEER__HUNG_UP_AWAITED, /* closing, and another connection waits to be accepted */
     } hung_up_state;
-    uv_timer_t accept_timer; /* begins the next turn of the loop */
-    uint32_t accepts;        /* connections accepted in this turn */
-    bool is_postponed;       /* a connection waits for the next turn */
+    uv_timer_t accept_timer; /* resets `accepts` in the next turn */
+    uint32_t accepts;        /* connections accepted in this event loop iteration */
+    bool is_postponed;       /* a connection waits to be accepted in the next iteration */
     uv_timer_t strangers_timer;
     struct peer__connection *strangers;
     uint32_t strangers_count;
-    int64_t learners_room; /* what is left of LIMIT_LEARNERS_QUEUE_BYTES */
+    int64_t learners_room; /* the unused part of LIMIT_LEARNERS_QUEUE_BYTES */
     struct stranger_counts counts;
-    struct peer_counts former_counts; /* the sums of the peers that were disconnected */
+    struct peer_counts former_counts; /* totals of the peers that were removed */
     struct peer__reported reported[LIMIT_PEER_TOLD];
     struct peer__source sources[PEER__SOURCES];
     struct report_limit accept_limit;
@@ -165,23 +173,24 @@ struct peers {
     char read_buffer[LIMIT_PEER_READ_BYTES];
     char sealed_buffer[LIMIT_PEER_READ_BYTES]; /* encrypted input */
     size_t peers_count;
-    struct peer *peers[LIMIT_PEERS]; /* by id */
-    uint64_t ids[LIMIT_PEERS];       /* their ids, packed for peer__find() */
+    struct peer *peers[LIMIT_PEERS]; /* sorted by id */
+    uint64_t ids[LIMIT_PEERS];       /* the same ids in a compact array, for fast searches */
     size_t unflushed_count;
     struct peer *unflushed[LIMIT_PEERS]; /* peers with messages since the last flush */
     struct peer *removed;
 };
 
-/* Call this when a handle or request of libuv has ended. The last call frees `peers`. */
+/* Drops a reference when a libuv handle or request has ended. The last call frees `peers`. */
 void peer__release(struct peers *peers);
 /* The position of the first peer whose id is not below this one. */
 size_t peer__lower_bound(const struct peers *peers, uint64_t id);
-/* Asserts that the transition is allowed. */
+/* Changes the peer's state, and asserts that the transition is allowed. */
 void peer__set_state(struct peer *peer, enum peer__state state);
 struct peer *peer__find(struct peers *peers, uint64_t id);
-/* How long to wait for an acknowledgement, and at first for the answer to a hello. */
+/* The timeout for TCP acknowledgements, which is also the initial timeout for the answer to a
+ * hello. */
 uint32_t peer__timeout_ms(const struct peers *peers);
-/* How long a handshake with its hello may take at most. */
+/* The maximum time for the TLS handshake and the hello together. */
 uint32_t peer__greeting_limit_ms(const struct peers *peers);
 /* Calls the owner's turn_end(), if a connection or a message was reported since the last one. */
 void peer__end_turn(struct peers *peers);
@@ -192,8 +201,9 @@ bool peer__buffer_add(struct peer__buffer *buffer, struct span bytes);
 /* Empties the buffer, and frees its memory if that is larger than a usual burst needs. */
 void peer__buffer_clear(struct peer__buffer *buffer);
 
-/* Encryption, without I/O. A context is for all connections of this node; its arguments are those
- * of struct peers_options. Returns NULL if there is no memory, or OpenSSL lacks what is needed. */
+/* Creates the TLS context that all of this node's connections share. The arguments are as in struct
+ * peers_options. The TLS functions work on buffers, and do no I/O. Returns NULL if there is no
+ * memory or OpenSSL lacks a required algorithm. */
 struct peer__tls_context *peer__tls_context_new(uint64_t id, const struct peer_keys *keys,
                                                 const struct invitation *invitation);
 void peer__tls_context_free(struct peer__tls_context *context);
@@ -208,13 +218,13 @@ size_t peer__tls_choices(const struct peer__tls_context *context);
 void peer__tls_free(struct peer__tls *tls);
 /* Whether the handshake is complete: the other side has the key. */
 bool peer__tls_is_ready(const struct peer__tls *tls);
-/* For an accepted connection: whether the other side has an invitation instead of a key, and the
- * number of that invitation or key. */
+/* For an accepted connection, these return whether the other side used a join token instead of a
+ * key, and the number of that token or key. */
 bool peer__tls_is_invited(const struct peer__tls *tls);
 uint64_t peer__tls_credential(const struct peer__tls *tls);
-/* The id of the learner that has made the connection; 0 if no learner has. */
+/* The id of the learner that has opened the connection; 0 if no learner has. */
 uint64_t peer__tls_learner(const struct peer__tls *tls);
-/* Whether its PSK was derived from a key that this node no longer has. */
+/* Whether the connection's pre-shared key was derived from a key that this node no longer has. */
 bool peer__tls_is_void(const struct peer__tls *tls);
 /* Continues the handshake. Once that is complete, it encrypts all of `plain`; until then
  * `ret_taken` is 0. Returns false if the connection has failed. */
@@ -225,7 +235,7 @@ void peer__tls_take(struct peer__tls *tls, struct span bytes);
 bool peer__tls_read(struct peer__tls *tls, char *buffer, size_t size, size_t *ret_len);
 /* Why the connection has failed, as a phrase about the other side, such as "has another key". */
 const char *peer__tls_fault(const struct peer__tls *tls);
-/* The same as a code, after a failed handshake. */
+/* After a failed handshake, returns the reason as a refusal code. */
 enum peer_refusal peer__tls_refusal(const struct peer__tls *tls);
 
 /* Creates a connection to the peer `dialled`, or for an accept if that is NULL. Returns NULL, with
@@ -238,10 +248,10 @@ void peer__connection_close(struct peer__connection *connection);
 int peer__connection_read(struct peer__connection *connection);
 /* Makes the kernel end the connection if what is sent is not acknowledged in time. */
 int peer__connection_set_timeout(struct peer__connection *connection);
-/* Adds one frame to the queue. False if there is no room. */
+/* Adds one frame to the send queue. Returns false if there is no room. */
 bool peer__put_frame(struct peer__connection *connection, struct span payload);
 bool peer__put(struct peer__connection *connection, struct span bytes);
-/* Passes the queue to the kernel. This may end the connection. */
+/* Encrypts the send queue and writes it to the socket. An error closes the connection. */
 void peer__flush(struct peer__connection *connection);
 size_t peer__queued(const struct peer__connection *connection);
 
@@ -249,20 +259,21 @@ size_t peer__queued(const struct peer__connection *connection);
 void peer__lost(struct peer__connection *connection, const char *why);
 void peer__fault(struct peer__connection *connection, const char *why);
 
-/* Dialling. */
+/* Outgoing connections (peer_dial.c) */
 int peer__dial_open(struct peer *peer);
-/* Returns whether the resolution of a name is still running. */
+/* Closes the peer's outgoing connection and timer. Returns whether a name lookup is still
+ * running. */
 bool peer__dial_close(struct peer *peer);
-/* Like peer__redial(), but a TCP connect that is under way continues. */
+/* Like peer__redial(), but lets a TCP connect that is in flight continue. */
 void peer__redial_for_hello(struct peer *peer);
 /* Closes the connection or gives up the attempt, and dials at once. Does nothing for a peer that is
  * idle or being resolved. */
 void peer__redial(struct peer *peer);
-/* Closes the connection, and makes no other one until peers_set_wanted() asks for it. */
+/* Closes the connection, and does not reconnect until peers_set_wanted() asks for it. */
 void peer__dial_stop(struct peer *peer);
 
-/* Accepting. */
-/* Reports what a stranger has done, at a limited rate for each address. */
+/* Incoming connections (peer_accept.c, peer_strangers.c) */
+/* Logs a message about an unidentified connection, rate-limited per address. */
 __attribute__((format(printf, 2, 3))) void
 peer__report_stranger(const struct peer__connection *connection, const char *format, ...);
 int peer__accept_open(struct peers *peers, const struct peers_options *options, char *message,

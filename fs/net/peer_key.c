@@ -1,4 +1,4 @@
-/* Secrets that are derived from a key. */
+/* Derives TLS pre-shared keys and learners' keys from the cluster key, with HMAC-SHA256. */
 #include "peer_key.h"
 
 #include <inttypes.h>
@@ -20,7 +20,8 @@ bool peer_key_derive(const struct peer_key *key, const char *identity,
                 ret_secret, NULL) != NULL;
 }
 
-/* The text is no TLS identity, so the key of a learner is never the secret of an invitation. */
+/* This text differs from every TLS identity, so a learner's key can never equal the secret of a
+ * join token. */
 bool peer_key_of_learner(const struct peer_key *key, uint64_t id, struct peer_key *ret_key)
 {
     char text[64];

@@ -1,4 +1,7 @@
-/* Secrets that are derived from a key: see membership/credentials.h. */
+/*
+ * Derives TLS pre-shared keys and learners' keys from the cluster key
+ * (fs/membership/credentials.h).
+ */
 #ifndef FS_NET_PEER_KEY_H
 #define FS_NET_PEER_KEY_H
 

@@ -1,3 +1,7 @@
+/*
+ * Checks that a joining node's port is reachable. The admitting member connects to it and sends a
+ * probe, a line of text with the node's identity.
+ */
 #include "peer_probe.h"
 
 #include <errno.h>
@@ -53,7 +57,7 @@ static void send_to(const struct addrinfo *address, const char payload[PAYLOAD_B
     const int file = socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (file < 0)
         return;
-    /* On Linux this limit also holds for connect(2). */
+    /* On Linux, the send timeout also applies to connect(2). */
     if (setsockopt(file, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit) == 0 &&
         connect(file, address->ai_addr, address->ai_addrlen) == 0)
         send(file, payload, strlen(payload), MSG_NOSIGNAL);

@@ -1,6 +1,6 @@
 /*
- * struct peers as a whole: finding a peer, the timeout and the end of a turn that all connections
- * share, and freeing everything.
+ * Helpers for the set of all peers (struct peers): lookup by id, state transitions, shared timeouts
+ * and reference counting.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -32,7 +32,7 @@ void peer__set_state(struct peer *peer, enum peer__state state)
     case PEER__RESOLVING:
         assert(from == PEER__WAITING);
         break;
-    case PEER__CONNECTING: /* also to the next address, after one has failed */
+    case PEER__CONNECTING: /* also entered when moving on to the peer's next address */
         assert(from != PEER__IDLE && from != PEER__CONNECTED);
         break;
     case PEER__GREETING:

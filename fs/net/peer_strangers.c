@@ -1,6 +1,6 @@
 /*
- * Strangers are accepted connections that have not sent a valid hello yet. This file takes them off
- * their list, and limits the rate of messages about them.
+ * A stranger is an accepted connection that has not yet identified itself with a valid hello. This
+ * file removes strangers from their list, and rate-limits the log messages about them.
  */
 #include <stdarg.h>
 #include <stdio.h>

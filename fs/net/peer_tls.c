@@ -1,15 +1,16 @@
 /*
- * Encryption of connections between nodes: TLS 1.3 with an external PSK (RFC 8446, 4.2.11) and an
- * ephemeral Diffie-Hellman exchange, by OpenSSL. There are no certificates, and nothing expires.
+ * Encrypts and authenticates the connections between nodes with OpenSSL. It uses TLS 1.3 with an
+ * external pre-shared key (PSK; RFC 8446, 4.2.11) and an ephemeral Diffie-Hellman exchange. There
+ * are no certificates, and nothing expires.
  *
- * The dialling node sends an identity that names the two nodes, and the PSK of a connection is the
- * HMAC of that identity under the cluster's key. So a handshake that somebody has recorded or
- * intercepted is of no use at another node, nor at the one that it came from (RFC 9257, 5.1). A
- * node that joins has no key, but the PSK for one identity: see invitation.h.
+ * The dialling node sends a PSK identity that names both nodes, and the PSK is the HMAC of that
+ * identity under the cluster key. So a recorded or intercepted handshake cannot be redirected to
+ * another node or reflected to its sender (RFC 9257, 5.1). A joining node has no key; its join
+ * token contains the PSK for a single identity (invitation.h).
  *
- * If the dialling node is a learner, the identity says so, and the key of that learner takes the
- * place of the cluster's. So the handshake proves the id and the role of a learner, and the learner
- * knows that the other side has the cluster's key.
+ * If the dialling node is a learner, the identity says so, and the learner's own key is used
+ * instead of the cluster key. The handshake then proves the learner's id and role, and proves to
+ * the learner that the other side has the cluster key.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -22,7 +23,7 @@
 
 #include "peer_internal.h"
 
-/* The first number is the version of this scheme. */
+/* The PSK identity of a connection between members. The 1 is the version of this scheme. */
 #define IDENTITY "lockfs-1 key %" PRIu64 " from %" PRIu64 " to %" PRIu64
 
 enum { IDENTITY_BYTES = 128 };
@@ -42,14 +43,14 @@ struct peer__tls {
     char identity[IDENTITY_BYTES];
     uint64_t from; /* the id that the dialling side has, or claims to have */
     uint64_t to;
-    uint64_t learner;    /* the one of these two that is a learner; 0: neither */
-    uint64_t invitation; /* accepted: the number that it claims to have; 0: none */
+    uint64_t learner;    /* the learner's id if one side is a learner, otherwise 0 */
+    uint64_t invitation; /* the number of the dialling side's join token, or 0 */
     uint64_t key;        /* the number of the key from which the PSK is derived */
     size_t handshake_bytes;
-    struct span in; /* what the last peer__tls_take() brought, and OpenSSL has not read yet */
+    struct span in; /* received bytes that OpenSSL has not read yet */
     struct peer__buffer *out;
     char fault[LIMIT_PEER_REASON_BYTES + 1];
-    bool keys_differ; /* that is the fault */
+    bool keys_differ; /* the handshake failed because of a wrong key */
 };
 
 static void set_fault(struct peer__tls *tls, const char *fault)
@@ -58,7 +59,7 @@ static void set_fault(struct peer__tls *tls, const char *fault)
         snprintf(tls->fault, sizeof tls->fault, "%s", fault);
 }
 
-/* Between OpenSSL and our buffers */
+/* An OpenSSL BIO that reads and writes our buffers */
 
 static int read_taken(BIO *bio, char *bytes, int size)
 {
@@ -69,7 +70,8 @@ static int read_taken(BIO *bio, char *bytes, int size)
         return -1;
     }
     const size_t len = tls->in.len < (size_t)size ? tls->in.len : (size_t)size;
-    /* OpenSSL would hold up to 128 KiB for a peer that is not authenticated. */
+    /* Limit the size of the handshake, or OpenSSL would buffer up to 128 KiB for an unauthenticated
+     * peer. */
     if (!tls->is_ready && (tls->handshake_bytes += len) > LIMIT_PEER_HANDSHAKE_BYTES) {
         set_fault(tls, "sends a handshake that is too long");
         return -1;
@@ -125,7 +127,7 @@ static void format_identity(const struct peer__tls *tls, char ret_identity[IDENT
 }
 
 /* OpenSSL takes a PSK as a session. Each handshake needs a new session, since a session is refused
- * 304 s after it was made. */
+ * 304 s after it was created. */
 static SSL_SESSION *make_session(const struct peer__tls *tls)
 {
     static const unsigned char chacha20_poly1305_sha256[] = {0x13, 0x03};
@@ -148,14 +150,14 @@ static int use_session(SSL *ssl, const EVP_MD *hash, const unsigned char **ret_i
                        size_t *ret_len, SSL_SESSION **ret_session)
 {
     const struct peer__tls *tls = SSL_get_app_data(ssl);
-    (void)hash; /* there is only one */
+    (void)hash; /* only one cipher suite is enabled */
     *ret_identity = (const unsigned char *)tls->identity;
     *ret_len = strlen(tls->identity);
     *ret_session = make_session(tls);
     return *ret_session != NULL;
 }
 
-/* Returns 0 if the word is not there. */
+/* Returns the number that follows `word` in the identity, or 0 if the word is missing. */
 static uint64_t number_after(const char *identity, const char *word)
 {
     const char *found = strstr(identity, word);
@@ -180,8 +182,8 @@ static bool has_proper_roles(const struct peer__tls *tls)
     return !tls->context->keys->learner && (!tls->learner || tls->learner == tls->from);
 }
 
-/* The PSK callback of the listening side. Nothing is proven yet. Without a session the handshake
- * fails, since there is no certificate. */
+/* The PSK callback of the listening side. The identity is not authenticated yet. Returning no
+ * session makes the handshake fail, because there is no certificate to fall back on. */
 static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
                         SSL_SESSION **ret_session)
 {
@@ -204,7 +206,8 @@ static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
         set_fault(tls, "disagrees about which node is a learner");
         return 1;
     }
-    /* For an unknown key the handshake then fails as for a wrong one, which both sides report. */
+    /* Use the current key for a join token, and also for an unknown key number. The latter then
+     * fails like a wrong key, which both sides report. */
     if (tls->invitation || !peer_keys_find(tls->context->keys, tls->key))
         tls->key = tls->context->keys->items[0].number;
     *ret_session = make_session(tls);
@@ -221,8 +224,8 @@ static bool set_up(struct peer__tls_context *context)
     if (!buffers || !BIO_meth_set_read(buffers, read_taken) ||
         !BIO_meth_set_write(buffers, write_out) || !BIO_meth_set_ctrl(buffers, control))
         return false;
-    /* Unlike with AES-GCM, the keys of a connection need no renewal however long it lasts (RFC
-     * 8446, 5.5). */
+    /* Use ChaCha20-Poly1305. Unlike AES-GCM, it needs no rekeying however long a connection lasts
+     * (RFC 8446, 5.5). */
     if (!ssl || !SSL_CTX_set_min_proto_version(ssl, TLS1_3_VERSION) ||
         !SSL_CTX_set_max_proto_version(ssl, TLS1_3_VERSION) ||
         !SSL_CTX_set_ciphersuites(ssl, "TLS_CHACHA20_POLY1305_SHA256") ||
@@ -287,7 +290,8 @@ struct peer__tls *peer__tls_new(const struct peer__tls_context *context, uint64_
         tls->from = context->id;
         tls->to = to;
         peer__tls_choose_key(tls, 0);
-        /* Otherwise any certificate would do in place of the PSK. */
+        /* Without this, a server could present any certificate instead of proving that it has the
+         * PSK. */
         SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
         SSL_set_connect_state(ssl);
     } else {
@@ -296,8 +300,8 @@ struct peer__tls *peer__tls_new(const struct peer__tls_context *context, uint64_
     return tls;
 }
 
-/* The cluster may have switched to a key that a learner knows only as an offer. Members accept
- * offered keys too, so a learner begins with its newest one. */
+/* During a key change, the cluster may already use a key that a learner has only been offered.
+ * Members accept offered keys too, so a learner tries its newest key first. */
 void peer__tls_choose_key(struct peer__tls *tls, size_t refused)
 {
     const struct peer_keys *keys = tls->context->keys;
@@ -449,12 +453,12 @@ bool peer__tls_read(struct peer__tls *tls, char *buffer, size_t size, size_t *re
     *ret_len = 0;
     if (tls->fault[0] || !shake_hands(tls))
         return false;
-    /* One call returns one record at most. No call is made if no input is left. */
+    /* SSL_read_ex() returns at most one TLS record, so loop while input is left. */
     while (tls->is_ready && *ret_len < size && (tls->in.len || SSL_pending(tls->ssl))) {
         ERR_clear_error();
         const int result = SSL_read_ex(tls->ssl, buffer + *ret_len, size - *ret_len, &len);
         if (note_failure(tls, result))
-            return *ret_len > 0; /* then it fails next time */
+            return *ret_len > 0; /* deliver the data first, and fail on the next call */
         if (result <= 0)
             break;
         *ret_len += len;

@@ -1,5 +1,7 @@
-/* This needs the kernel's struct tcp_info, which conflicts with the shorter one of the C library
- * that libuv includes. */
+/*
+ * Reads a socket's round-trip times from the kernel. This is a separate file because it needs the
+ * kernel's struct tcp_info, which conflicts with the C library's shorter one that libuv includes.
+ */
 #include "round_trip.h"
 
 #include <linux/tcp.h>

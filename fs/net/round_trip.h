@@ -1,13 +1,13 @@
-/* The round trips of a TCP connection, as the kernel has measured them. */
+/* The round-trip time of a TCP connection, as measured by the kernel. */
 #ifndef FS_NET_ROUND_TRIP_H
 #define FS_NET_ROUND_TRIP_H
 
 #include <stdint.h>
 
-/* 0: unknown. */
+/* Times in microseconds; 0 means unknown. */
 struct round_trip {
-    uint32_t smoothed_us; /* includes queues and delayed acknowledgements */
-    uint32_t shortest_us; /* of the last minutes */
+    uint32_t smoothed_us; /* includes queueing and delayed ACKs */
+    uint32_t shortest_us; /* the minimum over the last few minutes */
 };
 
 struct round_trip round_trip_of(int socket);

@@ -1,4 +1,4 @@
-/* See array.h. */
+/* Grows heap arrays by doubling their capacity. */
 #include "array.h"
 
 #include <stdlib.h>

@@ -1,13 +1,13 @@
-/* Arrays on the heap that grow on demand. */
+/* Heap-allocated arrays that grow on demand. */
 #ifndef FS_OS_ARRAY_H
 #define FS_OS_ARRAY_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Makes room for `count` items in all, by doubling the capacity. `pointer` is the address of the
- * pointer to the items, which is NULL at first, with a capacity of 0. Returns false, and changes
- * nothing, if there is no memory. */
+/* Grows an array, by doubling its capacity, until it can hold `count` items in total. `pointer` is
+ * the address of the caller's array pointer. An empty array is a NULL pointer with a capacity of 0.
+ * Returns false and changes nothing if memory runs out. */
 bool array_reserve(void *pointer, size_t *capacity, size_t count, size_t item_bytes);
 
 /* Makes room for one more item in an array of `count` items that does not record its capacity. The

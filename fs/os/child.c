@@ -1,4 +1,6 @@
-/* See child.h. */
+/*
+ * Forks child processes and spawns helpers, with their descriptors and signal masks set up safely.
+ */
 #include "child.h"
 
 #include <errno.h>
@@ -26,8 +28,9 @@ pid_t child_fork(pid_t (*do_fork)(void), int input)
     const pid_t parent = getpid();
     sigset_t all, before;
 
-    /* Signals are blocked, because libuv's handlers would write to the parent's descriptors from
-     * the child. SIGSEGV stays unblocked for lazy_memory.h. */
+    /* Block signals in the child, where libuv's inherited handlers would write to the parent's
+     * descriptors. SIGSEGV stays unblocked, because lazily allocated memory (lazy_memory.h) depends
+     * on its handler. */
     sigfillset(&all);
     sigdelset(&all, SIGSEGV);
     pthread_sigmask(SIG_SETMASK, &all, &before);

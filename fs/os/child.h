@@ -1,4 +1,7 @@
-/* Child processes, such as one that works on a copy of the server's memory. */
+/*
+ * Starts child processes: forked children that work on a copy of the daemon's memory, for example
+ * to write a snapshot, and helper processes that execute lockfsd again in another role.
+ */
 #ifndef FS_OS_CHILD_H
 #define FS_OS_CHILD_H
 
@@ -6,21 +9,24 @@
 #include <sys/types.h>
 
 /*
- * Calls `do_fork`, which is fork(2) except in tests. Returns the pid, 0 in the child, or a negative
- * errno. The child dies with its parent. If it cannot be set up, it exits with an errno.
+ * Forks a child that is killed when its parent dies. `do_fork` is fork(2) except in tests. Returns
+ * the child's PID in the parent, 0 in the child, or a negative errno. If setting up the child
+ * fails, the child exits with the errno as its status.
  *
- * The child has `input` as its standard input, unless that is -1, and no other descriptor. So it
- * cannot keep the mount, the log or the lock of the data directory open. The parent has threads, so
- * the child may call only async-signal-safe functions.
+ * The child gets `input` as its standard input (-1 for none). All its other descriptors are closed,
+ * so that it cannot keep the mount, the log or the data directory's lock open. Because the parent
+ * has threads, the child may call only async-signal-safe functions.
  */
 pid_t child_fork(pid_t (*do_fork)(void), int input);
 
-/* Runs this program again as `name`, with one more variable, `input` as its standard input, and a
- * session of its own. All signals are blocked in it, so that it survives one which is sent to all
- * processes of the daemon. Returns 0 or an errno. */
+/* Starts a new instance of this program in a session of its own, with `name` as argv[0], `variable`
+ * ("NAME=value") added to the environment, and `input` as standard input. The helper starts with
+ * all signals blocked, so that it survives a signal sent to all of the daemon's processes. Returns
+ * 0 or a positive errno. */
 int child_spawn_helper(char *name, char *variable, int input, bool keeps_stderr, pid_t *ret_pid);
 
-/* This process's environment with one or two more variables, or NULL. The caller frees it. */
+/* Returns this process's environment plus the variables `first` and `second` (which may be NULL),
+ * or NULL if memory runs out. The caller frees the array, but not the strings. */
 char **child_environment(char *first, char *second);
 
 #endif

@@ -1,3 +1,4 @@
+/* Reads the monotonic clock that leases are measured by, and the wall clock. */
 #include "clock.h"
 
 #include "fs/lockfs.h"

@@ -1,6 +1,6 @@
 /*
- * The daemon's clock, for leases, elections, timeouts and connections (rule C2). lockfs_clock_ns()
- * in lockfs.h describes it.
+ * The monotonic clock by which the daemon measures leases, election timeouts and all other timeouts
+ * (rule C2). It is the same clock that clients read with lockfs_clock_ns() in lockfs.h.
  */
 #ifndef FS_OS_CLOCK_H
 #define FS_OS_CLOCK_H
@@ -10,7 +10,7 @@
 uint64_t clock_ns(void);
 uint64_t clock_ms(void);
 
-/* Unix time, on which no lease depends. */
+/* Returns Unix time in milliseconds. This clock can be stepped, so no lease depends on it. */
 int64_t clock_wall_ms(void);
 
 #endif

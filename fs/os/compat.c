@@ -1,4 +1,4 @@
-/* See compat.h. */
+/* Wrappers around syscall(2) for system calls that some supported C libraries lack. */
 #include "compat.h"
 
 #include <assert.h>
@@ -28,7 +28,7 @@ int sys_tgkill(pid_t pid, pid_t tid, int signal_number)
     return (int)syscall(__NR_tgkill, pid, tid, signal_number);
 }
 
-/* The kernel's struct linux_dirent64, with room for the number of a descriptor. */
+/* The kernel's struct linux_dirent64, with just enough room for a descriptor number as the name. */
 struct listed_descriptor {
     uint64_t inode, offset;
     uint16_t bytes;
@@ -36,7 +36,8 @@ struct listed_descriptor {
     char name[21];
 };
 
-/* opendir(3) allocates, so this reads the directory by itself. */
+/* Closes the descriptors from `first` on that /proc/self/fd lists. Uses getdents64(2) directly,
+ * because opendir(3) allocates memory and is not async-signal-safe. */
 static int close_listed(int first)
 {
     const int directory = open("/proc/self/fd", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -45,7 +46,7 @@ static int close_listed(int first)
 
     if (directory < 0)
         return -1;
-    /* An entry takes at least 24 bytes, so each call returns one. */
+    /* A directory entry takes at least 24 bytes, so only one fits into the buffer per call. */
     while ((got = syscall(__NR_getdents64, directory, &entry, sizeof entry)) > 0) {
         int fd = 0;
         if (entry.name[0] == '.')
@@ -59,7 +60,8 @@ static int close_listed(int first)
     return (int)got;
 }
 
-/* Trying every number comes last, because the limit is a billion in some containers. */
+/* Calling close(2) on every possible number is the last resort, because some containers set the
+ * descriptor limit to a billion. */
 int close_from(int first)
 {
     struct rlimit limit;
@@ -105,7 +107,8 @@ int sys_move_mount(int from, const char *from_path, int to, const char *to_path,
     return (int)syscall(__NR_move_mount, from, from_path, to, to_path, flags);
 }
 
-/* New system calls have the same distance from each other on all architectures. */
+/* Old headers lack these numbers. Recent system calls are numbered in the same sequence on all
+ * architectures, so the numbers can be derived from that of open_tree(2). */
 enum { NR_STATMOUNT = __NR_open_tree + 29, NR_LISTMOUNT };
 
 struct mount_request {

@@ -1,9 +1,10 @@
 /*
- * The system calls and constants that a C library may lack. lockfs builds with glibc from 2.31 on,
- * with musl, and with the headers of Linux 5.10.
+ * System calls and constants that some supported C libraries lack. lockfs builds with glibc 2.31 or
+ * later, with musl, and with the kernel headers of Linux 5.10.
  *
- * A function sys_NAME() is NAME(2), and returns -1 with errno if it fails. It always calls the
- * kernel itself, so that every build runs the same code.
+ * Each function sys_NAME() performs the system call NAME(2), and on failure returns -1 and sets
+ * errno. It calls the kernel directly even if the C library has a wrapper, so that every build runs
+ * the same code.
  */
 #ifndef FS_OS_COMPAT_H
 #define FS_OS_COMPAT_H
@@ -15,8 +16,8 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 
-/* Before glibc 2.36 this must follow sys/mount.h. It has RENAME_NOREPLACE, and the constants of the
- * mount calls. */
+/* Provides RENAME_NOREPLACE and the constants of the mount system calls. With glibc before 2.36 it
+ * must be included after sys/mount.h. */
 #include <linux/fs.h>
 
 #ifndef ALLPERMS
@@ -33,15 +34,15 @@
 
 /* Processes */
 
-/* P_PIDFD of waitid(2). */
+/* The value of P_PIDFD, which makes waitid(2) wait for the process that a pidfd refers to. */
 #define SYS_WAIT_BY_PIDFD ((idtype_t)3)
 
 int sys_pidfd_open(pid_t pid, unsigned flags);
 int sys_pidfd_send_signal(int pidfd, int signal_number);
 int sys_tgkill(pid_t pid, pid_t tid, int signal_number);
 
-/* Closes all descriptors from `first` on, also where close_range(2) is refused. Returns 0, or -1
- * with errno. It is async-signal-safe. */
+/* Closes all descriptors numbered `first` or higher, even if close_range(2) is unavailable. Returns
+ * 0, or -1 and sets errno. Async-signal-safe. */
 int close_from(int first);
 
 /* Mounts */
@@ -53,7 +54,8 @@ int sys_fsmount(int context, unsigned flags, unsigned attributes);
 int sys_open_tree(int directory, const char *path, unsigned flags);
 int sys_move_mount(int from, const char *from_path, int to, const char *to_path, unsigned flags);
 
-/* The ioctls NS_MNT_GET_* of Linux 6.12, and their struct mnt_ns_info. */
+/* The kernel's struct mnt_ns_info and the NS_MNT_GET_* ioctls, which enumerate mount namespaces
+ * since Linux 6.12. */
 struct sys_mnt_ns_info {
     uint32_t size, nr_mounts;
     uint64_t mnt_ns_id;
@@ -62,7 +64,7 @@ struct sys_mnt_ns_info {
 #define SYS_NS_MNT_GET_NEXT _IOR(0xb7, 11, struct sys_mnt_ns_info)
 #define SYS_NS_MNT_GET_PREV _IOR(0xb7, 12, struct sys_mnt_ns_info)
 
-/* The beginning of the kernel's struct statmount. */
+/* The leading fields of the kernel's struct statmount, as far as lockfs needs them. */
 struct sys_statmount {
     uint64_t header[2];
     uint32_t sb_dev_major, sb_dev_minor;
@@ -94,7 +96,8 @@ struct sys_statx_time {
     uint32_t unused;
 };
 
-/* The kernel's struct statx. musl has none before 1.2.5, and then one without the mount id. */
+/* The kernel's struct statx. musl does not define it before 1.2.5, and that version lacks the mount
+ * ID. */
 struct sys_statx {
     uint32_t stx_mask, stx_blksize;
     uint64_t stx_attributes;
@@ -110,7 +113,8 @@ struct sys_statx {
 int sys_statx(int directory, const char *path, int flags, unsigned mask,
               struct sys_statx *ret_status);
 
-/* What follows the last slash, or the whole path. musl's basename(3) may change its argument. */
+/* Returns the part of `path` after the last slash, or all of it if there is no slash. Use this
+ * instead of basename(3), which may modify its argument in musl. */
 const char *base_name(const char *path);
 
 #endif

@@ -1,4 +1,4 @@
-/* See datagram.h. */
+/* Sends and receives text messages with SCM_RIGHTS descriptors on AF_UNIX sockets. */
 #include "datagram.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* See kernel.h. */
+/* Probes the system calls that lockfs requires, and explains to the user which one is missing. */
 #include "kernel.h"
 
 #include <errno.h>
@@ -13,8 +13,8 @@
 #include "compat.h"
 #include "fs/lockfs.h"
 
-/* Each trial is harmless, and returns 0 or an errno. Most pass invalid arguments, for which a
- * kernel that has the call answers with another error than ENOSYS and EPERM. */
+/* The try_*() probes have no side effects, and return 0 or an errno. Most pass invalid arguments on
+ * purpose: any error other than ENOSYS and EPERM shows that the call is available. */
 
 static int error_of(long result)
 {
@@ -57,7 +57,8 @@ static int try_pidfd_send_signal(void)
     return error_of(sys_pidfd_send_signal(-1, 0));
 }
 
-/* The kernel answers EBADF before it looks at the request, so ENOTTY is not its answer. */
+/* The kernel rejects descriptor -1 with EBADF before it looks at the request. ENOTTY therefore
+ * means that something else, such as an emulator, has intercepted the ioctl. */
 static int try_ioctl(void)
 {
     __u64 token;

@@ -1,4 +1,4 @@
-/* See machine.h. */
+/* Reads this machine's host name, machine ID and boot ID, and recognizes shared filesystems. */
 #include "machine.h"
 
 #include <ctype.h>
@@ -40,7 +40,7 @@ struct machine machine_identify(void)
     machine.id_lasts = read_start(ID_PATH, machine.id, MACHINE_ID_CHARS) &&
                        statfs(ID_PATH, &filesystem) == 0 && filesystem.f_type != TMPFS_MAGIC &&
                        filesystem.f_type != OVERLAYFS_SUPER_MAGIC;
-    stat("/proc/self/ns/uts", &names); /* A kernel may lack these namespaces. */
+    stat("/proc/self/ns/uts", &names); /* may fail if the kernel has no UTS namespaces */
     if (read_start("/proc/sys/kernel/random/boot_id", boot_id, BOOT_ID_CHARS))
         snprintf(machine.boot, sizeof machine.boot, "%s/%ju", boot_id, (uintmax_t)names.st_ino);
     return machine;

@@ -1,4 +1,4 @@
-/* The table of mounts. See mountinfo.h. */
+/* Parses the mount table in the format of /proc/PID/mountinfo. */
 #include "mountinfo.h"
 
 #include <errno.h>
@@ -17,7 +17,8 @@ static const char *take_field(char **line)
     return field;
 }
 
-/* Leaves `ret_number` alone unless the field begins with `prefix`. */
+/* Parses the number that follows `prefix`. Leaves `ret_number` unchanged if the field does not
+ * begin with `prefix`. */
 static void parse_number(const char *field, const char *prefix, int *ret_number)
 {
     if (strncmp(field, prefix, strlen(prefix)) == 0)
@@ -61,7 +62,8 @@ int mountinfo_parse(FILE *file, struct mount_table *ret_table)
     size_t size = 0;
 
     *ret_table = (struct mount_table){.count = 0};
-    /* The file has no zero byte, so this reads all of it. In a chroot it may be empty. */
+    /* The file contains no NUL, so getdelim() reads all of it. In a chroot the file may be
+     * empty. */
     const ssize_t length = getdelim(&ret_table->text, &size, '\0', file);
     const int error = !feof(file) ? -errno : length > 0 ? parse_text(ret_table) : 0;
     if (error != 0)

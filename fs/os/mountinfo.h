@@ -1,4 +1,4 @@
-/* The table of mounts, as /proc/PID/mountinfo has it. The daemon and the tool both read it here. */
+/* Parses the mount table in /proc/PID/mountinfo. Used by both the daemon and the `lockfs` tool. */
 #ifndef FS_OS_MOUNTINFO_H
 #define FS_OS_MOUNTINFO_H
 
@@ -7,14 +7,15 @@
 
 #define MOUNTINFO_OWN "/proc/self/mountinfo"
 
-/* proc(5) describes the fields. The texts are decoded, and are never NULL. */
+/* One line of the mount table; proc(5) describes the fields. The strings are unescaped and never
+ * NULL. */
 struct mount_line {
     int id;
     int parent;
-    int peer_group;     /* of the mounts that propagate to each other; 0: it is not shared */
-    int master;         /* the peer group whose mounts propagate to this one; 0: none */
-    const char *device; /* the same in all mounts of one filesystem */
-    const char *root;   /* the directory of the filesystem that is mounted */
+    int peer_group;     /* group of mounts that propagate to each other; 0 if not shared */
+    int master;         /* peer group whose mounts propagate to this one; 0 if none */
+    const char *device; /* "major:minor"; the same for all mounts of one filesystem */
+    const char *root;   /* which directory of the filesystem appears at the mount point */
     const char *point;
     const char *flags;
     const char *type;
@@ -28,12 +29,13 @@ struct mount_table {
     size_t count;
 };
 
-/* Reads a file such as MOUNTINFO_OWN. Returns 0, or a negative errno and an empty table. */
+/* Reads a mount table from a file such as MOUNTINFO_OWN. Returns 0, or a negative errno and an
+ * empty table. Free the table with mountinfo_free(). */
 int mountinfo_read(const char *path, struct mount_table *ret_table);
-/* The same for what is left of an open file. */
+/* Like mountinfo_read(), but reads an open file from its current position. */
 int mountinfo_parse(FILE *file, struct mount_table *ret_table);
 void mountinfo_free(struct mount_table *table);
-/* Returns NULL if no mount has this id. */
+/* Returns the mount with this ID, or NULL if there is none. */
 const struct mount_line *mountinfo_find(const struct mount_table *table, int id);
 
 #endif

@@ -1,4 +1,7 @@
-/* What is mounted where. See mounts.h. */
+/*
+ * Resolves mount points and lists the mounts on them, without accessing the mounted filesystems,
+ * which may be unresponsive.
+ */
 #include "mounts.h"
 
 #include <assert.h>
@@ -16,10 +19,10 @@
 
 #include "compat.h"
 
-/* As many links in a row as the kernel follows. */
+/* The number of consecutive symlinks to follow, the same as the kernel's limit. */
 #define LINKS_MAX 40
 
-/* Takes slashes and "." off the end. */
+/* Removes trailing slashes and "." components from a path. */
 static void strip_end(char *path)
 {
     size_t len = strlen(path);
@@ -100,7 +103,7 @@ int mounts_resolve(const char *path, char *ret_path)
     return -ELOOP;
 }
 
-/* The mount that contains the parent directory of `path`. */
+/* Finds the ID of the mount that contains the parent directory of `path`. */
 static int parent_mount_id(const char *path, int *ret_id)
 {
     char parent[PATH_MAX];
@@ -111,7 +114,7 @@ static int parent_mount_id(const char *path, int *ret_id)
     if (sys_statx(AT_FDCWD, dirname(parent), AT_STATX_DONT_SYNC, STATX_MNT_ID, &status) != 0)
         return -errno;
     if ((status.stx_mask & STATX_MNT_ID) == 0)
-        return -EOPNOTSUPP; /* Linux before 5.8 */
+        return -EOPNOTSUPP; /* Linux before 5.8 does not report mount IDs */
     *ret_id = (int)status.stx_mnt_id;
     return 0;
 }
@@ -143,8 +146,8 @@ static const struct mount_line *child_on(const struct mount_table *table, int pa
     return NULL;
 }
 
-/* Each mount of the stack is the child of the one below it: the order of the lines is irrelevant,
- * since mounts can be moved. */
+/* Builds the stack by following parent IDs, since each mount is the child of the one below it. The
+ * order of the table's lines cannot be used, because mounts can be moved. */
 int mounts_collect(const struct mount_table *table, int parent_id, const char *path,
                    struct mount_stack *ret_stack)
 {
@@ -197,8 +200,9 @@ int mounts_detach(const char *path)
     return status == 0 ? 0 : -EPERM;
 }
 
-/* Whether PID 1 has this mount, or one to which it propagates; true if that is unknown. The id of a
- * mount is unique among all namespaces. */
+/* Whether the namespace of PID 1 contains this mount, or a mount to which it propagates. Returns
+ * true if that cannot be determined. Mount IDs can be compared because they are unique across
+ * namespaces. */
 static bool reaches_init(const struct mount_line *own)
 {
     const int group = own->peer_group;

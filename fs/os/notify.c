@@ -1,4 +1,7 @@
-/* See notify.h. The protocol is one datagram, which sd_notify(3) describes and promises to keep. */
+/*
+ * Implements sd_notify(3) without libsystemd. The protocol is a single datagram, and that manual
+ * page documents it as stable.
+ */
 #include "notify.h"
 
 #include <stdlib.h>
@@ -17,7 +20,7 @@ bool notify_send(const char *state, const int *files, size_t count)
     const size_t len = strlen(path);
     memcpy(address.sun_path, path, len);
     if (path[0] == '@')
-        address.sun_path[0] = '\0'; /* an abstract one has no file */
+        address.sun_path[0] = '\0'; /* '@' denotes a socket in the abstract namespace */
     const int file = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (file < 0)
         return false;

@@ -1,4 +1,7 @@
-/* One message to systemd, or to another service manager: sd_notify(3). The tool uses it too. */
+/*
+ * Sends an sd_notify(3) message to systemd or another service manager. Used by both the daemon and
+ * the `lockfs` tool.
+ */
 #ifndef FS_OS_NOTIFY_H
 #define FS_OS_NOTIFY_H
 
@@ -6,9 +9,9 @@
 
 #include "datagram.h"
 
-/* Sends a state such as "READY=1", of DATAGRAM_TEXT_BYTES at most, with copies of the descriptors.
- * Returns false if NOTIFY_SOCKET
- * names a socket that does not take it. */
+/* Sends a state such as "READY=1", which must fit into DATAGRAM_TEXT_BYTES, together with
+ * duplicates of `count` descriptors. Returns false only if NOTIFY_SOCKET names a socket and sending
+ * to it fails. */
 bool notify_send(const char *state, const int *files, size_t count);
 
 #endif

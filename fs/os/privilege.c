@@ -1,4 +1,4 @@
-/* See privilege.h. */
+/* Checks the capabilities and the user namespace of this process. */
 #include "privilege.h"
 
 #include <linux/capability.h>
@@ -6,7 +6,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* The kernel gives this inode to the user namespace of the whole machine. */
+/* The fixed inode number that the kernel gives to the initial user namespace. */
 #define FIRST_USER_NAMESPACE 0xEFFFFFFDU
 
 bool privilege_has(int capability)

@@ -1,17 +1,19 @@
-/* Which of the privileges of root this process has. */
+/* Determines which of root's privileges this process has. */
 #ifndef FS_OS_PRIVILEGE_H
 #define FS_OS_PRIVILEGE_H
 
 #include <stdbool.h>
 
-/* Whether one of the first 32 capabilities, such as CAP_KILL, is in effect. */
+/* Whether a capability such as CAP_KILL is in the effective set. Works only for the first 32
+ * capabilities. */
 bool privilege_has(int capability);
 
-/* In a user namespace, capabilities do not apply to the whole machine. */
+/* Whether this process is in a user namespace other than the initial one. Its capabilities then do
+ * not apply to the whole machine. */
 bool privilege_is_in_user_namespace(void);
 
-/* False for an ordinary user, even as user 0 of a user namespace that `unshare -r` has made. True
- * for root of a container, who owns its files. */
+/* Whether this process runs as root. The root of a container, who owns the container's files,
+ * counts. An ordinary user who has become UID 0 through `unshare -r` does not. */
 bool privilege_is_root(void);
 
 #endif

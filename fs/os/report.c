@@ -1,4 +1,7 @@
-/* Messages to the operator. See report.h. */
+/*
+ * Formats and escapes log messages, and writes them to stderr or syslog. Each destination is an
+ * "outlet" with its own queue and thread, so that logging never blocks the caller.
+ */
 #include "report.h"
 
 #include <assert.h>
@@ -22,11 +25,12 @@
 #include "fs/base/limits.h"
 #include "worker.h"
 
-/* The size of a message before and after escaping. A path of PATH_MAX bytes fits. */
+/* Buffer sizes for a message before and after escaping. They are large enough for a path of
+ * PATH_MAX bytes. */
 #define MESSAGE_BYTES 6144
 #define LINE_BYTES    16384
 
-/* How long the last messages of a process wait for a reader. */
+/* How long an exiting process waits for its last messages to be read. */
 #define LAST_WAIT_MS 1000
 
 static_assert(LIMIT_REPORT_BYTES > LINE_BYTES, "a message has room where none waits");
@@ -36,17 +40,18 @@ static_assert(LIMIT_REPORT_BYTES > LINE_BYTES, "a message has room where none wa
  * stalls, only this thread blocks.
  */
 struct outlet {
-    int file; /* a duplicate of stderr, which the daemon gives up */
+    int file; /* duplicate of stderr, since the daemon later detaches from the original */
     uv_mutex_t mutex;
     uv_cond_t changed;
     bool is_open;
     bool writes;
-    bool ends;         /* the thread exits when all is written */
-    int ends_pipe;     /* closed when the thread exits */
-    size_t waiting;    /* bytes in `lines`: for each message its level and a terminated line */
+    bool ends;     /* the thread should exit once the queue is empty */
+    int ends_pipe; /* closed when the thread exits */
+    /* Bytes used in `lines`, where each message is a level byte and a NUL-terminated line. */
+    size_t waiting;
     uint64_t left_out; /* messages dropped after those in `lines` */
     char lines[LIMIT_REPORT_BYTES];
-    char written[LIMIT_REPORT_BYTES]; /* what the thread has taken */
+    char written[LIMIT_REPORT_BYTES]; /* the thread's copy of the lines that it is writing */
 };
 
 /* Where the messages of this process go. */
@@ -94,7 +99,8 @@ int report_open(enum report_target target, enum report_format format)
     return error;
 }
 
-/* systemd sets JOURNAL_STREAM if stderr is the journal, which also receives syslog:
+/* Whether stderr is connected to the journal, which also receives everything sent to syslog. In
+ * that case systemd puts the device and inode of stderr into JOURNAL_STREAM; see
  * systemd.exec(5). */
 static bool stderr_is_journal(void)
 {
@@ -140,7 +146,7 @@ void report_finish(void)
     outlet_finish(&to_stderr, end_ns);
 }
 
-/* ---- outlets */
+/* Message queues and their threads */
 
 static void run(void *argument);
 
@@ -244,7 +250,8 @@ static void outlet_finish(struct outlet *outlet, uint64_t end_ns)
     uv_mutex_unlock(&outlet->mutex);
 }
 
-/* In one write, so that lines of several daemons do not mix. */
+/* Writes a line with a single write(2) if possible, so that the output of several daemons does not
+ * interleave. */
 static void write_file(int file, const char *line, int wait_ms)
 {
     struct pollfd out = {.fd = file, .events = POLLOUT};
@@ -255,13 +262,13 @@ static void write_file(int file, const char *line, int wait_ms)
             return;
         ssize_t got = write(file, line + done, len - done);
         if (got < 0 && errno != EINTR && errno != EAGAIN)
-            return; /* there is nobody left to tell */
+            return; /* logging itself has failed, so the error cannot be reported */
         if (got > 0)
             done += (size_t)got;
     }
 }
 
-/* ---- messages */
+/* Formatting and delivering messages */
 
 static void put_stderr(enum report_level level, const char *line);
 
@@ -307,8 +314,8 @@ static void put_stderr(enum report_level level, const char *line)
 
 static size_t put_time(char *buffer, size_t size);
 
-/* Writes a terminated object. A message that is too long is shortened, and the object stays valid.
- */
+/* Formats a message as a NUL-terminated JSON object. An overlong message is truncated so that the
+ * JSON stays valid. */
 static void put_json(char *buffer, size_t size, enum report_level level, const char *message)
 {
     char time[64];
@@ -324,11 +331,12 @@ static void put_json(char *buffer, size_t size, enum report_level level, const c
     json_number(&json, "pid", getpid());
     json_string(&json, "message", shown);
     json_close(&json, '}');
-    buffer[json.text.len - 1] = '\0'; /* in place of the newline */
+    buffer[json.text.len - 1] = '\0'; /* overwrite the trailing newline */
 }
 
-/* syslog(3) and the journal note the time themselves. The journal takes the priority from the
- * beginning of a line, see sd-daemon(3). */
+/* Formats a message for an outlet. Lines for syslog(3) and the journal get no timestamp prefix,
+ * because those add their own. The journal reads the priority from a "<N>" prefix; see
+ * sd-daemon(3). */
 static void make_line(const struct outlet *outlet, enum report_level level, const char *message,
                       char line[LINE_BYTES])
 {
@@ -349,7 +357,7 @@ static void make_line(const struct outlet *outlet, enum report_level level, cons
         strcat(line, "\n");
 }
 
-/* 2026-01-31T23:59:59.123+01:00 */
+/* Formats the current local time like 2026-01-31T23:59:59.123+01:00, and returns the length. */
 static size_t put_time(char *buffer, size_t size)
 {
     struct timespec now;
@@ -421,7 +429,8 @@ int describe_error(char *message, size_t size, int error, const char *format, ..
     return error;
 }
 
-/* Besides control characters, this refuses invisible marks, such as those of a direction. */
+/* Whether a character may be logged unescaped. Control characters may not, nor may invisible marks
+ * such as those that set the text direction. */
 static bool printable(uint32_t character)
 {
     return !text_is_control(character) && character != 0x061c && character != 0x200e &&
@@ -433,7 +442,7 @@ void report_escape(char *buffer, size_t size, const char *text)
     static const char cut[] = "...";
     const unsigned char *from = (const unsigned char *)text;
     size_t len = 0;
-    size_t fits = 0; /* as much as leaves room for `cut` */
+    size_t fits = 0; /* longest prefix of the output that leaves room for "..." */
 
     assert(size >= sizeof cut);
     while (*from != '\0') {

@@ -1,4 +1,7 @@
-/* Compares the hardware clock with the daemon's clock. See rtc.h. */
+/*
+ * Detects pauses of a virtual machine by comparing the hardware clock (RTC), which keeps running
+ * during a pause, with the daemon's monotonic clock, which does not.
+ */
 #include "rtc.h"
 
 #include <fcntl.h>
@@ -10,14 +13,15 @@
 #include "clock.h"
 #include "fs/base/defaults.h"
 
-/* Two readings are at least INTERVAL_MS apart, and at least COST_FACTOR times as long as one
- * takes. */
+/* The interval between RTC readings is at least INTERVAL_MS, and at least COST_FACTOR times the
+ * duration of one reading. */
 enum { INTERVAL_MS = 20, COST_FACTOR = 200 };
 
-/* A reading is up to TICK_MS too early. The kernel and hwclock set an RTC to within SETTING_MS. */
+/* The RTC counts whole seconds, so a reading lags by up to TICK_MS. The kernel and hwclock set an
+ * RTC with an error of up to SETTING_MS. */
 enum { TICK_MS = 1000, SETTING_MS = 600 };
 
-/* Returns 0 if there is no RTC, or if it does not answer. */
+/* Returns the RTC's time, or 0 if there is no RTC or it cannot be read. */
 static int64_t read_rtc_ms(void)
 {
     char text[16] = "";
@@ -30,8 +34,8 @@ static int64_t read_rtc_ms(void)
     return len > 0 ? strtoll(text, NULL, 10) * 1000 : 0;
 }
 
-/* Whether the RTC has leapt because it was set to the system time. If the system time has leapt
- * with it, a guest agent may have corrected that after a pause, so that counts as a pause. */
+/* Whether the RTC jumped only because somebody set it to the system time. If the system time jumped
+ * as well, a guest agent may have corrected it after a pause, so the jump is treated as a pause. */
 static bool was_set(const struct rtc_watch *before, const struct rtc_watch *now, int64_t passed_ms)
 {
     const int64_t behind_ms = now->wall_ms - now->rtc_ms;
@@ -50,7 +54,8 @@ uint64_t rtc_check_pause(struct rtc_watch *watch, uint64_t now_ms)
     const int64_t wall_ms = clock_wall_ms();
     const uint64_t ended_ms = clock_ms();
 
-    /* One slow reading means little: the process may have waited for a processor. */
+    /* Base the interval on the faster of the last two readings. A single slow one may only mean
+     * that the process had to wait for a CPU. */
     watch->cost_us = (clock_ns() - began_ns) / 1000;
     watch->next_ms =
         ended_ms + MAX(INTERVAL_MS, MIN(watch->cost_us, before.cost_us) * COST_FACTOR / 1000);
@@ -62,7 +67,7 @@ uint64_t rtc_check_pause(struct rtc_watch *watch, uint64_t now_ms)
 
     const int64_t passed_ms = (int64_t)(ended_ms - before.clock_ms);
     const int64_t leap_ms = rtc_ms - before.rtc_ms - passed_ms;
-    /* The rates of the two clocks may differ by a percent. */
+    /* Allow for the rates of the two clocks to differ by one percent. */
     if (!before.rtc_ms || leap_ms < TICK_MS + SETTING_MS + passed_ms / 100 ||
         was_set(&before, watch, passed_ms))
         return 0;

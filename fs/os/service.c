@@ -1,4 +1,4 @@
-/* See service.h. */
+/* Sends state notifications to the service manager, and uses systemd's file descriptor store. */
 #include "service.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "notify.h"
 #include "report.h"
 
-/* The first descriptor that systemd passes on: sd_listen_fds(3). */
+/* The number of the first descriptor that systemd passes to a service; see sd_listen_fds(3). */
 enum { FIRST_PASSED = 3 };
 
 bool service_is_managed(void)
@@ -27,7 +27,7 @@ bool service_is_of_system(void)
 
 void service_name_survivor(const char *name)
 {
-    char enclosed[16]; /* the kernel keeps 15 bytes of a name */
+    char enclosed[16]; /* the kernel limits a process name to 15 bytes */
 
     snprintf(enclosed, sizeof enclosed, "(%.13s)", name);
     prctl(PR_SET_NAME, service_is_managed() ? enclosed : name);

@@ -1,4 +1,7 @@
-/* Work that must not block the loop. See worker.h. */
+/*
+ * Runs blocking tasks on a dedicated thread or on libuv's thread pool, and reports their completion
+ * on the event loop.
+ */
 #include "worker.h"
 
 #include <assert.h>
@@ -11,9 +14,10 @@
 
 struct worker {
     uv_thread_t thread;
-    uv_sem_t wanted; /* posted for each job, and to end */
-    /* The thread reports the end of a job through an eventfd. With a uv_async_t of libuv 1.44, a
-     * loop that has preempted the sender spins until that runs again. */
+    uv_sem_t wanted; /* posted once for each task, and once to stop the thread */
+    /* An eventfd through which the thread reports that a task is complete. A uv_async_t is not used
+     * because in libuv 1.44 an event loop that has preempted the sending thread spins until that
+     * thread runs again. */
     int event;
     uv_poll_t ended;
     atomic_bool closing;
@@ -103,7 +107,7 @@ int worker_open(uv_loop_t *loop, void (*work)(void *context), void (*done)(void 
 
 void worker_begin(struct worker *worker)
 {
-    uv_ref((uv_handle_t *)&worker->ended); /* a loop must not end before its jobs */
+    uv_ref((uv_handle_t *)&worker->ended); /* keep the event loop alive until the task is done */
     uv_sem_post(&worker->wanted);
 }
 
@@ -117,13 +121,13 @@ void worker_close(struct worker *worker)
     uv_close((uv_handle_t *)&worker->ended, free_worker);
 }
 
-/* On the pool */
+/* Tasks on libuv's thread pool */
 
 struct pool_job {
     uv_work_t request;
     uv_loop_t *loop;
     uv_sem_t ended; /* posted when `work` has returned */
-    enum { JOB_IDLE, JOB_QUEUED, JOB_CLOSED /* but libuv still has the request */ } state;
+    enum { JOB_IDLE, JOB_QUEUED, JOB_CLOSED /* but libuv still owns `request` */ } state;
     void (*work)(void *context);
     void (*done)(void *context);
     void *context;
@@ -166,7 +170,8 @@ static void on_job_ended(uv_work_t *request, int status)
         free_job(job);
         return;
     }
-    assert(status == 0); /* only pool_job_close() cancels */
+    /* Only pool_job_close() cancels requests, and that case is handled above. */
+    assert(status == 0);
     uv_sem_wait(&job->ended);
     job->state = JOB_IDLE;
     job->done(job->context);

@@ -1,7 +1,8 @@
 /*
- * Work that must not block the loop, one piece at a time: on libuv's pool, or on a thread of its
- * own. The pool wakes its thread twice for each piece. That is too slow for the log, for which
- * every acquire waits.
+ * Runs blocking work in the background, so that the event loop does not wait for it. Each object
+ * runs one task at a time, either on a dedicated thread or on libuv's thread pool. The pool wakes
+ * its thread twice per task. That is too slow for log writes, which every lock acquisition waits
+ * for, so they use a dedicated thread.
  */
 #ifndef FS_OS_WORKER_H
 #define FS_OS_WORKER_H
@@ -9,25 +10,29 @@
 #include <stdbool.h>
 #include <uv.h>
 
-/* The usual 8 MiB for a thread would be charged in full under strict overcommit. */
+/* The stack size of a thread. With strict overcommit, the default of 8 MiB would be accounted for
+ * in full. */
 enum { WORKER_STACK_BYTES = 1 << 20 };
 
+/* A runner is a dedicated thread that runs one task each time it is asked to. */
 struct worker;
 
-/* The thread calls `work`, and then the loop calls `done`, both with `context`. Returns a negative
- * errno if there is no thread or no memory. */
+/* Starts a dedicated thread. After each worker_begin(), the thread calls `work(context)`, and then
+ * the event loop calls `done(context)`. Returns 0, or a negative errno if no thread or memory is
+ * available. */
 int worker_open(uv_loop_t *loop, void (*work)(void *context), void (*done)(void *context),
                 void *context, struct worker **ret_worker);
 
-/* Runs the job once. `done` must have been called for the one before. `work` sees everything that
- * the caller has written before. */
+/* Runs the task once. The previous run must have finished with its call to `done`. All memory
+ * writes that the caller has made so far are visible to `work`. */
 void worker_begin(struct worker *worker);
 
-/* Waits for the running job and frees the worker. `done` is not called any more. May be called by
- * `done`. NULL is allowed. */
+/* Waits for a running task, then stops and frees the thread. `done` is not called again. May be
+ * called from `done`. NULL is allowed. */
 void worker_close(struct worker *worker);
 
-/* The same on libuv's pool. pool_job_open() returns NULL if there is no memory. */
+/* A task that runs on libuv's thread pool, with the same interface as the dedicated thread above.
+ * pool_job_open() returns NULL if memory runs out. */
 struct pool_job;
 struct pool_job *pool_job_open(uv_loop_t *loop, void (*work)(void *context),
                                void (*done)(void *context), void *context);
@@ -37,7 +42,8 @@ void pool_job_begin(struct pool_job *job);
  * and `done` has not been called for it. */
 bool pool_job_close(struct pool_job *job);
 
-/* Starts a thread that receives no signals, since the loop handles them. */
+/* Starts a thread with all signals blocked, because the event loop handles them. Returns 0 or a
+ * negative errno. */
 int worker_thread(uv_thread_t *ret_thread, void (*run_thread)(void *argument), void *argument);
 
 #endif

@@ -1,4 +1,4 @@
-/* See ability.h. */
+/* Probes the capabilities and system calls that are needed to find, pause and kill lock holders. */
 #include "ability.h"
 
 #include <errno.h>
@@ -16,7 +16,8 @@
 #include "fs/os/privilege.h"
 #include "proc.h"
 
-/* The second argument of both calls is a process, and none has the number 0. */
+/* Both ptrace(2) and kcmp(2) take a PID as their second argument. No process has PID 0, so ESRCH
+ * shows that the call is available. */
 static bool reaches_kernel(long number)
 {
     return syscall(number, (long)PTRACE_SEIZE, 0L, 0L, 0L, 0L) != 0 && errno == ESRCH;
@@ -28,7 +29,8 @@ bool ability_has_call(long number)
 
     if (prctl(PR_GET_SECCOMP) <= 0)
         return reaches_kernel(number);
-    /* A filter may kill the caller, as SystemCallFilter= of systemd does. */
+    /* Probe in a child, because a seccomp filter may kill the caller, as systemd's
+     * SystemCallFilter= does. */
     const pid_t child = fork();
     if (child == 0) {
         prctl(PR_SET_DUMPABLE, 0);

@@ -1,5 +1,8 @@
-/* The table of this machine's processes. It lasts while there are jobs, so that a round reads only
- * the processes that are new, and those that it is about to stop. */
+/*
+ * Maintains the finder's table of all processes on this machine, and the per-user quotas on search
+ * time. The table is kept for as long as any process tree is being fenced, so that each round reads
+ * only new processes and those it is about to stop.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/nsfs.h>
@@ -15,7 +18,7 @@
 void finder__renew_shares(struct finder *finder)
 {
     memset(finder->shares, 0, sizeof finder->shares);
-    finder->share_count = 1; /* root always has its own */
+    finder->share_count = 1; /* slot 0 is reserved for root */
     finder->payer = NULL;
 }
 
@@ -54,8 +57,9 @@ struct entry *finder__find(struct finder *finder, struct process_id id)
                                                                                             : NULL;
 }
 
-/* Returns who has made the outermost user namespace around a process that lies below ours. The
- * kernel refuses to name the parent of our own. */
+/* Returns the owner of the outermost user namespace that contains the thread and is nested in ours,
+ * or 0 if there is none. The loop ends at our own namespace, because the kernel refuses to return
+ * its parent. */
 static uint32_t read_namespace_owner(uint32_t tid)
 {
     char path[PROC_PATH_BYTES];
@@ -87,7 +91,7 @@ bool finder__read(const struct finder *finder, struct entry *entry)
     entry->stat = stat;
     entry->task = entry->pid;
     if (error)
-        entry->stat.state = 'X'; /* nothing is known of it, so it is left alone */
+        entry->stat.state = 'X'; /* treat an unreadable process as dead, so that it is left alone */
     if (error || proc_has_ended(&stat))
         return false;
     if (stat.state == 'Z') {
@@ -122,7 +126,8 @@ static struct entry *add(struct finder *finder, uint32_t pid)
                             .pid = pid,
                             .mapped_round = finder->round - 1,
                             .stat.process = {.pid = pid, .start = START_UNKNOWN}};
-    /* This tells cheaply who pays for reading the process. */
+    /* The owner of /proc/PID is a cheap way to learn whose quota to charge for reading the
+     * process. */
     proc_path(pid, "", path);
     if (stat(path, &directory) == 0)
         entry->status.real = directory.st_uid;
@@ -199,7 +204,8 @@ void finder__sweep(struct finder *finder, bool all)
     for (struct entry **link = &finder->entries, *entry; (entry = *link);) {
         struct entry **bucket = &finder->buckets[entry->pid % FINDER_BUCKETS];
         const struct entry *heir = entry->is_gone ? finder__look_up(finder, entry->pid) : NULL;
-        /* Threads are released by the number of their process, which now means the other one. */
+        /* The PID has been reused by another traced process. Threads are resumed by PID, so
+         * resuming the dead process would resume the new one instead. */
         if (heir && heir->hold)
             entry->hold = HOLD_NONE;
         if (entry->pauses || entry->hold || !(all || entry->is_gone)) {
@@ -216,7 +222,8 @@ void finder__sweep(struct finder *finder, bool all)
 
 bool finder__is_older(const struct entry *entry, struct process_id than)
 {
-    /* Start times have ticks of 10 ms. Within one the numbers rise, unless they wrap around. */
+    /* Start times have a resolution of 10 ms. Within one tick the lower PID is older, unless the
+     * PIDs have wrapped around. */
     const int64_t half_of_least_pid_max = 16384;
     const int64_t ahead = (int64_t)than.pid - entry->pid;
 

@@ -1,4 +1,8 @@
-/* Searches the descriptors of processes for the files of all jobs at once. */
+/*
+ * Searches /proc/PID/fd for descriptors of the files whose lock holders are being fenced. One pass
+ * serves all fences. Each open file that the daemon knows is a "row", which names the processes
+ * that opened and locked it.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -54,7 +58,8 @@ static int compare_rows(const void *left, const void *right)
                                             : COMPARE(b->verdict, a->verdict);
 }
 
-/* A fence describes its own handle, whose row may be gone. */
+/* Builds the sorted list of the open files of all fenced inodes. Each fence also contributes its
+ * own open file, which the mount may no longer list. */
 static bool collect_rows(struct finder *finder, const struct finder_mount *mount)
 {
     struct row *rows =
@@ -90,9 +95,10 @@ static bool collect_rows(struct finder *finder, const struct finder_mount *mount
     return true;
 }
 
-/* Returns the inode of a descriptor if it is a wanted one, else 0. Some filesystems ask their
- * server in spite of AT_STATX_DONT_SYNC, so statx(2) only confirms what fdinfo shows. That has no
- * inode before Linux 5.14, and a folded one on 32-bit machines. */
+/* Returns the inode of a descriptor if it refers to a fenced file, and 0 otherwise. Some
+ * filesystems contact their server in spite of AT_STATX_DONT_SYNC, so statx(2) is called only to
+ * confirm a match in fdinfo. However, fdinfo has no inode number before Linux 5.14, and only a
+ * folded one on 32-bit machines. */
 static uint64_t wanted_inode(const struct finder *finder, uint32_t task, uint32_t fd)
 {
     char path[PROC_PATH_BYTES];
@@ -141,7 +147,8 @@ static bool is_counted(struct finder *finder, uint64_t inode)
     return had_descriptor;
 }
 
-/* The first `sorted` descriptors are those of earlier rounds. */
+/* Records the descriptor `fd` if it refers to a fenced file and is not known yet. The first
+ * `sorted` items of `finder->descriptors` are from earlier rounds. */
 static void note(struct finder *finder, size_t sorted, struct entry *entry, uint32_t fd)
 {
     const struct descriptor found = {wanted_inode(finder, entry->task, fd), entry, fd, 0,
@@ -163,7 +170,8 @@ static void note(struct finder *finder, size_t sorted, struct entry *entry, uint
     all[finder->descriptor_count++] = found;
 }
 
-/* The link costs a third of fdinfo, and far less for epoll. It rules out most descriptors. */
+/* Rules out most descriptors by their link target. Reading the link costs a third as much as
+ * reading fdinfo, and far less than that for epoll descriptors. */
 static bool may_be_file(const char *link)
 {
     return link[0] == '/' && strcmp(link, "/dev/null") != 0 &&
@@ -202,7 +210,8 @@ static void search(struct finder *finder, size_t sorted, struct entry *entry)
     entry->searching_round = 0;
 }
 
-/* Drops the descriptors that are closed or no longer wanted, and counts each user's others. */
+/* Drops the descriptors that are closed or whose file is no longer fenced, and charges the
+ * remaining ones to their users' quotas. */
 static void review(struct finder *finder)
 {
     size_t kept = 0;
@@ -241,7 +250,8 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
     finder__renew_shares(finder);
     review(finder);
     const size_t sorted = finder->descriptor_count;
-    /* Openers and lockers come first, and those of the jobs before those of the waiters. */
+    /* Start with the processes that opened or locked the files: first those of the fenced holders,
+     * then those of the waiters. */
     for (int of_jobs = 1; of_jobs >= 0; of_jobs--)
         for (size_t i = 0; i < 2 * finder->row_count; i++) {
             const struct row *row = &finder->rows[i / 2];
@@ -255,8 +265,9 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
             if (entry->searched_round < wanted_round)
                 search(finder, sorted, entry);
         }
-    /* A descriptor may have been passed on since FENCE_PREPARE, so each verdict has all processes
-     * searched again. That comes last, and no result waits for it. */
+    /* A descriptor may have been passed to another process since the search for FENCE_PREPARE, so
+     * all processes are searched again whenever the verdict changes. This repeated search runs
+     * last, and does not delay any result. */
     const uint64_t rounds[] = {1, needed_round, wanted_round};
     for (size_t i = 0; i < sizeof rounds / sizeof *rounds; i++)
         for (struct entry *entry = finder->entries; entry; entry = entry->next)

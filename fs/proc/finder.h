@@ -1,9 +1,14 @@
 /*
- * Finds the processes behind a fence, its *job*, and pauses, resumes and kills them (rule C30).
+ * Finds the processes that hold a lock, and pauses, resumes or kills them (rule C30). A fence
+ * describes one holder. Its process tree consists of the holding processes, their descendants, and
+ * the process groups that any of these lead.
  *
- * The caller says in each round what it wants for each fence, and the finder remembers who is
- * paused for which. Nothing here waits for a filesystem or for a process. All calls must come from
- * one thread, which becomes the tracer of the paused: when it ends, the kernel kills them.
+ * The finder works in rounds. In each round the caller passes a verdict for every fence (run,
+ * prepare, pause or kill), and the finder remembers which processes it has paused for which fence.
+ * It never blocks on a filesystem or on another process.
+ *
+ * All calls must come from the same thread. That thread becomes the ptrace(2) tracer of the paused
+ * processes, and the kernel kills them if it exits.
  */
 #ifndef FS_PROC_FINDER_H
 #define FS_PROC_FINDER_H
@@ -13,51 +18,60 @@
 
 /* The mount that the fences belong to. */
 struct finder_mount {
-    uint64_t device;                     /* its st_dev */
-    const struct fence_open_file *files; /* free rows are allowed */
+    uint64_t device;                     /* st_dev of the mount */
+    const struct fence_open_file *files; /* the mount's open files; may have unused rows */
     size_t file_count;
-    bool signals_only_root; /* for a forecast: its daemon is root, but lacks CAP_KILL */
-    bool has_ended;         /* no daemon learns any more who closes a file */
+    /* When predicting what a daemon would do: the daemon runs as root but lacks CAP_KILL. */
+    bool signals_only_root;
+    bool has_ended; /* the daemon is gone, so `files` no longer reflects closes */
 };
 
 enum finder_state {
     FINDER_WORKING, /* another round is needed */
-    FINDER_FOUND,   /* the result of FENCE_PREPARE */
+    FINDER_FOUND,   /* FENCE_PREPARE is done: the processes are known, but still run */
     FINDER_PAUSED,
-    /* FENCE_PAUSE has failed for a process. The others are paused; ask for FENCE_KILL. */
+    /* One process could not be paused, although the others are. The caller should ask for
+     * FENCE_KILL. */
     FINDER_UNTRACEABLE,
     FINDER_KILLED,
 };
 
+/* The request and the result for the process tree of one fence. */
 struct finder_job {
-    /* The caller fills in these two. */
+    /* The caller sets `fence` and `verdict`. finder_round() fills in the other fields. */
     struct fence fence;
     enum fence_verdict verdict;
 
     enum finder_state state;
-    uint32_t count; /* of the job's processes; the killed ones stay counted */
-    uint32_t named; /* the first of them, holders before their descendants */
+    uint32_t count; /* number of processes in the tree, including killed ones */
+    uint32_t named; /* how many of them are in `processes`, holders before descendants */
     struct process processes[LIMIT_FENCE_NAMED];
     enum fence_spared why_spared;
-    struct process spared; /* the first process that was left out */
+    struct process spared; /* the first process that was exempted from fencing */
 };
 
 struct finder;
 
-/* Returns NULL if there is no memory. Call process_correct_start_times() first. */
+/* Creates a finder, or returns NULL if memory runs out. Call process_correct_start_times()
+ * first. */
 struct finder *finder_new(void);
-/* Resumes nobody. */
+/* Frees the finder. Paused processes are not resumed. */
 void finder_free(struct finder *finder);
 
-/* One round, which takes a few times LIMIT_FINDER_ROUND_MS for a user at most. Jobs are recognized
- * by `fence.id` and `fence.inode`. One that is missing from `jobs`, or has FENCE_RUN, is resumed
- * and forgotten. /proc is read only for jobs that have not reached the state of their verdict.
+/*
+ * Runs one round, spending at most a few times LIMIT_FINDER_ROUND_MS on each user. Process trees
+ * are identified across rounds by `fence.id` and `fence.inode`. A tree that is no longer in `jobs`,
+ * or has the verdict FENCE_RUN, is resumed and forgotten. /proc is read only for trees whose
+ * verdict has not been carried out yet.
  *
- * Returns the milliseconds after which the next round is due even if no verdict changes, or -1 if
- * none is. The caller need not handle SIGCHLD, but must not ignore it explicitly, and must not call
- * wait(2) for any child: each round does that, and discards what is not about a paused thread.
- * Pausing uses SIGALRM and ITIMER_REAL, so other threads must block that signal. A round may
- * start a child process, which a later one reaps. */
+ * Returns the number of milliseconds until the next round is due even if no verdict changes, or -1
+ * if no further round is needed.
+ *
+ * The caller need not handle SIGCHLD, but must neither ignore it explicitly nor wait(2) for any
+ * child. Each round waits itself, and discards events that do not concern a paused thread. A round
+ * may also start a child, which a later round reaps. Pausing uses SIGALRM and ITIMER_REAL, so other
+ * threads must block SIGALRM.
+ */
 int finder_round(struct finder *finder, const struct finder_mount *mount, struct finder_job *jobs,
                  size_t count);
 

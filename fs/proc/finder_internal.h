@@ -1,4 +1,11 @@
-/* What the files of the finder share. Rounds are counted from 1, so a round of 0 means never. */
+/*
+ * Internal state of the finder, which finds and stops the process tree of each fence (the record of
+ * one lock holder). A verdict says whether the tree should run, be searched for, be paused or be
+ * killed. The opener is the process that opened the locked file, and the locker is the one that
+ * locked it.
+ *
+ * The finder works in rounds, which are numbered from 1. A round number of 0 means "never".
+ */
 #ifndef FS_PROC_FINDER_INTERNAL_H
 #define FS_PROC_FINDER_INTERNAL_H
 
@@ -7,101 +14,113 @@
 #include "finder.h"
 #include "fs/os/array.h"
 
-/* How far a process is stopped. That of several threads is the highest of their values. */
+/* The progress of pausing a thread. The value for a process is the highest among its threads. */
 enum hold {
     HOLD_NONE,
     HOLD_STOPPED,
-    HOLD_ASLEEP,   /* it waits in the kernel, and stops before it returns from there */
-    HOLD_BORROWED, /* the fencer of another mount has paused it */
-    HOLD_STOPPING, /* it still runs in the kernel, where it may complete a fork */
-    HOLD_BLOCKED,  /* it cannot be attached to yet */
+    HOLD_ASLEEP,   /* sleeping in the kernel; will stop before it returns to user space */
+    HOLD_BORROWED, /* already paused by the fencer of another mount */
+    HOLD_STOPPING, /* still running in the kernel, where it may complete a fork */
+    HOLD_BLOCKED,  /* ptrace(2) cannot attach to the thread yet */
     HOLD_REFUSED,
 };
 
-/* The start time of a process that has been in execve(2) whenever it was read. */
+/* The start time of a process could not be read yet, because the process was in execve(2) at every
+ * attempt. */
 #define START_UNKNOWN UINT64_MAX
 
-/* A process of this machine. */
+/* What the finder knows about one process on this machine. */
 struct entry {
-    struct entry *next; /* of all */
+    struct entry *next; /* next in the list of all processes */
     struct entry *next_in_bucket;
     struct entry *children, *next_child;
-    struct entry *followers, *next_follower; /* the process group that it leads */
+    struct entry *followers, *next_follower; /* members of the process group that it leads */
     struct entry *next_in_walk;
-    uint64_t walk; /* the last one that has reached it */
+    uint64_t walk; /* number of the last walk that reached this process */
 
     uint32_t pid;
-    uint32_t task;       /* a thread that has not ended */
-    uint64_t proc_inode; /* of /proc/PID; a process that reuses the number has another one */
+    uint32_t task;       /* ID of one of its threads that has not exited */
+    uint64_t proc_inode; /* inode of /proc/PID, which changes if the PID is reused */
     struct proc_stat stat;
     struct proc_status status;
-    uint32_t namespace_owner; /* the user who has all capabilities over it; 0: only root */
+    /* Owner of its user namespace, who has all capabilities over it; 0 if only root has. */
+    uint32_t namespace_owner;
     bool is_gone;
     uint64_t listed_round, read_round;
-    uint64_t witness_round; /* in which it was named as the opener or locker of a wanted file */
+    uint64_t witness_round; /* last round in which it was the opener or locker of a fenced file */
 
-    /* The search of its descriptors: when the last complete one began, and the present one. */
+    /* The rounds in which the last complete scan of its descriptors and the current scan began.
+     * `position` is where the current scan resumes. */
     uint64_t searched_round, searching_round;
     long position;
-    bool is_opaque;  /* not all of its descriptors can be examined */
-    bool has_missed; /* the present search has found that; the last one counts until it is complete
-                      */
-    uint64_t mapped_round; /* a search of mappings that began by then need not read it again */
+    bool is_opaque; /* some of its descriptors cannot be examined */
+    /* The current scan has missed a descriptor. This is copied to `is_opaque` when the scan
+     * completes. */
+    bool has_missed;
+    /* A search of memory mappings that began in or before this round can skip this process. */
+    uint64_t mapped_round;
 
-    uint32_t pauses; /* the jobs that have it as a member */
+    uint32_t pauses; /* number of process trees for which this process is paused */
     enum hold hold;
     bool has_sigstop, is_killed;
 };
 
 #define FD_CLOSED UINT32_MAX
 
-/* A descriptor of a file that a fence is about. */
+/* A descriptor through which some process has a fenced file open. */
 struct descriptor {
     uint64_t inode;
     struct entry *entry;
     uint32_t fd;
-    uint32_t description; /* see holders.c; 0: unknown */
+    uint32_t description; /* identifies its open file description; 0 if unknown */
     uint64_t found_round;
 };
 
+/* The search state for the process tree of one fence. `members` are the processes stopped for
+ * it. */
 struct job {
     struct finder_job shown;
     uint64_t asked_round;
     uint64_t first_round, verdict_round;
-    uint64_t verdict_ms, round_ms; /* when the verdict and this round began */
-    uint64_t due_ms;               /* of its next search; UINT64_MAX: none is needed */
-    bool is_active;                /* it is searched in this round */
-    bool was_searched;             /* all processes have been examined for it once */
+    uint64_t verdict_ms, round_ms; /* when the verdict was given, and when this round began */
+    uint64_t due_ms;               /* time of the next search; UINT64_MAX if none is needed */
+    bool is_active;                /* the tree is being searched for in this round */
+    bool was_searched;             /* every process has been examined at least once */
     struct entry **members;
     size_t member_count;
-    /* Holders are first sought among the processes that can have inherited the file. If there is
-     * none, the search is *wide* from this round on, and covers all descriptors and mappings. */
+    /* The round in which the wide search began, or 0. The finder first looks for holders among the
+     * processes that can have inherited the file. If it finds none, the wide search examines the
+     * descriptors and mappings of all processes. */
     uint64_t wide_round;
-    struct process_id *mappers; /* the processes that have mapped its file, through any handle */
+    /* Processes that have mapped the fenced file, through any open file. */
+    struct process_id *mappers;
     size_t mapper_count;
 };
 
-/* An open file of the node, with what holders.c has found out about it in this round. */
+/* An open file as reported by the daemon, and the open file description that it was matched to in
+ * this round. */
 struct row {
     struct fence_open_file file;
     enum fence_verdict verdict;
     uint32_t description;
-    bool has_descriptor; /* only in the first row of an inode: a descriptor of it is known */
-    bool is_open;        /* the mount lists it, and not only a fence */
+    /* A descriptor of this inode has been found; set only in the inode's first row. */
+    bool has_descriptor;
+    bool is_open; /* listed among the mount's open files, and not merely named by a fence */
 };
 
+/* How much of the finder's time and descriptor quotas one user has consumed. */
 struct share {
     uint32_t uid;
     uint32_t descriptors;
     uint64_t spent_ns;
 };
 
-/* The child process that reads mappings. */
+/* The child process that reads /proc/PID/maps, because that can block. */
 struct scanner {
-    pid_t pid; /* 0: none runs */
+    pid_t pid; /* 0 if no scanner is running */
     int pipe;
-    uint64_t round; /* in which it was started */
-    uint32_t reads; /* the PID that it is busy with */
+    uint64_t round; /* round in which the scanner was started */
+    uint32_t reads; /* PID of the process that it is currently reading */
 };
 
 enum { FINDER_BUCKETS = 8192 };
@@ -116,14 +135,14 @@ struct finder {
     struct entry *buckets[FINDER_BUCKETS];
     bool is_listed; /* /proc could be listed in this round */
 
-    struct job *jobs; /* by inode and id */
+    struct job *jobs; /* sorted by inode and fence ID */
     size_t job_count;
     size_t first_turn;
     size_t member_count;
 
-    struct row *rows; /* of the inodes of all jobs, by inode */
+    struct row *rows; /* the open files of all fenced inodes, sorted by inode */
     size_t row_count;
-    struct descriptor *descriptors; /* by inode and process */
+    struct descriptor *descriptors; /* sorted by inode and PID */
     size_t descriptor_count;
     struct scanner scanner;
 
@@ -131,82 +150,93 @@ struct finder {
     size_t share_count;
     struct share *payer;
     uint64_t paid_ns;
-    bool is_behind; /* a share was spent in this round */
+    bool is_behind; /* some user's time quota ran out in this round */
 };
 
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 
 /* census.c */
 
-/* Gives each user a new share of time. */
+/* Resets the quotas of all users. */
 void finder__renew_shares(struct finder *finder);
-/* Charges the time until the next call to this user. False if the user's share is spent. */
+/* Charges the time from now until the next call to the user `uid`. Returns false if that user's
+ * time quota is used up. */
 bool finder__may_work(struct finder *finder, uint32_t uid);
 struct entry *finder__look_up(const struct finder *finder, uint32_t pid);
-/* Returns the living process with this id, or NULL. */
+/* Returns the living process with this ID, or NULL. */
 struct entry *finder__find(struct finder *finder, struct process_id id);
-/* Reads a process again; the second does so once in a round. False if it has ended. */
+/* finder__read() rereads a process from /proc, and finder__refresh() does so at most once per
+ * round. Both return false if the process has exited. */
 bool finder__read(const struct finder *finder, struct entry *entry);
 bool finder__refresh(const struct finder *finder, struct entry *entry);
-/* Lists /proc, reads the new processes, and links children and groups. */
+/* Lists /proc, reads the new processes, and links each process to its parent and its group
+ * leader. */
 void finder__take_census(struct finder *finder);
-/* Frees the entries that have ended, or all, unless they are still traced. */
+/* Frees the entries of processes that have exited, or of all processes if `all` is set. Processes
+ * that are still traced are kept. */
 void finder__sweep(struct finder *finder, bool all);
 bool finder__is_older(const struct entry *entry, struct process_id than);
 bool finder__users_may_signal(const struct fence *fence, const struct entry *entry);
 
 /* descriptors.c */
 
-/* Whether any process may be a holder, so that the descriptors of all are needed. */
+/* Whether processes other than the locker can hold this lock, so that their descriptors must be
+ * searched too. */
 bool finder__needs_descriptors(const struct fence *fence);
-/* Fills `rows`, and adds to `descriptors` as far as time allows. */
+/* Rebuilds `finder->rows`, and adds to `finder->descriptors` until the search is complete or the
+ * time quotas run out. */
 void finder__search_descriptors(struct finder *finder, const struct finder_mount *mount);
 bool finder__is_still_open(const struct finder *finder, const struct descriptor *descriptor);
-/* The first row of an inode, or where it would be. */
+/* Returns the index of the first row with this inode, or the index at which it would be
+ * inserted. */
 size_t finder__first_row(const struct finder *finder, uint64_t inode);
 bool finder__is_wanted(const struct finder *finder, uint64_t inode);
 
 /* mappings.c */
 
-/* Adds to the `mappers` of the jobs whose search is wide, as far as it can without waiting. */
+/* For each process tree in a wide search, adds the processes found so far to its `mappers`. Never
+ * blocks. */
 void finder__search_mappings(struct finder *finder);
 void finder__stop_scanner(struct finder *finder);
 
 /* holders.c */
 
-/* Which descriptors of one inode belong to which row. All zeros at first. */
+/* Assigns the descriptors of one inode to the open files (rows) that the daemon knows. Initialize
+ * it to zeros. */
 struct matching {
     uint64_t inode;
     struct row *rows;
     size_t row_count;
     struct descriptor *descriptors;
     size_t count;
-    struct description *descriptions; /* the caller frees it */
+    struct description *descriptions; /* allocated array, which the caller frees */
     uint32_t description_count;
-    bool is_unsteady; /* descriptors have changed meanwhile */
-    bool is_split;    /* one description may have got two numbers */
+    bool is_unsteady; /* descriptors have changed since they were found */
+    bool is_split;    /* kcmp(2) failed, so one description may have been numbered twice */
 };
 
-/* The processes that the search for one job has reached. */
+/* A breadth-first traversal of one process tree: the queue of the processes reached so far. */
 struct walk {
     uint64_t number;
     struct entry *first, *last;
-    bool has_postponed; /* the next round decides whether a process is a holder */
+    bool has_postponed; /* whether some process is a holder can only be decided in the next round */
 };
 
 void finder__reach(struct walk *walk, struct entry *entry);
 /* Adds the holders to the walk. False if the search should be repeated. */
 bool finder__reach_holders(struct finder *finder, const struct job *job, struct matching *matching,
                            struct walk *walk);
-/* Whether the file of a claim is still open, so that some process must hold it. */
+/* Whether the locked file is still open, in which case some process must be holding the lock. */
 bool finder__is_file_open(const struct finder *finder, const struct fence *fence);
 
 /* tracer.c */
 
-/* These do what can be done without waiting, and update `hold`. */
+/* Pause or resume all threads of a process, as far as possible without blocking, and update
+ * `entry->hold`. */
 void finder__stop(const struct finder *finder, struct entry *entry);
 void finder__release(const struct finder *finder, struct entry *entry);
-/* Sends a signal if the process is still the same, and the fence's users may still send it. */
+/* Sends a signal, provided that the PID has not been reused and that the users named in the fence
+ * are still permitted to signal the process. */
 bool finder__signal(const struct finder *finder, const struct fence *fence, struct entry *entry,
                     int signal_number);
 

@@ -1,10 +1,11 @@
 /*
- * Searches the memory mappings of processes for the files of jobs. A mapping keeps a file open, and
- * so keeps its lock, after the last descriptor has been closed.
+ * Searches the memory mappings of processes for the files whose lock holders are being fenced. A
+ * mapping keeps a file open, and therefore locked, even after its last descriptor is closed.
  *
- * Reading /proc/PID/maps waits for a lock that the process can hold for as long as it likes, and
- * only a fatal signal ends that wait. So a child process, the scanner, does the reading under a
- * timer, and reports through a pipe. If the timer kills it, another one goes on with the rest.
+ * Reading /proc/PID/maps waits for a kernel lock that the target process can hold indefinitely, and
+ * only a fatal signal interrupts the wait. A child process, the scanner, therefore does the reading
+ * with a timer set, and reports through a pipe. If the timer kills the scanner, a new one continues
+ * with the remaining processes.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -20,10 +21,10 @@
 
 struct finding {
     uint64_t pid;
-    uint64_t inode; /* 0: the scanner begins with this process */
+    uint64_t inode; /* a mapped file, or 0 to announce that the scanner is starting on `pid` */
 };
 
-/* The scanner */
+/* Code that runs in the scanner process */
 
 static void report(int pipe, uint32_t pid, uint64_t inode)
 {
@@ -33,7 +34,8 @@ static void report(int pipe, uint32_t pid, uint64_t inode)
         _exit(1);
 }
 
-/* A line begins with "ADDRESSES RIGHTS OFFSET MAJOR:MINOR INODE". Returns 0 for another device. */
+/* Returns the inode in a line of /proc/PID/maps, or 0 if the file is on another device. A line
+ * begins with "ADDRESSES PERMISSIONS OFFSET MAJOR:MINOR INODE". */
 static uint64_t inode_in(const char *line, uint64_t device)
 {
     char *end;
@@ -88,7 +90,7 @@ static _Noreturn void scan(const struct finder *finder, uint64_t wanted_round, i
     _exit(0);
 }
 
-/* The finder's side */
+/* Code that runs in the parent */
 
 static void start_scanner(struct finder *finder, uint64_t wanted_round)
 {
@@ -115,7 +117,8 @@ void finder__stop_scanner(struct finder *finder)
 
     if (!pid)
         return;
-    /* The round may have reaped it already, and then its PID can be another process's. */
+    /* Kill the scanner only if it is still our child. finder_round() may already have reaped it,
+     * and its PID may have been reused. */
     if (waitpid(pid, NULL, WNOHANG) == 0 && kill(pid, SIGKILL) == 0)
         waitpid(pid, NULL, 0);
     close(finder->scanner.pipe);

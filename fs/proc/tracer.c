@@ -1,9 +1,9 @@
 /*
- * Stops and releases the threads of a process by ptrace(2). Unlike SIGSTOP, that is not shown to
- * the parent, is not undone by SIGCONT, and does not outlast the tracer.
+ * Pauses and resumes the threads of a process with ptrace(2). Unlike SIGSTOP, a ptrace stop is
+ * invisible to the parent, cannot be undone by SIGCONT, and does not outlive the tracer.
  *
- * The kernel keeps all state of the threads: PTRACE_INTERRUPT succeeds only for our own tracees,
- * and PTRACE_GETSIGINFO only for those that have stopped.
+ * No per-thread state is kept here, because the kernel can be asked: PTRACE_INTERRUPT succeeds only
+ * for our own tracees, and PTRACE_GETSIGINFO only for those that have stopped.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -28,8 +28,9 @@ static void abandon_seize(int signal_number)
     siglongjmp(before_seize, signal_number);
 }
 
-/* PTRACE_SEIZE waits while the process is in execve(2), which may wait for a filesystem. The kernel
- * restarts the call after any signal handler, so only a jump ends it. False if the time ran out. */
+/* Tries to attach to a thread, and returns false on timeout. PTRACE_SEIZE blocks while the process
+ * is in execve(2), which may itself be waiting for a filesystem. The kernel restarts the call after
+ * a signal handler returns, so the handler has to leave it by siglongjmp(3). */
 static bool try_to_seize(uint32_t tid)
 {
     static const struct itimerval soon = {.it_value.tv_usec = LIMIT_FINDER_RETRY_MS * 1000L};
@@ -60,10 +61,12 @@ static enum hold stop_thread(uint32_t pid, uint32_t tid)
             return HOLD_STOPPED;
         return status.state == 'R' ? HOLD_STOPPING : HOLD_ASLEEP;
     }
-    /* A tracer may let go between a refusal and the look at its cause. */
+    /* Try twice, because another tracer may detach between our failed attempt and our check of why
+     * it failed. */
     for (int attempt = 0; attempt < 2; attempt++) {
         if (sys_tgkill((pid_t)pid, (pid_t)tid, 0) != 0 && errno == ESRCH)
-            return HOLD_STOPPING; /* it may have started another thread before it ended */
+            /* The thread has exited, but may have started another one first. */
+            return HOLD_STOPPING;
         const bool is_answered = try_to_seize(tid);
         signal(SIGALRM, SIG_IGN);
         if (trace(PTRACE_INTERRUPT, tid, 0) || proc_read_status(tid, &status) != 0)
@@ -88,7 +91,7 @@ void finder__stop(const struct finder *finder, struct entry *entry)
     DIR *threads = proc_list(entry->pid, "task");
 
     entry->hold = threads || errno == ENOENT || errno == ESRCH ? HOLD_STOPPED : HOLD_BLOCKED;
-    /* One execve(2) blocks the attempts for all threads. */
+    /* If execve(2) blocks attaching to one thread, it blocks all of them, so skip the rest. */
     for (uint32_t tid; proc_next(threads, &tid);) {
         const enum hold hold =
             entry->hold == HOLD_BLOCKED ? HOLD_BLOCKED : stop_thread(entry->pid, tid);
@@ -104,10 +107,12 @@ void finder__release(const struct finder *finder, struct entry *entry)
 
     for (uint32_t tid; proc_next(threads, &tid);) {
         const bool is_stopped = trace(PTRACE_GETSIGINFO, tid, (uintptr_t)&info);
-        /* A thread that has stopped on the way to a signal gets that signal from its tracer. */
+        /* If the thread stopped while a signal was being delivered, pass that signal on when
+         * detaching. */
         if (is_stopped)
             trace(PTRACE_DETACH, tid, info.si_code >> 8 == PTRACE_EVENT_STOP ? 0 : info.si_signo);
-        /* A listing can skip threads while others end, so only one without a tracee is the last. */
+        /* Listing the threads can skip some while others exit. The process is therefore only known
+         * to be free after a pass that finds no traced thread. */
         if (is_stopped || trace(PTRACE_INTERRUPT, tid, 0))
             is_free = false;
     }
@@ -117,7 +122,8 @@ void finder__release(const struct finder *finder, struct entry *entry)
 bool finder__signal(const struct finder *finder, const struct fence *fence, struct entry *entry,
                     int signal_number)
 {
-    /* The process is read after pidfd_open(2), so a reused number never gets the signal. */
+    /* Verify the process after pidfd_open(2), so that a process that has reused the PID never gets
+     * the signal. */
     const int pidfd = sys_pidfd_open(entry->pid, 0);
     const bool is_sent = finder__read(finder, entry) && finder__users_may_signal(fence, entry) &&
                          (pidfd >= 0 ? sys_pidfd_send_signal(pidfd, signal_number)

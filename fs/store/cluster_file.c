@@ -1,4 +1,7 @@
-/* The file `cluster`: a head of 20 bytes (what it is, format, length, CRC32C) and a message. */
+/*
+ * Reads and writes the file `cluster` in the data directory. It consists of a 20-byte header
+ * (magic, format version, payload length, CRC32C) and the encoded struct cluster.
+ */
 #include "cluster_file.h"
 
 #include <assert.h>
@@ -37,7 +40,7 @@ int cluster_load(int directory, struct cluster *ret_cluster)
 
 int cluster_store(int directory, const struct cluster *cluster)
 {
-    /* Not static, since any thread may call this. */
+    /* The buffer cannot be static, because any thread may call this function. */
     char *bytes = malloc(HEAD_BYTES + CLUSTER_BYTES);
     if (!bytes)
         return -ENOMEM;

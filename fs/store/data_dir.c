@@ -1,4 +1,8 @@
-/* The data directory: making it, locking it, and its identity. */
+/*
+ * Creates, checks and locks a node's data directory, and manages the small files in it. These
+ * include the identity, a random number by which other nodes recognize this one, and the file
+ * `original`, which reveals whether the directory is a clone of another node's.
+ */
 #include "data_dir.h"
 
 #include <assert.h>
@@ -30,7 +34,7 @@ enum {
     VERSION = 1,
     IDENTITY_BYTES_MAX = 128,
     BIRTH_BYTES = 192,
-    FIRST_CLUSTER_BYTES = 16384, /* more than all the files of a join need */
+    FIRST_CLUSTER_BYTES = 16384, /* size of a test write; more than all files of a join need */
 };
 
 #define ABANDONED "abandoned-"
@@ -39,8 +43,8 @@ enum {
 /* The directory that is being opened, and the buffer for an error message. */
 struct opening {
     const char *path;
-    int directory; /* -1: not open */
-    int inherited; /* the file `lock`, locked; -1: none */
+    int directory; /* descriptor of the directory; -1 if not open */
+    int inherited; /* the previous worker's locked descriptor of `lock`; -1 if none */
     char *message;
     size_t size;
 };
@@ -59,7 +63,8 @@ static bool has_log(const char *path);
 static void identify_lock(struct data_dir *data_dir);
 static void check_is_original(struct data_dir *data_dir);
 
-/* faccessat(3) would call faccessat2(2), which older seccomp profiles refuse. */
+/* Uses fstatat(2) because faccessat(3) would call faccessat2(2), which older seccomp profiles
+ * reject. */
 static bool has_file(int directory, const char *name)
 {
     struct stat status;
@@ -67,8 +72,8 @@ static bool has_file(int directory, const char *name)
     return fstatat(directory, name, &status, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-/* Refuses the data of an earlier release before anything is written, so that the programs of that
- * release can still make a backup from it. */
+/* Rejects data whose format is too old. This happens before anything is written, so that the old
+ * release can still take a backup of the data. */
 static int check_format(const struct opening *opening)
 {
     static struct cluster cluster;
@@ -78,8 +83,8 @@ static int check_format(const struct opening *opening)
     return refuse(opening, -EPROTO, "cannot be used: " FORMAT_TOO_OLD);
 }
 
-/* Refuses a directory that this daemon must not write to. With `is_replaced`, it accepts the data
- * of a node whose identity is missing. */
+/* Fails if this daemon must not write to the directory. If `is_replaced` is set, the data is about
+ * to be replaced, so a node's data without an identity file is accepted. */
 static int check_usable(struct opening *opening, bool is_replaced)
 {
     int error = check_directory(opening);
@@ -124,7 +129,8 @@ static int open_with(const char *path, int inherited, const char *why_not_new, c
     data_dir.made = error == -ENOENT && data_dir.lock_file >= 0;
     if (data_dir.made && why_not_new) {
         refuse(&opening, error, "is new: %s", why_not_new);
-        unlinkat(opening.directory, "lock", 0); /* a disk may yet be mounted here */
+        /* Leave the directory empty, since a disk may yet be mounted on it. */
+        unlinkat(opening.directory, "lock", 0);
     } else if (data_dir.made) {
         error = check_is_new(&opening, "identity");
         if (!error)
@@ -175,7 +181,8 @@ int data_dir_peek(const char *path, char *message, size_t size, struct data_dir 
 
 void data_dir_erase_pid(const struct data_dir *data_dir)
 {
-    const int result = ftruncate(data_dir->lock_file, 0); /* the pid is only informative */
+    /* Errors do not matter: the PID is only informative. */
+    const int result = ftruncate(data_dir->lock_file, 0);
     (void)result;
 }
 
@@ -188,7 +195,7 @@ void data_dir_close(struct data_dir *data_dir)
     data_dir->lock_file = data_dir->directory = -1;
 }
 
-/* Returns `error`. */
+/* Formats an error message that begins with "the data directory PATH", and returns `error`. */
 static int refuse(const struct opening *opening, int error, const char *format, ...)
 {
     va_list arguments;
@@ -201,13 +208,14 @@ static int refuse(const struct opening *opening, int error, const char *format, 
     return error;
 }
 
-/* Describes the negative errno of a failed `action`, such as "written". Passes 0 on. */
+/* If `error` is a negative errno, formats a message such as "... cannot be written", where `action`
+ * is the verb. Returns `error`, which may be 0. */
 static int cannot_be(const struct opening *opening, const char *action, int error)
 {
     return error ? refuse(opening, error, "cannot be %s: %s", action, strerror(-error)) : 0;
 }
 
-/* The directory */
+/* Creating and checking the directory */
 
 /* Refuses a path inside another lockfs mount, where mkdir would create a lock. */
 static int check_place(const struct opening *opening)
@@ -220,7 +228,7 @@ static int check_place(const struct opening *opening)
     for (char *at = strchr(path + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
         *at = '\0';
         if (mounts_on(path, &stack) < 0)
-            break; /* it does not exist yet */
+            break; /* this part of the path does not exist yet */
         if (stack.count > 0)
             is_lock = strcmp(mounts_top(&stack)->type, "fuse.lockfs") == 0;
         *at = '/';
@@ -288,7 +296,7 @@ static int check_directory(struct opening *opening)
     return 0;
 }
 
-/* The lock */
+/* Locking the directory */
 
 static long read_pid(int file)
 {
@@ -298,8 +306,8 @@ static long read_pid(int file)
     return strtol(text, NULL, 10);
 }
 
-/* The pid is only informative, so errors are ignored. Its fixed width overwrites all of the
- * previous one. */
+/* Writes this process's PID, padded to a fixed width so that it completely overwrites the previous
+ * one. The PID is only informative, so errors are ignored. */
 static void write_pid(int file)
 {
     char text[32];
@@ -323,7 +331,7 @@ static int refuse_busy(const struct opening *opening, long pid)
     return refuse(opening, -EBUSY, "is in use by another lockfsd (PID %ld)", pid);
 }
 
-/* Whether the name still leads to the file that was locked. */
+/* Whether the name `lock` still refers to the open `file`. */
 static bool is_named(const struct opening *opening, int file)
 {
     struct stat named;
@@ -369,8 +377,8 @@ static int lock_directory(const struct opening *opening, int *ret_file)
     }
 }
 
-/* The identity: "lockfs-data VERSION IDENTITY CHECKSUM", the latter two hexadecimal, of 16 and 8
- * digits. Other versions will begin like this, too. */
+/* The identity file has one line, "lockfs-data VERSION IDENTITY CHECKSUM", where the last two
+ * fields have 16 and 8 hexadecimal digits. Future versions will keep the same prefix. */
 
 #define BEGINNING "lockfs-data "
 
@@ -407,9 +415,9 @@ static int read_identity(const struct opening *opening, uint64_t *ret_identity)
     if (identity == 0 || format_identity(identity, expected, sizeof expected) != len ||
         memcmp(text, expected, (size_t)len) != 0)
         return refuse(opening, -EBADMSG, "has a damaged file 'identity'");
-    /* A daemon that was killed may have renamed this file or `cluster` without syncing the
-     * directory. A server that takes over leaves that to wal_open(), which comes before any
-     * message. */
+    /* A killed daemon may have renamed `identity` or `cluster` without syncing the directory, so
+     * sync it now. In a live restart this is left to wal_open(), which runs before the new worker
+     * sends any message. */
     if (opening->inherited < 0 && fsync(opening->directory) < 0)
         return cannot_be(opening, "synced", -errno);
     *ret_identity = identity;
@@ -438,21 +446,23 @@ static bool is_of_member(const char *name)
     return is_of_log(name) || is_one_of(name, names);
 }
 
-/* Whether a name belongs to the replacement of a cluster, and not to the cluster itself. */
+/* Whether a file must be kept when the cluster's data is replaced, because it describes the
+ * replacement itself. */
 static bool outlasts_cluster(const char *name)
 {
     return strcmp(name, "replacing") == 0 || strncmp(name, LEFT, strlen(LEFT)) == 0 ||
            strncmp(name, ABANDONED, strlen(ABANDONED)) == 0;
 }
 
-/* A log without an identity is not a new node: something was deleted. And a directory with other
- * files in it is somebody else's: a mistake on the command line. */
+/* Checks that a directory that lacks the file `missing` is really unused. If it has a log or other
+ * node data, somebody has deleted that file. If it has unrelated files, the path on the command
+ * line is probably wrong. */
 static int check_is_new(const struct opening *opening, const char *missing)
 {
     static const char *const expected[] = {
         ".",        "..",      "lock",     "identity.new", "holders", "original", "lost+found",
         "identity", "invited", "unserved", "tags",         "host",    NULL};
-    bool rest = false; /* of a node's directory */
+    bool rest = false; /* the directory has files left over from a node */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;
 
@@ -515,8 +525,9 @@ static int delete_files(int directory, const char *path, bool (*is_chosen)(const
     return error || fsync(directory) == 0 ? error : -errno;
 }
 
-/* Moves a file into the folder of `identity`. `folder` is that folder, or -1 if it is not open yet.
- * It gets a copy of the identity, which makes it a complete data directory. */
+/* Moves the file `name` into the subdirectory "abandoned-IDENTITY". `*folder` caches that
+ * subdirectory's descriptor. If it is -1, the subdirectory is created and gets its own identity
+ * file, which makes it a complete data directory. */
 static int move_aside(int directory, uint64_t identity, const char *name, int *folder)
 {
     if (*folder < 0) {
@@ -532,8 +543,8 @@ static int move_aside(int directory, uint64_t identity, const char *name, int *f
     return renameat(directory, name, *folder, name) == 0 ? 0 : -errno;
 }
 
-/* Moves the files of the node that had `identity` into a folder. The file `cluster` goes first, so
- * that no daemon can serve from the part that an interruption leaves behind. */
+/* Moves the files of the old node `identity` into a subdirectory. The file `cluster` is moved
+ * first, so that if this is interrupted, no daemon can start from the remaining files. */
 static int set_aside(const struct opening *opening, uint64_t identity, const char *keep)
 {
     const char *const stay[] = {".",          "..",   "lock", "identity", "original",
@@ -559,7 +570,7 @@ static int set_aside(const struct opening *opening, uint64_t identity, const cha
     return error;
 }
 
-/* Returns false if the directory has no tags. */
+/* Reads the file `tags`. Returns false if it is missing or has no tags. */
 static bool load_tags(int directory, char ret_tags[MACHINE_TAGS_BYTES])
 {
     disk_read_file(directory, "tags", ret_tags, MACHINE_TAGS_BYTES);
@@ -567,7 +578,8 @@ static bool load_tags(int directory, char ret_tags[MACHINE_TAGS_BYTES])
     return ret_tags[0] != '\0';
 }
 
-/* Puts the tag of `identity` before the `earlier` ones, of which the oldest may be dropped. */
+/* Prepends the tag of `identity`, its low 32 bits in hexadecimal, to the comma-separated list
+ * `earlier`. The oldest tags are dropped if the list is full. */
 static void format_tags(uint64_t identity, const char *earlier, char ret_tags[MACHINE_TAGS_BYTES])
 {
     snprintf(ret_tags, MACHINE_TAGS_BYTES, "%08" PRIx32 "%s%.*s", (uint32_t)identity,
@@ -585,8 +597,10 @@ void data_dir_read_tags(const struct data_dir *data_dir, bool is_first,
         format_tags(data_dir->identity, MACHINE_TAG_PLAIN, ret_tags);
 }
 
-/* Stores the tag of the new identity. `former` is the identity of the member that the directory has
- * been, or 0. A copy may be one of many clones, and so inherits no tag. */
+/* Adds the new identity's tag to the file `tags`. Tags distinguish machines of the same name as
+ * holders of manual claims, and a machine keeps its earlier ones. `former` is the directory's
+ * previous identity, or 0. A cloned directory inherits no tags, because other clones would have the
+ * same ones. */
 static int add_tag(const struct data_dir *data_dir, uint64_t former)
 {
     char earlier[MACHINE_TAGS_BYTES] = "";
@@ -607,7 +621,7 @@ int data_dir_begin_anew(struct data_dir *data_dir, const char *path, const char 
     if (error)
         return cannot_be(&opening, "emptied", error);
     data_dir->has_log = false;
-    unlinkat(data_dir->directory, "original", 0); /* the next start makes it */
+    unlinkat(data_dir->directory, "original", 0); /* the next start recreates this file */
     error = make_identity(&opening, &data_dir->identity);
     if (error || !former)
         return error;
@@ -615,8 +629,8 @@ int data_dir_begin_anew(struct data_dir *data_dir, const char *path, const char 
     return cannot_be(&opening, "written", error);
 }
 
-/* The cluster admits a node before that node stores its file `cluster`, so a trial write comes
- * first. */
+/* Checks by a test write that the file `cluster` can be stored. The real write happens only after
+ * the cluster has admitted the node, when it is too late to fail cleanly. */
 static int try_to_store_cluster(int directory)
 {
     static const char filler[FIRST_CLUSTER_BYTES];
@@ -624,7 +638,7 @@ static int try_to_store_cluster(int directory)
     if (present >= 0)
         close(present);
     else if (errno == EPERM)
-        return -EPERM; /* it is immutable */
+        return -EPERM; /* the existing file is immutable */
     const int error =
         disk_replace_file(directory, "cluster.new", "cluster.new", filler, sizeof filler);
     unlinkat(directory, "cluster.new", 0);
@@ -635,7 +649,7 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
 {
     const struct opening opening = {
         .path = path, .directory = data_dir->directory, .message = message, .size = size};
-    /* An earlier attempt may have done this. */
+    /* An earlier attempt to join may have left this file behind. */
     unlinkat(data_dir->directory, "cluster.new", 0);
     int error = check_is_new(&opening, "cluster");
     if (error && !data_dir->is_invited && !data_dir->is_replacing)
@@ -704,7 +718,7 @@ static int set_mark(int directory, const char *name, bool is_set)
     return fsync(directory) == 0 ? 0 : -errno;
 }
 
-/* Leaves the file `lock`. */
+/* Deletes the node's files, except for `lock`. */
 static int delete_node(int directory, const char *path)
 {
     const int error = delete_files(directory, path, is_of_member);
@@ -796,7 +810,7 @@ static bool has_log(const char *path)
     struct dirent *entry;
     DIR *directory = opendir(path);
     if (!directory)
-        return true; /* safer than beginning a new cluster */
+        return true; /* assuming that there is a log is safer than starting a new cluster */
     while (!found && (entry = readdir(directory)) != NULL)
         found = strncmp(entry->d_name, "log-", 4) == 0;
     closedir(directory);
@@ -820,11 +834,12 @@ static void identify_lock(struct data_dir *data_dir)
         }
 }
 
-/* Copies */
+/* Detecting cloned directories */
 
-/* Describes what no program that copies a file can preserve: the time of its creation, or its inode
- * number where the filesystem has no such time. The time of the last write shows most copies that
- * were written over the original. Returns the length. */
+/* Formats the attributes of the file `identity` that reveal a clone, and returns the length. No
+ * copying program can preserve the creation time, or the inode number, which is used if the
+ * filesystem has no creation times. The modification time reveals most cases in which a backup was
+ * copied over the original. */
 static size_t describe_birth(const struct data_dir *data_dir, char *text, size_t size)
 {
     struct sys_statx status = {.stx_mask = 0};
@@ -838,8 +853,8 @@ static size_t describe_birth(const struct data_dir *data_dir, char *text, size_t
                                   (int64_t)status.stx_btime.tv_sec, status.stx_btime.tv_nsec);
 }
 
-/* Writes the line of the file `original` that names this machine, or nothing if it has no id.
- * Returns whether that id will last. */
+/* Formats the machine ID as a line for the file `original`, or as "" if there is no ID. Returns
+ * whether the ID is permanent. */
 static bool describe_machine(char *text, size_t size)
 {
     const struct machine machine = machine_identify();
@@ -876,7 +891,9 @@ int data_dir_drop_log(struct data_dir *data_dir, const char *path)
     return error;
 }
 
-/* By removing the file, an operator declares a copy to be the original. */
+/* Compares the file `original` with the current attributes, to detect a cloned or rolled-back
+ * directory. A missing file is recreated, so an operator can delete it to declare that a clone is
+ * the original. */
 static void check_is_original(struct data_dir *data_dir)
 {
     char expected[BIRTH_BYTES];

@@ -1,4 +1,7 @@
-/* The real disk: system calls, which are repeated after an interruption or a partial transfer. */
+/*
+ * Implements struct disk with real system calls, retrying after EINTR and partial transfers. Also
+ * has helpers for buffered reads and for small files.
+ */
 #include "disk.h"
 
 #include <assert.h>
@@ -47,7 +50,7 @@ static int real_read(void *context, int file, void *buffer, size_t len, uint64_t
         if (done < 0)
             return -errno;
         if (done == 0)
-            return -EIO; /* the file is shorter than it was */
+            return -EIO; /* unexpected end of file */
         to += done;
         len -= (size_t)done;
         offset += (uint64_t)done;

@@ -1,4 +1,4 @@
-/* What the files on disk have in common: little-endian numbers, and CRC32C. */
+/* Encoding helpers shared by all on-disk formats: little-endian integers and CRC32C. */
 #ifndef FS_STORE_DISK_FORMAT_H
 #define FS_STORE_DISK_FORMAT_H
 
@@ -35,8 +35,8 @@ static inline uint64_t get64(const char *bytes)
     return le64toh(value);
 }
 
-/* Continues the CRC `before`, which is 0 at first. `bytes` is not const only because the library's
- * prototype is not. */
+/* Extends the checksum `before` over `len` more bytes. Pass 0 to start a new checksum. `bytes` is
+ * not modified, but the library's prototype lacks the const. */
 static inline uint32_t crc32c(uint32_t before, char *bytes, size_t len)
 {
     return ~crc32_iscsi((unsigned char *)bytes, (int)len, ~before);

@@ -1,4 +1,7 @@
-/* The first snapshot and the first log of a data directory. See first_state.h. */
+/*
+ * Writes an initial snapshot and an empty log into a data directory, for example when a backup is
+ * restored.
+ */
 #include "first_state.h"
 
 #include <stdio.h>

@@ -1,4 +1,6 @@
-/* See host_file.h. */
+/*
+ * Reads and writes the file `host`, which records the machine that last opened the data directory.
+ */
 #include "host_file.h"
 
 #include <fcntl.h>

@@ -1,4 +1,7 @@
-/* Snapshots on disk: when one is made, and the child process that writes it. */
+/*
+ * Decides when to take a snapshot, and forks and watches the child process that writes it. The
+ * child writes into the reserve, a file whose disk space was allocated in advance.
+ */
 #include "snapshot_file.h"
 
 #include <assert.h>
@@ -17,12 +20,12 @@
 #include "snapshot_file_internal.h"
 
 enum {
-    /* While a snapshot is being sent, the log may grow this many times as much before the next
-     * one. */
+    /* While a snapshot is being sent to another node, the thresholds for taking the next one are
+     * multiplied by this factor. */
     SENDING_FACTOR = 4,
-    /* See is_dear_to_replay(). */
+    /* How many more units of replay work are tolerated for each byte of the last snapshot. */
     WORK_PER_BYTE = 2,
-    /* The child has a lower priority than the event loop. */
+    /* The child that writes a snapshot runs at a lower priority than the event loop. */
     CHILD_NICE = 5,
 };
 
@@ -172,8 +175,10 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
     return 0;
 }
 
-/* Small entries can take long to apply (rule C28). Each byte of the last snapshot allows as much
- * more work as ordinary entries take, so that a large state is not written again and again. */
+/* Whether a snapshot is due because replaying the log would take too long. The log's size does not
+ * show this, since a small entry can be expensive to apply (rule C28). The threshold grows with the
+ * size of the last snapshot, at the rate of ordinary entries, so that a large state is not
+ * rewritten too often. */
 static bool is_dear_to_replay(const struct snapshot_writer *writer, const struct node *node)
 {
     const uint64_t work = node_applied_work(node) - writer->last_work;
@@ -191,7 +196,8 @@ static bool is_due(const struct snapshot_writer *writer, const struct node *node
     if (writer->options.old_ms && since > LIMIT_SNAPSHOT_OLD_LOG_BYTES &&
         (!writer->last_ms || snapshot_file__now_ms() >= writer->last_ms + writer->options.old_ms))
         enough = LIMIT_SNAPSHOT_OLD_LOG_BYTES;
-    /* The history is bounded, and must not lengthen the log that a takeover has to read. */
+    /* A larger state allows a longer log. The stored history is not counted, because its size is
+     * bounded and it should not lengthen the log that a live restart has to replay. */
     const uint64_t history = node_history_bytes(node);
     const uint64_t state = writer->last.bytes > history ? writer->last.bytes - history : 0;
     if (enough < 2 * state)
@@ -212,8 +218,8 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
         snapshot_file__finish_written(writer);
     if (writer->stage != SNAPSHOT__IDLE)
         return;
-    /* A node that receives this snapshot needs time for the log that follows it, so the snapshot's
-     * age counts from the end of the transfer. */
+    /* A node that is receiving this snapshot also needs time to fetch the log entries after it, so
+     * count the snapshot's age from the end of the transfer. */
     if (node_is_sending_snapshot(node))
         writer->last_ms = snapshot_file__now_ms();
     if (is_due(writer, node, written_bytes, short_of_room) &&

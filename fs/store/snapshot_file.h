@@ -1,25 +1,26 @@
 /*
- * Snapshots on disk: the state after the entries of the log up to some index, so that these entries
- * can be dropped.
+ * Snapshot files. A snapshot holds the replicated state as of some log index, so that the log
+ * entries up to that index can be deleted.
  *
- * A snapshot is a file "snapshot-" and the 16 decimal digits of that index. A child process writes
- * it as "snapshot-....new", from its copy of the memory, while the daemon keeps running. When the
- * file is complete and durable, it gets its final name. Then the snapshot before it is deleted, and
- * then the entries of the log that are no longer needed. If there are two snapshots, the newer one
- * counts.
+ * The file is named "snapshot-" followed by the index in 16 decimal digits. A forked child writes
+ * it from its copy of the daemon's memory, under the name "snapshot-....new", while the daemon
+ * keeps running. Once the file is complete and durable, it is renamed. Then the previous snapshot
+ * is deleted, and finally the log entries that are no longer needed. If two snapshots exist, the
+ * newer one is used.
  *
- * A follower whose log ends before its leader's begins is sent the leader's snapshot. Such a file
- * ends with ".received" in its name: it was not made from this log. So the log may end before it,
- * or contradict it, without having lost anything. A thread of libuv's pool checks the file and
- * restores it into a second lock table, while the node keeps working.
+ * If a follower needs entries that the leader has already deleted, the leader sends its snapshot.
+ * The follower stores it with the suffix ".received", which shows that it was not derived from the
+ * local log. The log may then end before the snapshot or conflict with it, and this does not
+ * indicate data loss. A thread of libuv's pool verifies the file and loads it into a second lock
+ * table while the node keeps working.
  *
- * A damaged snapshot is an error. No older one is used instead, because the entries between them
- * are gone.
+ * A damaged snapshot is an error. Falling back to an older one is impossible, because the log
+ * entries between the two are gone.
  *
- * Disk space for the next snapshot is reserved by a preallocated file, "reserve", which is at least
- * as large as a snapshot of the present state can be. The child writes into this file, and a new
- * one is made when the snapshot has its name. The reserve grows before the state may grow. If the
- * disk has no room for that, new work is refused, and there is still room for the next snapshot.
+ * So that a full disk cannot prevent the next snapshot, its space is preallocated in the file
+ * "reserve", which is at least as large as a snapshot of the current state can be. The child writes
+ * into this file, and a new reserve is allocated after the rename. The state may grow only after
+ * the reserve has grown. If the disk has no space for that, new work is refused.
  */
 #ifndef FS_STORE_SNAPSHOT_FILE_H
 #define FS_STORE_SNAPSHOT_FILE_H
@@ -33,16 +34,20 @@
 struct disk;
 
 struct snapshot_info {
-    uint64_t index; /* of the last entry that it covers; 0: there is no snapshot */
-    uint64_t term;  /* of that entry */
+    uint64_t index; /* index of the last log entry included; 0 if there is no snapshot */
+    uint64_t term;  /* term of the last log entry included */
     uint64_t bytes;
-    bool received; /* from a leader */
+    bool received; /* the snapshot was received from a leader */
 };
 
-/* Finds the newest snapshot in `directory`, checks it, and restores `node` from it, which must be
- * as node_init() made it. Deletes older and unfinished snapshots. Blocks. Returns 0 or a negative
- * errno, with a sentence in `message` that names file and offset: -EBADMSG if it is damaged. The
- * snapshot's name may not be durable until wal_open() has synced the directory. */
+/*
+ * Finds the newest snapshot in `directory`, verifies it, and loads it into `node`, which must be
+ * fresh from node_init(). Deletes older and unfinished snapshots. Blocks. The snapshot's directory
+ * entry may not be durable until wal_open() has synced the directory.
+ *
+ * Returns 0, or a negative errno with the file and offset in `message`. The error is -EBADMSG if
+ * the snapshot is damaged.
+ */
 int snapshot_load(const struct disk *disk, const char *directory, struct node *node,
                   struct snapshot_info *ret_info, char *message, size_t message_size);
 /* Like snapshot_load(), but changes no file. */
@@ -52,28 +57,29 @@ int snapshot_peek(const struct disk *disk, const char *directory, struct node *n
 struct snapshot_writer;
 
 struct snapshot_options {
-    /* A snapshot is made when the log has grown by this many bytes since the last one, or by twice
-     * the size of that one, whichever is more. 0: LIMIT_SNAPSHOT_LOG_BYTES. */
+    /* A snapshot is taken when the log has grown by this many bytes since the last snapshot, or by
+     * twice that snapshot's size if that is more. 0 selects LIMIT_SNAPSHOT_LOG_BYTES. */
     uint64_t log_bytes;
-    /* When the last snapshot is this old, LIMIT_SNAPSHOT_OLD_LOG_BYTES replaces `log_bytes`. 0:
-     * never. A snapshot of an earlier server counts as old. Otherwise short-lived servers would
-     * write none, and each would have more log to read than the one before. */
+    /* Once the last snapshot is this old, the threshold is LIMIT_SNAPSHOT_OLD_LOG_BYTES instead of
+     * `log_bytes`. 0 disables this. A snapshot from an earlier worker process always counts as old.
+     * Otherwise short-lived workers would never write one, and each would have more log to replay
+     * than the one before. */
     uint32_t old_ms;
-    /* Disk space that is reserved beyond the size of the next snapshot and an eighth more. 0:
-     * LIMIT_SNAPSHOT_AHEAD_BYTES. */
+    /* The reserve file has room for the next snapshot, plus an eighth of its size, plus this many
+     * bytes. 0 selects LIMIT_SNAPSHOT_AHEAD_BYTES. */
     uint64_t ahead_bytes;
-    /* For tests. `fork` replaces fork(2) unless it is NULL. `in_process` writes without a child,
-     * which could not reach a simulated disk. */
+    /* For tests. If `fork` is not NULL, it replaces fork(2). `in_process` writes the snapshot
+     * without forking, because a child could not write to a simulated disk. */
     pid_t (*fork)(void);
     bool in_process;
 };
 
-/* Callbacks to the owner, from the loop. */
+/* Callbacks to the owner of the snapshot writer. They run on the event loop. */
 struct snapshot_handler {
     /* A snapshot is durable: the log up to `index` may be deleted. */
     void (*done)(void *context, uint64_t index);
-    /* Writing a snapshot has failed. Nothing is lost, and it is tried again later. `why` is valid
-     * during the call. */
+    /* Writing a snapshot has failed. No data is lost, and the writer retries later. `why` is valid
+     * only during the call. */
     void (*failed)(void *context, const char *why);
     /* A leader's snapshot is complete, checked, restored and durable, and has replaced any older
      * one. The owner must send NODE_EVENT_SNAPSHOT_DURABLE at once. `members` is valid during the
@@ -85,56 +91,67 @@ struct snapshot_handler {
     void (*refused)(void *context, const char *why);
 };
 
-/* Creates the writer, which saves `node` and restores a leader's snapshots into it. `last` is what
- * snapshot_load() found. Allocates the reserve, as far as the disk has room. Blocks. Returns 0 or a
- * negative errno. */
+/* Creates the snapshot writer, which takes snapshots of `node` and loads snapshots from a leader
+ * into it. `last` is the result of snapshot_load(). Allocates as much of the reserve file as the
+ * disk has space for. Blocks. Returns 0 or a negative errno. */
 int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
                          const struct snapshot_options *options, const struct snapshot_info *last,
                          struct node *node, const struct snapshot_handler *handler, void *context,
                          struct snapshot_writer **ret_writer);
 
-/* Begins a snapshot of `node` if one is due and none is being written, and enlarges the reserve if
- * it is too small. While a snapshot is sent to another node, the log may grow by more before the
- * next one is due. `written_bytes` is wal_written_bytes(), `short_of_room` is
- * wal_is_short_of_room(). Call this after each step, except while the node reads its log back or
- * has still to be restored. A snapshot of entries that are not yet durable in the log is completed
- * by a later call, once they are. */
+/*
+ * Starts a snapshot of `node` if one is due and none is being written, and grows the reserve file
+ * if it is too small. While a snapshot is being sent to another node, the log may grow further than
+ * usual before the next one is due. Pass wal_written_bytes() as `written_bytes`, and
+ * wal_is_short_of_room() as `short_of_room`.
+ *
+ * Call this after each node_step(), except while the node is replaying its log or has yet to be
+ * restored. If a snapshot includes entries that are not yet durable in the local log, a later call
+ * completes it once they are.
+ */
 void snapshot_writer_consider(struct snapshot_writer *writer, const struct node *node,
                               uint64_t written_bytes, bool short_of_room);
 
-/* False while this node makes a snapshot, or the reserve for the next one. */
+/* Returns false while a snapshot is being written or the reserve file is being resized. */
 bool snapshot_writer_is_idle(const struct snapshot_writer *writer);
-/* Whether a snapshot is getting its final name, which is not durable yet. */
+/* Whether a snapshot is being renamed to its final name, and the rename is not yet durable. */
 bool snapshot_writer_is_renaming(const struct snapshot_writer *writer);
 
-/* The largest size that the next snapshot may have. node_snapshot_bytes() must not exceed it. */
+/* Returns the disk space reserved for the next snapshot, in bytes. The caller must keep
+ * node_snapshot_bytes() from exceeding it. */
 uint64_t snapshot_writer_room(const struct snapshot_writer *writer);
-/* Whether the disk had all the room that the reserve last asked for. */
+/* Whether the last attempt to grow the reserve file got all the space it asked for. */
 bool snapshot_writer_room_grows(const struct snapshot_writer *writer);
 
-/* Some bytes of a snapshot on disk. */
+/* A byte range of a snapshot file that is to be sent to another node. */
 struct snapshot_part {
     const struct disk *disk;
-    const char *directory; /* the writer's */
+    const char *directory; /* owned by the snapshot writer */
     struct snapshot_info info;
     uint64_t offset;
     size_t len;
-    bool done; /* they are the last ones */
+    bool done; /* the range reaches the end of the file */
 };
 
-/* Finds up to `size` bytes of the newest durable snapshot from `offset` on. Returns false if that
- * is not the one up to `index`. Then send nothing: the node will ask for the newest one. */
+/* Describes up to `size` bytes at `offset` of the snapshot with index `index`, without reading
+ * them. Returns false if that is not the newest durable snapshot. The caller should then send
+ * nothing, since the node will ask for the newest one. */
 bool snapshot_find_part(const struct snapshot_writer *writer, uint64_t index, uint64_t offset,
                         size_t size, struct snapshot_part *ret_part);
-/* Blocks. Any thread may call this while the writer is open. Returns 0 or a negative errno; -ENOENT
- * if a newer snapshot has replaced this one. */
+/* Reads the bytes of `part` into `buffer`. Blocks, and may be called from any thread while the
+ * writer is open. Returns 0 or a negative errno, which is -ENOENT if a newer snapshot has replaced
+ * this one. */
 int snapshot_read_part(const struct snapshot_part *part, char *buffer);
 
-/* Takes a part of a leader's snapshot. The parts come in order, from offset 0 to the one that is
- * `done`; if offset 0 comes again, a new snapshot begins, and the earlier parts are dropped. After
- * the last part, `received` or `refused` is called from the loop, and until then no other part may
- * come. A failed write is reported then, too. The parts stay in memory until libuv's pool
- * writes them all. That does not use the reserve. */
+/*
+ * Accepts one chunk of a snapshot from the leader. Chunks must arrive in order, from offset 0 to
+ * the one with `done` set. A chunk at offset 0 starts a new snapshot and discards any earlier
+ * chunks.
+ *
+ * The chunks are buffered in memory, and written together on libuv's thread pool without using the
+ * reserve file. The event loop then calls the handler's `received`, or `refused` if anything has
+ * failed. Between the last chunk and that callback, no further chunk may be passed in.
+ */
 void snapshot_receive_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
                             uint64_t offset, const char *data, size_t len, bool done);
 

@@ -1,4 +1,7 @@
-/* A snapshot as a file: writing all of it, and reading it back. See snapshot_file_internal.h. */
+/*
+ * Writes and reads a complete snapshot file: a header, one checksummed frame per record, and an end
+ * frame. snapshot_file_internal.h shows the layout.
+ */
 #include "snapshot_file_internal.h"
 
 #include <assert.h>
@@ -137,7 +140,7 @@ int snapshot_file__write(struct snapshot_file__output *output, const struct disk
 struct input {
     struct disk_window window;
     const char *path;
-    uint64_t offset; /* of the next byte */
+    uint64_t offset; /* file offset of the next byte to read */
     uint32_t crc;
     uint64_t count;
     char *message;
@@ -150,7 +153,7 @@ static int refuse_damage(struct input *input, uint64_t offset, const char *what)
                           input->path, offset, what);
 }
 
-/* Consumes the next `len` bytes, which the file must have. */
+/* Consumes the next `len` bytes. The caller has checked that the file is long enough. */
 static int take(struct input *input, size_t len, char **ret_bytes)
 {
     const int error = disk_window_at(&input->window, input->offset, len, ret_bytes);

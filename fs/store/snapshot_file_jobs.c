@@ -1,7 +1,9 @@
 /*
- * Orders the jobs that libuv's pool does for snapshots, and reports their results. A snapshot that
- * was written here and one that was received may be complete at the same time. They are never
- * renamed at once: each waits for the other's rename, and is then discarded unless it is newer.
+ * Sequences the snapshot tasks that run on libuv's thread pool, and reports their results.
+ *
+ * A locally written snapshot and one received from the leader can become complete at the same time.
+ * They are never renamed concurrently: the second waits for the rename of the first, and is then
+ * discarded unless it is newer.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -35,7 +37,7 @@ bool snapshot_writer_is_renaming(const struct snapshot_writer *writer)
     return is_renaming_written(writer) || is_renaming_received(writer);
 }
 
-/* A snapshot that was written here */
+/* Locally written snapshots */
 
 void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__work work)
 {
@@ -49,9 +51,9 @@ void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__w
     pool_job_begin(finishing->job);
 }
 
-/* The file is discarded if a snapshot that was received meanwhile covers as much. A node may apply
- * entries before its own disk has them, and a start refuses a log that ends before the node's own
- * snapshot. So the file keeps its temporary name until the log has caught up. */
+/* A node may apply entries before they are on its own disk, and recovery rejects a log that ends
+ * before the node's own snapshot. The snapshot therefore keeps its temporary name until the log has
+ * caught up. It is discarded if a snapshot received in the meantime is at least as new. */
 void snapshot_file__finish_written(struct snapshot_writer *writer)
 {
     writer->rename_waits = is_renaming_received(writer) ||
@@ -96,7 +98,7 @@ void snapshot_file__finished(void *context)
         writer->handler->done(writer->context, writer->last.index);
 }
 
-/* A snapshot that was received */
+/* Snapshots received from the leader */
 
 static void submit(struct snapshot_writer *writer, enum snapshot_file__step step)
 {
@@ -118,7 +120,7 @@ void snapshot_file__continue_receiving(struct snapshot_writer *writer)
     if (receiving->progress == SNAPSHOT__PARTIAL)
         return;
     if (!receiving->rejected && receiving->progress == SNAPSHOT__CHECKED && names_own)
-        return; /* wait for that rename, to see which snapshot is newer */
+        return; /* wait until the local snapshot is renamed, then see which is newer */
     if (receiving->index <= writer->last.index)
         snapshot_file__reject(
             writer, "snapshot %" PRIu64 " was received, and snapshot %" PRIu64 " is there",

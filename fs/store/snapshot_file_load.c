@@ -8,7 +8,7 @@
 #include "fs/os/report.h"
 #include "snapshot_file_internal.h"
 
-/* The kinds of files, by what their names end with. */
+/* The kinds of snapshot files, which differ in their suffix. */
 enum kind {
     OWN,
     RECEIVED,
@@ -30,8 +30,8 @@ struct found {
 };
 
 struct listing {
-    struct found newest;  /* index 0: none */
-    struct found *others; /* to be removed */
+    struct found newest;  /* the newest complete snapshot; its index is 0 if there is none */
+    struct found *others; /* older and unfinished snapshots, which are to be removed */
     size_t others_count;
     size_t capacity;
     int error;
@@ -89,8 +89,8 @@ static bool has_older_snapshot(const struct listing *listing)
     return false;
 }
 
-/* Removes all but the newest snapshot. An unfinished one of this node was made from the reserve,
- * and becomes the reserve again. */
+/* Removes all but the newest snapshot. An unfinished local snapshot was written into the
+ * preallocated file "reserve", so it is renamed back to keep that disk space. */
 static int remove_others(const struct disk *disk, const char *directory,
                          const struct listing *listing, char *message, size_t message_size)
 {
@@ -158,8 +158,8 @@ static int load(const struct disk *disk, const char *directory, bool tidies, str
         error = restore(disk, path.text, listing.newest.index, node, &info, message, message_size);
         info.received = listing.newest.kind == RECEIVED;
     }
-    /* A daemon that was killed may have renamed the newest snapshot without syncing the directory.
-     * That name must be durable before an older snapshot goes. */
+    /* A killed daemon may have renamed the newest snapshot without syncing the directory. The
+     * rename must be durable before an older snapshot is deleted. */
     if (!error && tidies && has_older_snapshot(&listing)) {
         error = disk->sync_directory(disk->context, directory);
         if (error)

@@ -1,4 +1,4 @@
-/* Gives a complete snapshot its final name, on libuv's pool. */
+/* Renames a complete snapshot to its final name. The work runs on libuv's thread pool. */
 #include <fcntl.h>
 #include <unistd.h>
 

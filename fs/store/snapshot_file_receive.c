@@ -1,7 +1,7 @@
 /*
- * The file operations for a snapshot from a leader: gathering its chunks, and then writing,
- * checking, restoring, syncing and renaming it on libuv's pool. snapshot_file_jobs.c orders these
- * steps.
+ * Stores a snapshot received from the leader. Its chunks are collected in memory. Then libuv's
+ * thread pool writes and syncs the file, verifies it by loading it into a second lock table, and
+ * renames it. snapshot_file_jobs.c sequences these steps.
  */
 #include <assert.h>
 #include <errno.h>
@@ -78,7 +78,7 @@ void snapshot_file__take_chunk(struct snapshot_writer *writer, uint64_t index, u
     receiving->progress = done ? SNAPSHOT__WHOLE : SNAPSHOT__PARTIAL;
 }
 
-/* On the pool */
+/* Functions that run on the thread pool */
 
 static bool take_record(void *context, struct span record)
 {
@@ -118,7 +118,8 @@ static int write_received(struct snapshot_writer *writer)
     struct snapshot_file__storing *storing = &writer->storing;
     const struct disk *disk = writer->disk;
 
-    disk->unlink(disk->context, storing->path.text); /* a leftover of an earlier failure */
+    /* An earlier failure may have left this file. */
+    disk->unlink(disk->context, storing->path.text);
     const int file = disk->open(disk->context, storing->path.text, O_RDWR | O_CREAT | O_EXCL);
     if (file < 0)
         return describe_error(storing->message, sizeof storing->message, file,

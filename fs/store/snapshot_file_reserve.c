@@ -1,4 +1,6 @@
-/* The room that is kept on the disk for the next snapshot: a file "reserve". See snapshot_file.h.
+/*
+ * Manages the file "reserve", which preallocates disk space so that the next snapshot can be
+ * written even if the disk fills up.
  */
 #include <assert.h>
 #include <fcntl.h>
@@ -7,7 +9,7 @@
 
 #include "snapshot_file_internal.h"
 
-/* The reserve grows in steps, which are halved when the disk refuses one. */
+/* The reserve grows in steps. The step size is halved whenever an allocation fails. */
 enum { STEP_BYTES_MAX = 4 << 20, STEP_BYTES_MIN = 64 << 10 };
 
 struct snapshot_file__path snapshot_file__reserve_path(const char *directory)

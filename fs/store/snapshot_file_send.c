@@ -1,4 +1,7 @@
-/* Reads the newest snapshot for nodes that lack the entries that it covers. See snapshot_file.h. */
+/*
+ * Reads parts of the newest snapshot, so that it can be sent to a node that lacks the entries it
+ * covers.
+ */
 #include <fcntl.h>
 
 #include "snapshot_file_internal.h"

@@ -1,4 +1,4 @@
-/* The log on disk: opening and closing it, and writing one batch after another. */
+/* Opens and closes the write-ahead log, and writes its batches of records on a dedicated thread. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,8 +8,8 @@
 #include "wal_internal.h"
 
 enum {
-    BATCH_BYTES_KEPT = 256 << 10,            /* larger buffers are given back after use */
-    START_BYTES = 2 * WAL__RECORD_BYTES_MAX, /* of room, for what every start appends */
+    BATCH_BYTES_KEPT = 256 << 10,            /* larger batch buffers are freed, not reused */
+    START_BYTES = 2 * WAL__RECORD_BYTES_MAX, /* log space for the records of one startup */
 };
 
 static_assert((int)LIMIT_LOG_RESERVE_BYTES >= (int)LIMIT_LOG_START_BYTES, "base/limits.h");
@@ -20,7 +20,7 @@ static void written(void *context);
 
 /* Opening and closing */
 
-/* Blocks. For wal_open() only. */
+/* Creates one more segment. This blocks, so only wal_open() may use it. */
 static int add_segment(struct wal *wal)
 {
     struct wal__segment segment = wal__next_segment(wal);
@@ -32,8 +32,9 @@ static int add_segment(struct wal *wal)
     return error;
 }
 
-/* Creates segments until the log has its reserve. On a full disk the daemon still starts if
- * START_BYTES are left. A new log also gets a spare segment, if there is room. */
+/* Creates segments until the log has LIMIT_LOG_RESERVE_BYTES of free space. On a full disk the
+ * daemon still starts if START_BYTES are left. A new log also gets one extra segment if
+ * possible. */
 static int prepare_room(struct wal *wal, char *message, size_t message_size)
 {
     bool is_new = wal->segments_count == 0;
@@ -42,7 +43,7 @@ static int prepare_room(struct wal *wal, char *message, size_t message_size)
     while (!error && wal_room(wal) < LIMIT_LOG_RESERVE_BYTES)
         error = add_segment(wal);
     if (!error && is_new)
-        (void)add_segment(wal); /* if this fails, it is made later */
+        (void)add_segment(wal); /* if this fails, the extra segment is created later */
     if (!error || wal_room(wal) >= START_BYTES)
         return 0;
     snprintf(message, message_size, "%s: cannot create a file of %llu bytes for the log: %s",
@@ -150,7 +151,7 @@ uint64_t wal_durable_index(const struct wal *wal)
 
 /* Writing */
 
-/* Runs on the writer's thread. */
+/* Writes and syncs one batch. Runs on the writer thread. */
 static void write_batch(void *context)
 {
     struct wal *wal = context;
@@ -161,7 +162,8 @@ static void write_batch(void *context)
     if (!work->error)
         work->error =
             disk->write(disk->context, work->segment.file, batch->bytes, batch->len, batch->offset);
-    /* The summary is written second, so that it is never ahead after the process was killed. */
+    /* Write the summary after the records, so that a process killed in between never leaves a
+     * summary that claims more than the log contains. */
     if (!work->error)
         work->error = wal__write_summary(disk, &work->segment, &batch->summary);
     if (!work->error)

@@ -1,33 +1,34 @@
 /*
- * The log on disk: what Raft must not forget, in segments, which are files filled with zeros.
+ * The write-ahead log (WAL), which stores Raft's persistent state: log entries, term and vote.
  *
- * A segment has LIMIT_SEGMENT_BYTES. It is filled with zeros before its first use, so an append
- * changes no metadata and costs one fdatasync. Each record has a length, a CRC32C, its number, and
- * the number of the first record of the batch with which it was written. Batches are written one
- * after another by a thread of the log's own, each with one fdatasync. Records that are appended
- * meanwhile go into the next batch, which is written after the next wal_flush().
+ * The log is a sequence of segment files of LIMIT_SEGMENT_BYTES each. A segment is filled with
+ * zeros before use, so that an append changes no metadata and costs only one fdatasync. A dedicated
+ * thread writes records in batches, one batch and one fdatasync at a time. Records appended in the
+ * meantime form the next batch, which is written after the next wal_flush(). Each record has a
+ * length, a CRC32C, a sequence number, and the number of the first record in its batch.
  *
- * The same fdatasync makes a summary durable in another block: the latest term and vote, and the
- * high-water mark, which says how far the entries have ever reached.
+ * The same fdatasync also stores a summary in a different disk block. The summary has the latest
+ * term and vote, and the high-water mark, which is the furthest position that the log has ever
+ * reached.
  *
- * Recovery reads record after record, and the first one that is not valid ends the log. If a later
- * batch follows, the disk has lost data, and the log is refused. Otherwise the rest is cut off. If
- * the summary does not cover that rest, a crash interrupted the batch before it was reported
- * durable. If it does, the disk may have damaged or lost what was reported. Term and vote are then
- * taken from the summary, and wal_high_water() lies beyond the last entry, also after later starts.
+ * Recovery reads records until it finds an invalid one. If a later batch follows that record, the
+ * disk has lost data and the log is rejected. Otherwise the tail is truncated, and there are two
+ * cases:
+ * - The summary does not include the tail. A crash interrupted the batch before it was reported as
+ *   durable, so nothing is lost.
+ * - The summary includes the tail. The disk may have damaged or lost records that were reported as
+ *   durable. Term and vote are taken from the summary, and wal_high_water() lies beyond the last
+ *   entry, even after further restarts.
  *
- * An entry replaces everything that the log has from its index on, and a reset replaces all
- * entries, when a follower takes over its leader's log. Replaced records stay in the files and are
- * ignored.
+ * A follower must sometimes overwrite its log to match the leader's. An entry record therefore
+ * supersedes all entries from its index on, and a reset record supersedes all entries. Superseded
+ * records stay in the files and are ignored. Whole segments are deleted from the front of the log
+ * once a snapshot covers them or a reset follows them.
  *
- * io_uring would be faster, but Linux finishes synchronous direct writes on workers that all
- * programs share. On a busy machine these may stall until leases run out.
+ * io_uring would be faster, but Linux completes synchronous direct writes on kernel threads that
+ * all programs share. On a busy machine those can stall until leases expire.
  *
- * Whole segments are deleted from the front of the log when a snapshot covers them, or when they
- * precede a reset.
- *
- * All functions run on the loop's thread, apart from the writing thread and the work that libuv's
- * pool does.
+ * Unless noted otherwise, call all functions from the event loop's thread.
  */
 #ifndef FS_STORE_WAL_H
 #define FS_STORE_WAL_H
@@ -38,139 +39,152 @@
 #include "fs/wire/command.h"
 
 struct wal;
-struct disk; /* disk.h: the calls that reach the disk, replaced by tests */
+struct disk; /* the file operations, which tests can replace (disk.h) */
 
-/* Callbacks to the owner. `context` is that of wal_open(). */
+/* Callbacks to the owner of the log. They receive the `context` that was passed to wal_open(). */
 struct wal_handler {
-    /* During wal_open(), in the order of the log: the latest term and vote, and each entry. `state`
-     * may be NULL, and so may `durable`. */
+    /* wal_open() calls `state` with the latest term and vote, and then `entry` for each entry in
+     * log order. `state` and `durable` may be NULL. */
     void (*state)(void *context, uint64_t term, uint64_t vote);
     void (*entry)(void *context, uint64_t index, uint64_t term, uint32_t type, const char *data,
                   size_t len);
-    /* From the loop: all records up to `write` are durable. */
+    /* Called on the event loop when all records appended with a write number up to `write` are
+     * durable. */
     void (*durable)(void *context, uint64_t write);
-    /* From the loop, once: a write or fdatasync has failed with `error`, a negative errno. Nothing
-     * that was not reported durable before counts, and the log accepts no more records. `file` is
-     * valid during the call. */
+    /* Called once, on the event loop, when a write or fdatasync has failed with the negative errno
+     * `error`. Records not yet reported as durable must be considered lost, and the log accepts no
+     * more. `file` is valid only during the call. */
     void (*failed)(void *context, int error, const char *file);
 };
 
 enum wal_access {
     WAL_READ_WRITE,
     WAL_READ_ONLY, /* wal_open() changes no file, and only wal_close() may follow */
-    /* The same, while a daemon may be appending. The log ends before the first missing record,
-     * even if later records appear while it is read. */
+    /* Like WAL_READ_ONLY, but a running daemon may be appending. The log is taken to end before the
+     * first missing record, even if later records appear while it is being read. */
     WAL_READ_IN_USE,
 };
 
 struct wal_options {
     enum wal_access access;
-    uint64_t segment_bytes;  /* of new segments; 0: LIMIT_SEGMENT_BYTES */
-    uint64_t snapshot_index; /* of the last entry that the snapshot covers; 0: there is none */
-    bool snapshot_received;  /* it came from a leader, see snapshot_file.h */
-    /* In this boot, the last owner has halted the log and left it idle, and has synced the
-     * directory after all its own renames. Then nothing needs to be repaired or synced. */
+    uint64_t segment_bytes;  /* size of new segments; 0 selects LIMIT_SEGMENT_BYTES */
+    uint64_t snapshot_index; /* last entry that the snapshot covers; 0 without a snapshot */
+    bool snapshot_received;  /* the snapshot came from a leader, not from this log */
+    /* Skips repairing and syncing. Set this only if, since the machine booted, the previous owner
+     * has halted the log, waited until it was idle, and synced the directory after all its
+     * renames. */
     bool was_left_durable;
-    struct histogram *sync_times; /* the caller's; NULL: not counted */
+    struct histogram *sync_times; /* the caller's histogram of batch write times; may be NULL */
 };
 
 /*
- * Opens the log in `directory`, or makes it there, and recovers it. The caller has locked the
- * directory. An interrupted batch is overwritten with zeros, and the last valid batch is written
- * and synced again, before any of it is reported. Blocks. Returns 0, or a negative errno with a
- * sentence in `message` that names file and offset: -EBADMSG if the log has lost data, -ENOSPC if
- * there is no room for the reserve that a start needs.
+ * Opens and recovers the log in `directory`, or creates a new log. The caller must have locked the
+ * directory. Before any record is passed to `handler`, a torn batch is overwritten with zeros, and
+ * the last valid batch is rewritten and synced. `options` may be NULL. Blocks.
  *
- * A log must begin with the first entry, or have the last one that the snapshot covers; otherwise
- * it has lost data. After a snapshot from a leader it may end anywhere, and may contradict the
- * snapshot; the owner then resets it. `options` may be NULL.
+ * The log must start with the very first entry, or contain the last entry that the snapshot covers.
+ * Otherwise it has lost data. The exception is a snapshot received from a leader: the log may then
+ * end anywhere or conflict with the snapshot, and the owner resets it.
+ *
+ * Returns 0, or a negative errno with the file and offset in `message`: -EBADMSG if the log has
+ * lost data, and -ENOSPC if the disk lacks the space that the daemon needs to start.
  */
 int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
              const struct wal_options *options, const struct wal_handler *handler, void *context,
              char *message, size_t message_size, struct wal **ret_wal);
 
-/* The latest term that any entry or reset has had, and the highest index that was written since
- * that term first appeared. Zeros if the log was always empty. */
+/* Returns the high-water mark: the latest term of any entry or reset ever written, and the highest
+ * index written since that term first appeared. Both are 0 if the log has always been empty. */
 struct log_position wal_high_water(const struct wal *wal);
 
 /* Receives one entry. Returns false to stop. */
 typedef bool wal_visitor(void *context, uint64_t index, uint64_t term, uint32_t type,
                          const char *data, size_t len);
 
-/* Reads the entries `first` to `last` back from disk, in order. Blocks. 0 or a negative errno. */
+/* Reads the entries `first` to `last` from disk, and passes them to `visitor` in order. Blocks.
+ * Returns 0 or a negative errno. */
 int wal_read(struct wal *wal, uint64_t first, uint64_t last, wal_visitor *visitor, void *context,
              char *message, size_t message_size);
 
-/* Copies where the entries are now, for wal_read() on another thread while `wal` is open. Nothing
- * else may be called on the copy. Returns NULL if there is no memory. */
+/* Copies the log's in-memory list of segments, so that another thread can call wal_read() on the
+ * copy while `wal` stays open. The copy cannot be used for anything else. Returns NULL if memory
+ * runs out. */
 struct wal *wal_copy_for_reading(const struct wal *wal);
-/* Whether files of the copy have been deleted since, which explains a failed read. */
+/* Whether segments may have been deleted since the copy was taken, which would explain a failed
+ * read from it. */
 bool wal_copy_is_outdated(const struct wal *copy, const struct wal *wal);
-void wal_free_copy(struct wal *copy); /* NULL is allowed */
+void wal_free_copy(struct wal *copy); /* `copy` may be NULL */
 
-/* Add a record to the next batch, and copy its bytes. `write` is what `durable` reports, and never
- * decreases. There must be room for the record, see wal_room(). An entry follows the last one, or
- * replaces an earlier one and all after that, but never one at or below the index of a reset or a
- * snapshot. */
+/*
+ * These functions copy a record into the next batch. `write` is a number chosen by the caller,
+ * which the `durable` callback reports back, and which must never decrease. The caller must have
+ * checked wal_room().
+ *
+ * An entry either follows the last entry, or replaces an earlier entry and all those after it. It
+ * must not replace an entry at or below the index of a reset or a snapshot.
+ */
 void wal_append_state(struct wal *wal, uint64_t write, uint64_t term, uint64_t vote);
 void wal_append_entry(struct wal *wal, uint64_t write, uint64_t index, uint64_t term, uint32_t type,
                       const char *data, size_t len);
 
-/* Empties the log. Its next entry follows entry `index`, which has the term `term` and is covered
- * by a durable snapshot. The files before are deleted when this is durable. */
+/* Discards all entries. The log continues after entry `index` with term `term`, which a durable
+ * snapshot must cover. Earlier segments are deleted once the reset is durable. */
 void wal_append_reset(struct wal *wal, uint64_t write, uint64_t index, uint64_t term);
 
-/* The highest index up to which every entry is durable and is not being replaced, or 0. Entries
- * that were dropped count as durable. A snapshot that this node writes must not cover more. */
+/* Returns the highest index up to which all entries are durable and not about to be replaced, or 0.
+ * Entries deleted after a snapshot count as durable. A locally written snapshot must not go beyond
+ * this index. */
 uint64_t wal_durable_index(const struct wal *wal);
 
-/* Writes the queued records: at once, or as soon as the batch before is durable. Call this once in
- * each turn of the loop, after everything was queued. */
+/* Starts writing the queued records, immediately or as soon as the previous batch is durable. Call
+ * this once per iteration of the event loop, after all records have been appended. */
 void wal_flush(struct wal *wal);
 
-/* Ends wal_hold(). What was queued after the last wal_flush() is written with the next one. */
+/* Cancels wal_hold() without requesting a flush. Records queued since the last wal_flush() are
+ * written with the next one. */
 void wal_resume(struct wal *wal);
 
-/* Call this from the `durable` callback. No further write begins before wal_flush() or
- * wal_resume(), which the owner calls at the end of this turn of the loop. So the rest of the turn
- * goes into the same batch. */
+/* Delays the next write until wal_flush() or wal_resume(). The owner calls this from the `durable`
+ * callback, and one of those two at the end of the event loop iteration, so that all records from
+ * the rest of the iteration join the same batch. */
 void wal_hold(struct wal *wal);
 
 /* Writes the queued records, and runs the loop until they are durable or the log has failed.
  * Callbacks are called meanwhile. */
 void wal_settle(struct wal *wal);
 
-/* No further batch is written, ever. Records are still accepted, and are lost with the process. */
+/* Stops writing batches permanently. Records can still be appended, but never reach the disk. */
 void wal_halt(struct wal *wal);
 
-/* Whether no batch is being written, and no segment is being made or deleted. */
+/* Whether no batch is being written, and no segment is being created or deleted. */
 bool wal_is_idle(const struct wal *wal);
 
-/* The number of bytes that can be appended without more room from the filesystem. A record with
- * `len` bytes of data takes at most `len` + LIMIT_RECORD_OVERHEAD_BYTES. */
+/* Returns how many bytes can be appended without allocating more disk space. A record with `len`
+ * bytes of data takes at most `len` + LIMIT_RECORD_OVERHEAD_BYTES. */
 uint64_t wal_room(const struct wal *wal);
 
-/* Asks for at least this much room. Segments are made in advance on libuv's pool until there is
- * enough, or the filesystem is full; then it tries again once a second while this is called.
- * Returns at once. */
+/* Requests that wal_room() be at least `bytes`, and returns immediately. libuv's thread pool
+ * preallocates segments until there is enough room. If the filesystem is full, later calls retry at
+ * most once per second. */
 void wal_want_room(struct wal *wal, uint64_t bytes);
 
-/* Whether the filesystem had no room when the log asked last. */
+/* Whether the last attempt to preallocate a segment failed, typically because the disk is full. */
 bool wal_is_short_of_room(const struct wal *wal);
 
-/* A snapshot that covers entries up to `index` is durable: delete the files that only these need,
- * oldest first, on libuv's pool. Entry `index` itself stays, so that a start can see that log and
- * snapshot belong together, and so do the latest term and vote. Returns at once. May wait for the
- * next record. */
+/* Call this when a snapshot up to `index` is durable. It returns immediately, and libuv's thread
+ * pool deletes the obsolete segments, oldest first, though possibly only after the next record is
+ * written. The latest term and vote are kept. So is entry `index`, which lets recovery verify that
+ * the log matches the snapshot. */
 void wal_drop_until(struct wal *wal, uint64_t index);
 
-/* The bytes of all records that wal_open() found and that were appended since. Never decreases. */
+/* Returns the total size of the records that wal_open() found and of all those appended since.
+ * Never decreases. */
 uint64_t wal_written_bytes(const struct wal *wal);
 
 /* How long the write in progress has taken so far, or 0 if there is none. */
 uint64_t wal_write_ms(const struct wal *wal);
 
-/* For status: the size of the log on disk. */
+/* Returns the size of the log on disk, for status output. */
 uint64_t wal_disk_bytes(const struct wal *wal);
 
 /* Waits for the batch that is being written, writes no other one, and frees the log. NULL is

@@ -1,4 +1,8 @@
-/* Appends records to batches in memory, and decides when the next batch is written. */
+/*
+ * Collects log records into batches in memory, and decides when the next batch is written. The
+ * caller gives each record a write number, which is reported back once all records with that number
+ * are durable.
+ */
 #include <errno.h>
 #include <stdlib.h>
 
@@ -41,7 +45,7 @@ static struct wal__batch *batch_for(struct wal *wal, size_t bytes)
 
 static void enter_next_segment(struct wal *wal, uint64_t write)
 {
-    /* The caller has asked wal_room(). */
+    /* The caller has checked wal_room(), so the next segment exists. */
     assert(wal->segment + 1 < wal->segments_count);
     wal->segment++;
     wal->offset = WAL__SEGMENT_HEADER_BYTES;
@@ -108,8 +112,9 @@ void wal_append_state(struct wal *wal, uint64_t write, uint64_t term, uint64_t v
     append(wal, write, &(struct wal__record){.kind = WAL__STATE, .term = term, .vote = vote});
 }
 
-/* The record reuses the last write number. That write does not depend on it, and may be reported
- * durable without it. */
+/* This extra record reuses the caller's last write number. The caller's write does not depend on
+ * it, so if the record starts a new batch, the previous batch may still report that number as
+ * durable. */
 void wal__append_state_again(struct wal *wal)
 {
     struct wal__batch *before = wal->queue_tail;

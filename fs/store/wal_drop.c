@@ -1,6 +1,7 @@
 /*
- * Deletes the segments that a snapshot covers, or that precede a reset. They go oldest first, and
- * each deletion is synced before the next, so the remaining files form a valid log after any crash.
+ * Deletes log segments that a snapshot covers or that precede a reset of the log. They are deleted
+ * oldest first, and each deletion is synced before the next, so the remaining files form a valid
+ * log after any crash.
  */
 #include "wal_internal.h"
 
@@ -15,7 +16,7 @@ void wal_drop_until(struct wal *wal, uint64_t index)
     wal__drop(wal);
 }
 
-/* The first segment that something is still to be written to. */
+/* Returns the first segment that is being written or will still be written to. */
 static size_t first_busy(const struct wal *wal)
 {
     if (wal->writing.batch)
@@ -46,16 +47,18 @@ void wal__drop(struct wal *wal)
     if (count > first_busy(wal))
         count = first_busy(wal);
     if (count == 0 || wal->segments[count].end == WAL__SEGMENT_HEADER_BYTES)
-        return; /* until a batch is written: what is left must begin with a record */
+        /* Retry after the next batch, since the first remaining segment must have a record. */
+        return;
     if (!has_state_from(wal, count)) {
-        /* Term and vote must be appended again first, which needs an earlier write number to
-         * reuse. */
+        /* Only the segments to be deleted have the term and vote, so append them again first. That
+         * record reuses the caller's last write number, so the caller must have appended
+         * something. */
         if (!wal->state_queued && wal->write && wal_room(wal) > 0) {
             wal->state_queued = true;
             wal__append_state_again(wal);
             wal_flush(wal);
         }
-        return; /* until it is durable */
+        return; /* retry once term and vote are durable */
     }
     work->error = 0;
     work->first_number = wal->segments[0].number;
@@ -81,7 +84,7 @@ void wal__drop_on_pool(void *context)
     }
 }
 
-/* Takes the first segments out of the list. */
+/* Removes the first `count` segments from the list in memory. */
 static void forget_segments(struct wal *wal, size_t count)
 {
     assert(count <= first_busy(wal));

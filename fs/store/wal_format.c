@@ -1,4 +1,7 @@
-/* Segments and records of the log as bytes, see wal_internal.h. */
+/*
+ * Encodes and decodes log records and segment headers, and creates segment files. wal_internal.h
+ * shows the layout.
+ */
 #include "wal_internal.h"
 
 #include <fcntl.h>
@@ -175,7 +178,7 @@ int wal__make_segment(const struct disk *disk, const char *directory, struct wal
         return error;
     made.end = WAL__SEGMENT_HEADER_BYTES;
     made.first_index = 0;
-    disk->unlink(disk->context, temporary.text); /* a leftover of an earlier failure */
+    disk->unlink(disk->context, temporary.text); /* an earlier failure may have left this file */
     made.file = disk->open(disk->context, temporary.text, O_RDWR | O_CREAT | O_EXCL);
     if (made.file < 0)
         return made.file;

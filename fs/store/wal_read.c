@@ -1,4 +1,4 @@
-/* Reading entries back from the log on disk. */
+/* Reads entries back from the write-ahead log, skipping those that later records have replaced. */
 #include "wal_internal.h"
 
 #include <errno.h>
@@ -9,7 +9,8 @@
 #include "fs/base/sorted.h"
 #include "fs/os/report.h"
 
-/* Only the first cut after the record matters, because later cuts have higher indexes. */
+/* `cuts` lists the truncations of the log. Only the first one after the record matters, because
+ * later ones have higher indexes. */
 bool wal__is_live(const struct wal *wal, uint64_t number, uint64_t index)
 {
     const size_t next =
@@ -45,7 +46,7 @@ static int walk_segment(struct walk *walk, const struct wal__segment *segment, u
     const struct wal *wal = walk->wal;
     struct disk_window window;
     struct wal__record record;
-    uint64_t end = segment->end; /* the visitor may append */
+    uint64_t end = segment->end; /* copied, because the visitor may append to the log */
 
     int error =
         disk_window_open(&window, wal->disk, wal__path(wal->directory, segment->number, "").text);

@@ -1,6 +1,9 @@
 /*
- * Recovery of the log: which records count, what was torn and is cut off, and when the log must be
- * refused because the disk has lost what had been durable.
+ * Recovers the write-ahead log at startup. It finds the valid records, truncates a last batch that
+ * was torn by a crash, and rejects the log if the disk has lost records that were once durable.
+ *
+ * Each segment header has a random salt, the mark, that every valid record repeats. It also has a
+ * summary with the latest term and vote and the furthest position that the log has reached.
  */
 #include "wal_internal.h"
 
@@ -19,7 +22,7 @@ struct recovery {
     char *message;
     size_t message_size;
 
-    /* The files that were found in the directory. */
+    /* The numbers of the segment files found in the directory. */
     uint64_t *numbers;
     size_t numbers_count;
     size_t numbers_capacity;
@@ -29,16 +32,16 @@ struct recovery {
     int list_error;
 
     struct disk_window window;
-    uint64_t mark; /* of the segment that the window shows */
-    /* The last batch, 0: none. */
+    uint64_t mark; /* salt of the segment that `window` is reading */
+    /* Where the last valid batch starts. `batch_number` is 0 if there is none. */
     uint64_t batch_number;
     size_t batch_segment;
     uint64_t batch_offset;
-    uint64_t first_index;       /* of the entries that count, 0: none */
-    struct wal__summary stored; /* merged from all segments */
+    uint64_t first_index;       /* lowest index of a valid entry; 0 if none */
+    struct wal__summary stored; /* the summaries of all segments, merged */
 };
 
-/* A call failed. Returns `error`. */
+/* Describes a failed system call in the message, and returns `error`. */
 static int refuse_call(struct recovery *recovery, const char *what, const char *path, int error)
 {
     return describe_error(recovery->message, recovery->message_size, error, "%s: cannot %s: %s",
@@ -55,7 +58,7 @@ static int refuse_damage(struct recovery *recovery, size_t segment, uint64_t off
         wal__path(wal->directory, wal->segments[segment].number, "").text, offset, what);
 }
 
-/* Which files there are */
+/* Listing the segment files */
 
 static bool note_number(uint64_t **numbers, size_t *count, size_t *capacity, uint64_t number)
 {
@@ -65,7 +68,7 @@ static bool note_number(uint64_t **numbers, size_t *count, size_t *capacity, uin
     return true;
 }
 
-/* Files with other names are ignored. */
+/* Records a directory entry if it is a finished or unfinished segment. Other files are ignored. */
 static void note_name(void *context, const char *name)
 {
     struct recovery *recovery = context;
@@ -132,9 +135,9 @@ static int remove_leftovers(struct recovery *recovery)
     return error ? refuse_call(recovery, "sync this directory", wal->directory, error) : 0;
 }
 
-/* Headers */
+/* Reading the segment headers */
 
-/* Points the window at a segment. */
+/* Points the read window at a segment. */
 static int look_at(struct recovery *recovery, size_t segment)
 {
     const struct wal *wal = recovery->wal;
@@ -190,7 +193,7 @@ static int open_segment(struct recovery *recovery, uint64_t number)
     case WAL__HEADER_GOOD:
         break;
     case WAL__HEADER_ZERO:
-        return 0; /* never used, or search_later() finds out */
+        return 0; /* an unused segment; if it does have data, search_later() reports the damage */
     case WAL__HEADER_OTHER_VERSION:
         return describe_error(recovery->message, recovery->message_size, -EPROTO,
                               "%s: format version %" PRIu32
@@ -220,7 +223,7 @@ static int open_segments(struct recovery *recovery)
     return 0;
 }
 
-/* Reading record after record */
+/* Scanning the records */
 
 /* Whether a record with a valid checksum is the next one of the log. */
 static bool continues(const struct recovery *recovery, const struct wal__record *record)
@@ -245,7 +248,8 @@ static int ends_segment(struct recovery *recovery)
     return error ? error : wal__is_zero(bytes, WAL__RECORD_HEADER_BYTES);
 }
 
-/* As wal__record_at(), for the record that continues the log. It may be in the next segment. */
+/* Finds the next record of the log, which may be in the next segment. Returns 1 if there is one, 0
+ * if not, or a negative errno. */
 static int find_next(struct recovery *recovery, struct wal__record *ret_record)
 {
     struct wal *wal = recovery->wal;
@@ -325,10 +329,11 @@ static int take(struct recovery *recovery, const struct wal__record *record)
     return 0;
 }
 
-/* Telling a torn last batch from lost data */
+/* Distinguishing a torn last batch from lost data */
 
 /* Returns 1 if the segment has a record of a later batch, which proves that the missing record was
- * once durable. Without a mark no record can be recognized, so any nonzero byte counts. */
+ * once durable. If the segment's `mark` is unknown, no record can be recognized, so any nonzero
+ * byte counts. */
 static int search_later(struct recovery *recovery, size_t segment, uint64_t offset)
 {
     const struct wal *wal = recovery->wal;
@@ -429,8 +434,10 @@ static int scan(struct recovery *recovery)
     return check_tail(recovery);
 }
 
-/* A snapshot made here covers entries that were durable here, and the log must still have the last
- * of them. After a received snapshot the log may end anywhere, but must exist and leave no gap. */
+/* Whether the log is consistent with the snapshot. A locally written snapshot covers only entries
+ * that were durable in this log, so the log must still have the last of them. After a snapshot from
+ * a leader, the log may end anywhere, but it must exist and must not leave a gap after the
+ * snapshot. */
 static bool fits_snapshot(const struct recovery *recovery)
 {
     const struct wal *wal = recovery->wal;
@@ -466,9 +473,9 @@ static int check_snapshot(struct recovery *recovery)
 
 /* Repair: making the valid records durable, and erasing all that follows them */
 
-/* After a kill or a failed write, the page cache may show records or zeros that are not on the
- * disk. So the last batch is always written again, and so are the zeros wherever a further batch
- * could have been. */
+/* Whether a segment could have a torn batch on disk although it reads as zeros. After a kill or a
+ * failed write, the page cache may differ from the disk. Recovery therefore always rewrites the
+ * last batch, and also the zeros wherever another batch could have followed it. */
 static bool may_hide_torn_batch(const struct recovery *recovery, size_t segment)
 {
     const struct wal *wal = recovery->wal;
@@ -530,7 +537,8 @@ static int repair_segment(struct recovery *recovery, size_t at)
         error = rewrite(recovery, segment->file, recovery->batch_offset, segment->end);
         changed = true;
     }
-    /* The summary, too, may be in the page cache only, or may lack the last batch. */
+    /* Rewrite the summary as well. It may exist only in the page cache, or may not include the last
+     * batch. */
     if (!error && at == wal->segment)
         error = wal__write_summary(disk, segment, &wal->summary);
     if (!error && at >= wal->segment) {

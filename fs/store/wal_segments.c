@@ -1,6 +1,6 @@
 /*
- * The segments of the log: which entries they contain, how much room is left, and making new ones
- * in advance.
+ * Tracks which entries each log segment contains and how much space is left, and preallocates new
+ * segments.
  */
 
 #include "fs/os/array.h"
@@ -100,7 +100,7 @@ void wal__make_on_pool(void *context)
     wal->making.error = wal__make_segment(wal->disk, wal->directory, &wal->making.segment);
 }
 
-/* If a segment cannot be created, the log does not fail. It only gains no room. */
+/* Failing to create a segment is not fatal. The log merely gains no space, and retries later. */
 void wal__made(void *context)
 {
     struct wal *wal = context;

@@ -1,4 +1,8 @@
-/* The summary of the log in the header block of each segment, see wal.h and wal_internal.h. */
+/*
+ * Maintains the log's summary: the latest term and vote, and the high-water mark, which is the
+ * furthest position that the log has reached. It is stored twice in each segment's header block, so
+ * that it survives the loss of the last records.
+ */
 #include "wal_internal.h"
 
 #include <string.h>
@@ -19,7 +23,8 @@ static void note_state(struct wal__summary *summary, uint64_t term, uint64_t vot
     }
 }
 
-/* An entry of an older term also raises the index, because it may be acknowledged to a leader. */
+/* Updates the summary for one record. An entry from an older term also raises the high-water index,
+ * because this node may acknowledge it to a leader. */
 void wal__summarize(struct wal__summary *summary, const struct wal__record *record)
 {
     struct log_position *high_water = &summary->high_water;
