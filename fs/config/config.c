@@ -1,4 +1,7 @@
-/* The options of the daemon, from its command line and its configuration files. See config.h. */
+/*
+ * Defines the daemon's options in one table, and parses and validates them from the command line,
+ * the configuration files and the environment.
+ */
 #include "config.h"
 
 #include <errno.h>
@@ -16,7 +19,7 @@
 #include "fs/os/privilege.h"
 #include "fs/state/jobs/event_names.h"
 
-/* The variable in which a daemon passes its invitation to its next program. */
+/* The environment variable that preserves the join token when the daemon re-executes itself. */
 #define HANDOVER "LOCKFSD_HANDOVER_INVITATION"
 
 #define ROOT_DATA "/var/lib/lockfs"
@@ -24,7 +27,7 @@
 enum {
     ELECTION_MS_MIN = 20,
     ELECTION_MS_MAX = LIMIT_TTL_MS / 10,
-    /* An election timeout is longer than this many heartbeats (raft/raft.h). */
+    /* Raft requires the election timeout to be longer than this many heartbeat intervals. */
     ELECTION_HEARTBEATS = 2,
 };
 
@@ -35,16 +38,16 @@ static_assert(LIMIT_TTL_ELECTIONS * DEFAULT_ELECTION_MS <= DEFAULT_TTL_MS,
 enum value_kind {
     KIND_NONE, /* nothing is stored */
     KIND_FLAG,
-    KIND_COUNT,         /* a whole number of `unit` */
+    KIND_COUNT,         /* an integer, measured in the option's `unit` */
     KIND_DURATION,      /* stored in milliseconds; a bare number means seconds */
-    KIND_MILLISECONDS,  /* the same, but a bare number means milliseconds */
+    KIND_MILLISECONDS,  /* like KIND_DURATION, but a bare number means milliseconds */
     KIND_PERCENT,       /* stored in permille */
     KIND_NAME,          /* letters, digits and ._- */
-    KIND_FILE,          /* stored as it is given */
-    KIND_DIRECTORY,     /* stored as a real path */
+    KIND_FILE,          /* a path, stored unchanged */
+    KIND_DIRECTORY,     /* a path, stored as absolute and with symlinks resolved */
     KIND_NODE_ADDRESS,  /* HOST:PORT, to which other nodes connect */
     KIND_LOCAL_ADDRESS, /* HOST:PORT, or a port of the loopback interface */
-    /* Each of these belongs to one option. */
+    /* Each of the remaining kinds is used by only one option. */
     KIND_MOUNT_POINT,
     KIND_JOIN,
     KIND_JOIN_FILE,
@@ -55,23 +58,24 @@ enum value_kind {
 
 struct option_row {
     const char *name;
-    const char *value; /* what --help calls the value; NULL: the option takes none */
-    const char *help;  /* lines of at most 48 characters */
+    const char *value; /* placeholder for the value in --help; NULL if the option takes none */
+    const char *help;  /* text for --help, in lines of at most 48 characters */
     const char *unit;
-    size_t offset; /* of the member of struct config that stores the value */
-    size_t size;   /* of that member, if it is a string */
+    size_t offset; /* offset of the value in struct config */
+    size_t size;   /* size of the value's buffer, if it is a string */
     enum value_kind kind;
     uint32_t min;
     uint32_t max;
     uint32_t initial;
-    enum config_named setting; /* not 0: this is a setting of the whole cluster */
-    enum config_action action; /* not 0: config_parse() returns this at once */
+    enum config_named setting; /* nonzero if this is a cluster-wide setting */
+    enum config_action action; /* if nonzero, config_parse() stops and returns this */
     bool is_command_line_only;
     char letter;
 };
 
 /* clang-format off */
-/* The compiler refuses a member of the wrong type. */
+/* These macros tie an option to a member of struct config. _Generic makes a member of the wrong
+ * type a compile error. */
 #define MEMBER(name) (((struct config *)0)->name)
 #define FLAG(name) .kind = KIND_FLAG, \
     .offset = _Generic(MEMBER(name), bool: offsetof(struct config, name))
@@ -218,7 +222,7 @@ struct problem {
     size_t size;
 };
 
-/* Formats the message. Always returns false, for the caller to pass on. */
+/* Formats an error message and returns false, so that callers can write `return complain(...)`. */
 __attribute__((format(printf, 2, 3))) static bool complain(const struct problem *problem,
                                                            const char *format, ...)
 {
@@ -230,7 +234,7 @@ __attribute__((format(printf, 2, 3))) static bool complain(const struct problem 
     return false;
 }
 
-/* Values */
+/* Parsing option values */
 
 static bool set_duration(const struct option_row *row, const char *text, uint32_t *ret_ms,
                          const struct problem *problem)
@@ -289,7 +293,7 @@ static bool set_name(const struct option_row *row, const char *text, char *ret_n
     return true;
 }
 
-/* `host` is put before `text`. */
+/* Validates and stores an address, which is `text` with the prefix `host` (possibly empty). */
 static bool set_address(const struct option_row *row, const char *host, const char *text,
                         char *ret_address, const struct problem *problem)
 {
@@ -390,8 +394,9 @@ static bool set_step(const char *text, struct config *config, const struct probl
         [CONFIG_STEP_SHOW] = "show", [CONFIG_STEP_CHECK] = "check",    [CONFIG_STEP_PLAN] = "plan",
         [CONFIG_STEP_MARK] = "mark", [CONFIG_STEP_REPLACE] = "replace"};
 
-    /* The tool puts the arguments of the running daemon before --prepare. If those ask for a
-     * restore or a recovery, they were meant for the start of that daemon. */
+    /* The `lockfs` tool passes the running daemon's arguments first, and then --prepare. Any
+     * restore or recovery options among them were meant for that daemon's start, so discard
+     * them. */
     config->restore[0] = '\0';
     config->recover = config->others_stopped = config->ignores_clock = false;
     for (size_t step = CONFIG_STEP_INIT; step < sizeof names / sizeof *names; step++)
@@ -424,13 +429,14 @@ static bool set_log_format(const char *text, enum report_format *ret_format,
            complain(problem, "--log-format: '%s' is neither text nor json", text);
 }
 
-/* Options are read from the configuration files first. The command line follows, and so wins. */
+/* The state of parsing. Configuration files are read first, so that the command line overrides
+ * them. */
 struct option_parser {
     struct config config;
     struct problem problem;
     bool has_file;
     bool reads_file;
-    bool joins_by_argument; /* an invitation on the command line overrides the environment */
+    bool joins_by_argument; /* a join token on the command line overrides the environment */
 };
 
 /* Of --join and --join-file, only the last one counts. */
@@ -518,7 +524,8 @@ static bool take_line(struct option_parser *parser, const char *name, char *valu
     return set_option(parser, row, value ? value : (char[]){""});
 }
 
-/* A complaint begins with the name of the file and the number of the line. */
+/* Applies all options in the configuration files. An error message is prefixed with the file name
+ * and line number. */
 static bool take_lines(struct option_parser *parser, struct config_file *file)
 {
     const struct problem *problem = &parser->problem;
@@ -556,7 +563,7 @@ static bool read_files(struct option_parser *parser, const char *path)
 
 /* The command line */
 
-/* The table, in the form that getopt_long() needs. */
+/* The command line, and the option table converted to the form that getopt_long() needs. */
 struct command_line {
     int argc;
     char **argv;
@@ -564,7 +571,7 @@ struct command_line {
     char letters[2 * ROWS + 3];
 };
 
-/* `mode` is what getopt(3) takes before the letters. */
+/* Prepares for getopt_long(). `mode` is the prefix of its option string, such as ":". */
 static void begin_command_line(int argc, char *argv[], const char *mode,
                                struct command_line *ret_line)
 {
@@ -605,7 +612,8 @@ static const char *find_file(int argc, char *argv[])
     struct command_line line;
     const char *path = NULL;
 
-    /* The order must stay, or musl would move an option that lacks its value before an operand. */
+    /* The "-" disables reordering. Otherwise musl would move an option that lacks its value in
+     * front of an operand. */
     begin_command_line(argc, argv, "-:", &line);
     for (int code; (code = next_code(&line)) != -1;) {
         if (code == OPERAND_CODE)
@@ -634,7 +642,8 @@ static void complain_option(const struct command_line *line, int code,
         complain(problem, "unknown option '%s'", argument);
 }
 
-/* Returns CONFIG_RUN if it has read all options. */
+/* Applies the command-line options. Returns CONFIG_RUN unless an error or an option such as --help
+ * ends parsing early. */
 static enum config_action read_command_line(struct option_parser *parser, int argc, char *argv[])
 {
     struct command_line line;
@@ -653,9 +662,10 @@ static enum config_action read_command_line(struct option_parser *parser, int ar
     return CONFIG_RUN;
 }
 
-/* Invitations from a file or the environment */
+/* Join tokens from a file or the environment */
 
-/* The file may be missing or empty: a member does not need it, and a daemon may wait for it. */
+/* Reads the join token from --join-file. The file may be missing or empty, because a node that has
+ * already joined does not need it, and a daemon may be waiting for it to appear. */
 static bool read_join_file(struct config *config, const struct problem *problem)
 {
     char text[INVITATION_BYTES + 2] = "";
@@ -671,8 +681,8 @@ static bool read_join_file(struct config *config, const struct problem *problem)
     return !text[0] || set_invitation(config->join_file, text, config, problem);
 }
 
-/* Removes the variable, so that no child inherits it. Its invitation is used only if `counts` is
- * set. */
+/* Reads a join token from an environment variable if `counts` is set. The variable is removed in
+ * any case, so that no child inherits it. */
 static bool take_variable(const char *name, bool counts, struct config *config,
                           const struct problem *problem)
 {
@@ -761,7 +771,8 @@ static bool check_mount_point(char *const *arguments, int count, bool has_file,
     return complain(problem, "the mount point is missing: name a directory, such as /locks");
 }
 
-/* Names the data of one mount point: /home/ann/my-locks becomes home-ann-my%2dlocks. */
+/* Appends a directory name derived from the mount point. For example, /home/ann/my-locks becomes
+ * home-ann-my%2dlocks. */
 static void add_data_name(struct text *path, const struct config *config)
 {
     if (config->no_mount) {
@@ -796,7 +807,7 @@ static bool default_data(struct config *config, char ret_path[PATH_MAX],
         strcpy(ret_path, ROOT_DATA);
         return true;
     }
-    if (state != NULL && state[0] == '/') { /* a relative one does not count */
+    if (state != NULL && state[0] == '/') { /* a relative XDG_STATE_HOME is ignored */
         text_string(&path, state);
     } else if (home != NULL && home[0] == '/') {
         text_string(&path, home);
@@ -812,9 +823,9 @@ static bool default_data(struct config *config, char ret_path[PATH_MAX],
     if (path.len >= path.size || path.len - name_at > NAME_MAX)
         return complain(problem, "%s", too_long);
     ret_path[path.len] = '\0';
-    /* Release 0.10.0 had one default for all machines, and 0.9.0 one for all mount points. Data
-     * that is still there must be refused for its format. If it were overlooked, this node would
-     * start a second cluster. */
+    /* Prefer data at an old default path: release 0.10.0 used one path for all machines, and 0.9.0
+     * one for all mount points. Such data must be found, so that it is rejected for its old format.
+     * If it were overlooked, this node would start a second cluster. */
     snprintf(old, sizeof old, "%s/identity", ret_path);
     if (is_own(old))
         return true;
@@ -925,7 +936,8 @@ static bool check_unchanged(const struct config *config, const struct cluster *k
     struct cluster_settings given = config->cluster.settings;
     struct cluster_settings stored = known->settings;
 
-    /* After the TTL was changed, a configuration may still name the original TTL. */
+    /* The cluster's TTL can be changed at run time, so also accept a configuration that still has
+     * the original TTL. */
     if (given.ttl_ms != stored.ttl_ms)
         stored.ttl_ms = known->ttl_began_ms;
     for (const struct option_row *row = rows; row < rows + ROWS; row++) {
@@ -944,7 +956,8 @@ bool config_merge(const struct config *config, struct cluster *known, char *mess
     const struct problem problem = {message, message_size};
     const struct config_cluster *given = &config->cluster;
 
-    /* Otherwise this machine would seem to have joined, and its locks would exclude nobody. */
+    /* Refuse a join token for another cluster. If it were ignored, this machine would appear to
+     * have joined, but its locks would not exclude that cluster's nodes. */
     if (config->joins && (config->invitation.number ? config->invitation.cluster != known->number
                                                     : known->members_count == 1))
         return complain(&problem,
@@ -955,7 +968,7 @@ bool config_merge(const struct config *config, struct cluster *known, char *mess
         return false;
     if (given->address[0] || (given->listen[0] && strcmp(given->listen, known->listen) != 0))
         strcpy(known->address, given->address);
-    /* A first start that has failed leaves no address behind. */
+    /* If the cluster's first start failed, do not keep the listen address that it stored. */
     if (given->listen[0] || (known->is_new && known->id == CLUSTER_FIRST_ID))
         strcpy(known->listen, given->listen);
     return true;

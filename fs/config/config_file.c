@@ -1,4 +1,4 @@
-/* The lines of a configuration file. See config_file.h. */
+/* Splits a configuration file and its drop-ins in conf.d into option names and values. */
 #include "config_file.h"
 
 #include <errno.h>
@@ -21,7 +21,8 @@ static int name_drop_in(struct config_file *file, const char *name)
     return (size_t)len < room ? 0 : -ENAMETOOLONG;
 }
 
-/* Any user could make a conf.d beside a file in /tmp, so its owner is checked. */
+/* Lists the files in conf.d. Its owner is checked, because any user could create a conf.d next to a
+ * configuration file in a world-writable directory. */
 static int list_drop_ins(struct config_file *file)
 {
     struct stat first;
@@ -57,7 +58,8 @@ void config_file_close(struct config_file *file)
     free((void *)file->drop_ins);
 }
 
-/* Returns 1, 0 after the last line of the last file, or a negative errno. */
+/* Reads the next line, moving on to the next drop-in file as needed. Returns 1 on success, 0 after
+ * the last file, or a negative errno. */
 static int read_line(struct config_file *file)
 {
     while (!fgets(file->text, sizeof file->text, file->file)) {

@@ -1,4 +1,7 @@
-/* See user_data.h. */
+/*
+ * Finds an ordinary user's data directory, BASE/HOST@ID/NAME, in a home directory that several
+ * machines may share. It is found even if this machine's host name or machine ID has changed.
+ */
 #include "user_data.h"
 
 #include <dirent.h>
@@ -17,21 +20,21 @@
 
 enum { ID_DIGITS = 8 };
 
-/* Whose a data directory is. A later value is a better match. */
+/* How well a data directory matches this machine. Higher values are better matches. */
 enum owner {
-    OWNER_NONE, /* it contains no node, or that of another machine */
+    OWNER_NONE, /* contains no node, or another machine's node */
     OWNER_UNCLEAR,
-    OWNER_RENAMED,   /* this machine, before its host name or its ID changed */
-    OWNER_THIS_BOOT, /* this machine has used it since it booted */
+    OWNER_RENAMED,   /* belonged to this machine before its host name or ID changed */
+    OWNER_THIS_BOOT, /* this machine has used the directory since it booted */
 };
 
 struct search {
     struct machine machine;
-    char folder[MACHINE_NAME_BYTES + ID_DIGITS + 1]; /* HOST@ID */
+    char folder[MACHINE_NAME_BYTES + ID_DIGITS + 1]; /* this machine's HOST@ID */
     bool id_is_unique;
 };
 
-/* A join that has failed leaves a directory without this file. */
+/* Whether a data directory has the file `cluster`. A failed join leaves a directory without it. */
 static bool has_node(const char *path)
 {
     char file[PATH_MAX + sizeof "/cluster"];
@@ -51,7 +54,8 @@ static bool is_unused(int directory)
     return is_free;
 }
 
-/* A folder that the user has moved aside, for example to HOST@ID.old, is ignored. */
+/* Whether a name has the form HOST@ID. This excludes directories that the user has renamed, for
+ * example to HOST@ID.old. */
 static bool is_machine_folder(const char *folder)
 {
     const char *id = strchr(folder, '@');
@@ -71,7 +75,8 @@ static enum owner owner_of(const struct search *search, const char *folder, cons
     enum owner owner = OWNER_UNCLEAR;
     if (directory < 0)
         return OWNER_NONE;
-    /* A restore that was interrupted must find its directory again, whatever is in it. */
+    /* A directory used since this boot matches whatever it contains, so that an interrupted restore
+     * finds it again. */
     if (!(has_name && has_id) && host_file_read(directory).is_this_boot)
         owner = OWNER_THIS_BOOT;
     else if (!has_node(path))
@@ -82,7 +87,7 @@ static enum owner owner_of(const struct search *search, const char *folder, cons
     return owner;
 }
 
-/* Finds the best match. Of two that are equally good, neither is taken for this machine's. */
+/* Finds the directory that best matches this machine. A tie counts as OWNER_UNCLEAR. */
 static enum owner find_best(const struct search *search, const char *base, const char *name,
                             char ret_path[PATH_MAX])
 {
@@ -122,7 +127,8 @@ bool user_data_find(const char *base, const char *name, bool joins, char ret_pat
         return false;
     if (has_node(ret_path))
         return true;
-    /* Another machine from the same image would see the home over the network, or come to join. */
+    /* Machines from one image share their machine ID. Trust the ID only if nothing suggests a
+     * second machine: the home directory is local, and we are not joining. */
     search.id_is_unique = machine->id[0] && !joins && !machine_may_share(base);
     const enum owner owner = find_best(&search, base, name, found);
     strcpy(owner > OWNER_UNCLEAR ? ret_path : ret_other->similar, found);

@@ -1,12 +1,12 @@
 /*
- * Chooses the default data directory of an ordinary user, whose home may be shared by many
- * machines.
+ * Chooses the default data directory for an ordinary user, whose home directory may be shared by
+ * many machines.
  *
- * It is BASE/HOST@ID/NAME, where ID is a hash of the machine ID, and NAME stands for the mount
- * point. Neither HOST nor ID would do alone: machines from one image have equal IDs or none, and
- * host names need not be unique. Both can also change, so a machine without a directory looks for
- * one that it has made under an earlier name. That directory is used in its place. Nothing is ever
- * moved or copied, so the directory's lock keeps a node from running twice.
+ * The path is BASE/HOST@ID/NAME, where ID is a hash of the machine ID and NAME is derived from the
+ * mount point. Both HOST and ID are needed, because machines created from one image have the same
+ * ID or none, and host names need not be unique. Both can also change, so a machine that has no
+ * directory looks for one that it created under an earlier name, and uses it where it is. Since
+ * nothing is ever moved or copied, the directory's lock prevents a node from running twice.
  */
 #ifndef FS_CONFIG_USER_DATA_H
 #define FS_CONFIG_USER_DATA_H
@@ -14,20 +14,23 @@
 #include <limits.h>
 #include <stdbool.h>
 
-/* Where the data of other machines for the same mount point may be. All zeros with --data. */
+/* Where to look for other machines' data directories for the same mount point. All zeros if --data
+ * was given. */
 struct other_data {
     char base[PATH_MAX];
-    char similar[PATH_MAX]; /* was passed over, but has the host name or the ID of this machine */
+    /* A directory that matches this machine's host name or ID, but was not chosen. */
+    char similar[PATH_MAX];
 };
 
-/* `joins` says that the daemon has a join token. Writes no file. Returns false if the path would be
- * too long. */
+/* Stores the path of this machine's data directory in `ret_path`, without creating anything.
+ * `joins` is true if the daemon has a join token. Returns false if the path would be too long. */
 bool user_data_find(const char *base, const char *name, bool joins, char ret_path[PATH_MAX],
                     struct other_data *ret_other);
 
-/* Finds a directory beside `own` that has a node, or that a daemon has locked. No cluster may be
- * created then. Of two machines that ask while their own directories are locked, at least one finds
- * the other. Returns false if there is none. */
+/* Looks for another machine's data directory for the same mount point as `own` that contains a node
+ * or is locked by a daemon. Returns true if there is one, in which case the caller must not create
+ * a second cluster. If two machines call this while each has its own directory locked, at least one
+ * finds the other. */
 bool user_data_find_other(const struct other_data *other, const char *own, char ret_path[PATH_MAX]);
 
 #endif

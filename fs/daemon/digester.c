@@ -1,4 +1,6 @@
-/* See digester.h. */
+/*
+ * Computes the digest of the lock table in a forked child, so that the event loop does not stall.
+ */
 #include "digester.h"
 
 #include <fcntl.h>

@@ -1,5 +1,7 @@
-/* Takes the digest of a large lock table in a child process, since that may take seconds (rule
- * C16). */
+/*
+ * Computes the digest with which nodes check that their lock tables are identical (rule C16). For a
+ * large table that can take seconds, so it is done in a forked child.
+ */
 #ifndef FS_DAEMON_DIGESTER_H
 #define FS_DAEMON_DIGESTER_H
 
@@ -8,15 +10,16 @@
 #include "fs/state/lock_table.h"
 
 struct digester {
-    pid_t pid; /* 0: there is no child */
+    pid_t pid; /* 0 if no child is running */
     int pipe;
-    uint64_t index; /* the entry that the child's table has applied last */
+    uint64_t index; /* last log entry applied to the child's copy of the table */
 };
 
-/* Does nothing if there is a child already, or none can be made. The node then misses a comparison.
- */
+/* Starts computing a digest. Does nothing if a child is already running or the fork fails, in which
+ * case the node just misses one comparison. */
 void digester_start(struct digester *digester, const struct lock_table *table, uint64_t index);
-/* Returns true, once, when the child has ended with a result. It never waits. */
+/* Collects the digest without blocking. Returns true exactly once, after the child has exited with
+ * a result. */
 bool digester_take(struct digester *digester, uint64_t *ret_digest);
 void digester_cancel(struct digester *digester);
 

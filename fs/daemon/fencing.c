@@ -1,4 +1,9 @@
-/* See fencing.h. */
+/*
+ * The worker's part of fencing. It writes the node's fences (one per lock holder) and promises
+ * (leases guaranteed through LOCKFS_IOC_LEASE) into the table shared with the fencer process, and
+ * has a thread save that table to the file `holders`. A timer starts the fencer when needed, and
+ * delivers its reports to the node.
+ */
 #include "fencing.h"
 
 #include <assert.h>
@@ -20,7 +25,8 @@
 #include "fs/os/worker.h"
 #include "fs/supervisor/supervised.h"
 
-/* Each save looks at all rows, so the time between two saves grows by 1 ms for so many rows. */
+/* Each save scans all rows, so the interval between saves grows by 1 ms for every ROWS_PER_MS
+ * rows. */
 enum { ROWS_PER_MS = 64 };
 
 struct fencing {
@@ -29,17 +35,17 @@ struct fencing {
     struct node_edge_counts *counts;
     void *context;
     uv_timer_t timer;
-    int64_t timer_at_ms; /* by clock_ms() */
-    bool is_watching;    /* the timer ticks, because a fencer runs */
-    int64_t heard_ms;    /* 0: this server's node has published none */
+    int64_t timer_at_ms; /* when the timer is due, by clock_ms() */
+    bool is_watching;    /* a fencer is running, so the timer fires regularly */
+    int64_t heard_ms;    /* time from which the leases count; 0 until the node has published one */
     uint32_t outcomes_delivered;
 
-    struct worker *saver; /* a disk that hangs must not stop the loop */
+    struct worker *saver; /* saves on a thread, so that a hung disk cannot block the event loop */
     int directory;
-    int64_t save_at_ms; /* 0: nothing has changed */
+    int64_t save_at_ms; /* when the next save is due; 0 if nothing has changed */
     enum { SAVED_NOTHING, SAVED_CLAIMS, SAVED_LOCKFILES } saved;
     bool is_urgent; /* the next save does not wait for `save_at_ms` */
-    bool is_saving; /* the thread owns the next four */
+    bool is_saving; /* while this is set, the saving thread owns the next four fields */
     struct fence_file *file;
     uint64_t saves_promises; /* `promises_queued` when the save began */
     int save_error;
@@ -47,10 +53,10 @@ struct fencing {
     bool has_warned;
 };
 
-/* The file */
+/* Saving the table to the file */
 
-/* With a file that lacks a promise, the next daemon could end a claim before the promised lease has
- * run out. */
+/* Exits because the file can be neither updated nor deleted. If it stayed without a new promise,
+ * the next daemon could end a claim before the promised lease expires. */
 static _Noreturn void exit_for_stale_file(const char *data, int error)
 {
     report_error("%s/holders can be neither written nor removed: %s", data, strerror(-error));
@@ -73,7 +79,8 @@ static void begin_urgent_save(struct fencing *self)
     self->is_urgent = false;
     self->is_saving = true;
     self->saves_promises = self->counts->promises_queued;
-    /* The thread may see a fence that the timer has not seen. */
+    /* The thread may save a fence that begin_save() has not seen yet, so assume that the file has
+     * fences. */
     if (self->save_at_ms && self->saved == SAVED_NOTHING)
         self->saved = SAVED_CLAIMS;
     worker_begin(self->saver);
@@ -113,7 +120,8 @@ static void want_save(struct fencing *self)
                            (table->rows_end + table->files_end) / ROWS_PER_MS;
 }
 
-/* Locks that have come and gone since the last call cause no write. */
+/* Starts a scheduled save. It is skipped if there are no fences now and were none at the last save,
+ * so that short-lived locks cause no disk writes. */
 static void begin_save(struct fencing *self)
 {
     const struct fence_table *table = self->watch.table;
@@ -135,7 +143,8 @@ static void begin_save(struct fencing *self)
 
 /* The timer */
 
-/* A report whose fence has left the table has no row. */
+/* Passes the fencer's new reports to the node. If a report's fence is no longer in the table, its
+ * `row` is set to 0. */
 static void deliver(struct fencing *self)
 {
     struct fence_table *table = self->watch.table;
@@ -173,7 +182,8 @@ static void set_timer(struct fencing *self, uint64_t now_ms)
         wait_ms = MIN(wait_ms, LIMIT_FENCER_TICK_MS);
     if (self->save_at_ms)
         wait_ms = MIN(wait_ms, self->save_at_ms - (int64_t)now_ms);
-    /* The loop's clock stands still while the machine sleeps, so the timer may be overdue. */
+    /* Keep the timer if it will fire soon enough. It can be overdue, because libuv's clock stops
+     * while the machine is suspended. */
     if ((int64_t)now_ms + wait_ms >= self->timer_at_ms && (int64_t)now_ms <= self->timer_at_ms)
         return;
     self->timer_at_ms = MIN(self->timer_at_ms, (int64_t)now_ms + wait_ms);
@@ -198,9 +208,10 @@ static void on_timer(uv_timer_t *timer)
     set_timer(self, now_ms);
 }
 
-/* Steps */
+/* Performing the node's actions */
 
-/* A server that has taken over gets the last outcome of each fence again. */
+/* Marks a fence's last outcome as undelivered, so that the node gets it again after a live
+ * restart. */
 static void repeat_outcome(struct fence_table *table, uint32_t row, const struct fence *fence)
 {
     struct fence_report last;
@@ -209,7 +220,7 @@ static void repeat_outcome(struct fence_table *table, uint32_t row, const struct
         table->rows[row].delivered_version = 0;
 }
 
-/* Carries out the actions whose changes are saved at once. */
+/* Applies an action whose change to the fence table must be saved without delay. */
 static void note_urgently(struct fencing *self, const struct node_action *action)
 {
     struct fence_table *table = self->watch.table;
@@ -228,7 +239,8 @@ static void note_urgently(struct fencing *self, const struct node_action *action
     } else if (action->type == NODE_ACTION_FORGET_REMOVALS) {
         table->removals_begin = table->removals_end;
     } else {
-        assert(action->type == NODE_ACTION_TOOK_OVER); /* the last server may have left a save */
+        /* The previous worker may not have finished a save. */
+        assert(action->type == NODE_ACTION_TOOK_OVER);
         fence_table_begin_rebuild(table);
         self->outcomes_delivered = 0;
     }
@@ -243,7 +255,7 @@ void fencing_carry_out(struct fencing *self, const struct node_action *action)
         fence_table_put(table, action->fence.row, action->fence.fence);
         if (table->rebuilds % 2)
             repeat_outcome(table, action->fence.row, action->fence.fence);
-        /* The thread may see this fence. */
+        /* The save in progress may include this fence. */
         if (self->is_saving && self->saved == SAVED_NOTHING)
             self->saved = SAVED_CLAIMS;
         want_save(self);
@@ -322,16 +334,19 @@ struct fencing *fencing_open(uv_loop_t *loop, const struct config *config, int d
                        error == -EFBIG ? "the file size limit is too low (ulimit -f)"
                                        : strerror(-error));
         free(self.file);
-        /* The next server inherits the table, which will lack the promises of this one. */
+        /* The next worker inherits the table, and must know that this worker's promises are missing
+         * from it. */
         if (self.watch.table)
             self.watch.table->has_all_promises = false;
-        /* Without the file, the next daemon honours every lease, so no promise has to wait. */
+        /* Delete the file. The next daemon then honors every lease, so requests need not wait for
+         * promises to be saved. */
         if ((error = fence_file_remove(directory)))
             exit_for_stale_file(config->data, error);
         counts->promises_written = UINT64_MAX;
         return NULL;
     }
-    /* A server may take over without the last one's table. Its numbers must then be larger. */
+    /* Start the counter of a new table from the clock. A worker may take over without its
+     * predecessor's table, and its promise numbers must still be higher. */
     if (!self.watch.table->id)
         self.watch.table->promises_queued = clock_ns();
     counts->promises_queued = self.watch.table->promises_queued;
@@ -341,7 +356,7 @@ struct fencing *fencing_open(uv_loop_t *loop, const struct config *config, int d
     return &self;
 }
 
-/* From now on a fencer may be started. */
+/* Gives the table its ID, which allows a fencer to be started for it. */
 static void name_table(struct fence_table *table)
 {
     if (!table->id)
@@ -359,7 +374,8 @@ void fencing_end_last_mount(struct fencing *self)
         table->has_all_promises = false;
     name_table(table);
     if (table->rows_end)
-        save(self); /* a fencer of the last daemon leaves the lockfiles to this one */
+        /* Tells the previous daemon's fencer that this daemon now handles the lockfiles. */
+        save(self);
     fencer_watch_end_mount(&self->watch, FENCE_DAEMON_DIED);
 }
 
@@ -372,7 +388,7 @@ static bool may_be_counted_on(const struct lease_promise *promise)
     return false;
 }
 
-/* The number of the oldest item that a ring still has. */
+/* Returns the number of the oldest item that is still in a ring buffer. */
 static uint64_t ring_begin(uint64_t end, uint64_t size)
 {
     return end > size ? end - size : 0;
@@ -413,7 +429,8 @@ void fencing_pass_lockfiles(struct fencing *self, struct node *node)
     fence_table_begin_rebuild(table);
 }
 
-/* The kernel answers this statx(2) without a request. */
+/* The worker can safely stat its own mount here, because with AT_STATX_DONT_SYNC the kernel sends
+ * no FUSE request. */
 void fencing_note_mount(struct fencing *self, bool is_new)
 {
     struct sys_statx status;
@@ -448,8 +465,9 @@ void fencing_end_mount(struct fencing *self, enum fence_cause cause)
     fencer_watch_end_mount(&self->watch, cause);
 }
 
-/* `lockfs run` needs a moment to end a command that is not fenced. Other programs that were
- * promised a lease may never exit, so the wait is limited. */
+/* Waits for the processes that were promised a lease to exit. `lockfs run` needs a moment to
+ * terminate a command that is not fenced. Other programs may never exit, so the wait has a
+ * timeout. */
 static void await_promised_holders(const struct fence_table *table)
 {
     const uint64_t end_ms = clock_ms() + DEFAULT_TTL_MS;

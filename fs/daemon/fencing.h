@@ -1,11 +1,13 @@
 /*
- * The server's side of fencing and of the record of holders (fs/fencer/fence_table.h). It keeps
- * that table, has a thread copy it to the data directory, and passes the fencer's reports on. All
- * functions but the first accept NULL.
+ * The worker's part of fencing. It maintains the shared table of lock holders
+ * (fs/fencer/fence_table.h), saves it to the file `holders` on a background thread, and passes the
+ * fencer process's reports to the node. Every function that takes a struct fencing accepts NULL.
  *
- * A promise must be in the file before anybody relies on it. So this counts the promises in
- * `struct node_edge_counts`, and the node defers a request until its promise is written. Nothing
- * waits for the note of a removal: if it is lost in a crash, the lockfile only stays longer.
+ * The table also records promises, which are leases guaranteed to programs through
+ * LOCKFS_IOC_LEASE. A promise must be in the file before anybody relies on it. This module
+ * therefore counts the queued and the written promises in struct node_edge_counts, and the node
+ * defers a request until its promise is written. Nothing waits for the record of a deferred
+ * lockfile removal, because losing it in a crash only makes the lockfile stay longer.
  */
 #ifndef FS_DAEMON_FENCING_H
 #define FS_DAEMON_FENCING_H
@@ -18,34 +20,41 @@
 struct fencing;
 
 struct fencing_handler {
-    /* Returns false if the node cannot take the report yet. It is offered again. */
+    /* Delivers a report from the fencer. Return false if the node cannot accept it yet, and it will
+     * be offered again. */
     bool (*fenced)(void *context, const struct fence_report *report);
-    void (*promises_written)(void *context); /* that count has grown */
+    void (*promises_written)(void *context); /* more promises have been saved to the file */
 };
 
-/* Returns NULL, with a warning, if this server cannot have the table. */
+/* Maps the table and starts the thread that saves it. On failure, logs a warning and returns
+ * NULL. */
 struct fencing *fencing_open(uv_loop_t *loop, const struct config *config, int directory,
                              struct node_edge_counts *counts, struct fencing_handler handler,
                              void *context);
 
-/* For a server that takes no mount over. The first kills the jobs of the last mount's claims. The
- * second passes the fences of lockfiles to the node, whose next step must be its start. */
+/* For a worker that starts with a new mount. fencing_end_last_mount() kills the processes that held
+ * claims on the previous mount. fencing_pass_lockfiles() hands the surviving lockfile fences to the
+ * node, and must directly precede NODE_EVENT_START. */
 void fencing_end_last_mount(struct fencing *self);
 void fencing_pass_lockfiles(struct fencing *self, struct node *node);
-/* Sets `promised` and `removals`. The latter are valid until the next call. */
+/* Fills in `config->promised` and `config->removals` with the promises and deferred removals of the
+ * previous daemon. The removals are valid until the next call. */
 void fencing_configure_node(const struct fencing *self, struct node_config *config);
 
-/* Call this when the mount is made or inherited. */
+/* Records the mount's device number for the fencer. Call this after creating or inheriting the
+ * mount. */
 void fencing_note_mount(struct fencing *self, bool is_new);
 
-/* Carries out the actions that change the table, and its part of NODE_ACTION_TOOK_OVER. */
+/* Performs a node action that changes the table. Must also be called for NODE_ACTION_TOOK_OVER. */
 void fencing_carry_out(struct fencing *self, const struct node_action *action);
-/* Call this after each step, before its replies are sent. */
+/* Publishes the current lease to the fencer, and starts any urgent save. Call this after each
+ * node_step(), before its replies are sent. */
 void fencing_end_step(struct fencing *self, const struct node_lease *lease, uint64_t now_ms);
 
 bool fencing_is_saving(const struct fencing *self);
 
-/* Kills the jobs of all claims. For FENCE_LOCK_LOST it also kills those of lockfiles. */
+/* Kills the process trees that hold claims. If `cause` is FENCE_LOCK_LOST, also kills those that
+ * hold lockfiles. Holders that are not subject to fencing keep running. */
 void fencing_end_mount(struct fencing *self, enum fence_cause cause);
 void fencing_close(struct fencing *self);
 

@@ -1,6 +1,10 @@
-/* The event loop of the daemon: it passes events to the node and carries out the node's actions.
- * main.c reads the options (config/config.h) and starts the supervisor (supervisor/supervisor.h),
- * whose child, the server, calls loop_run(). */
+/*
+ * The daemon's event loop. The node is a pure state machine, and this loop feeds it events from the
+ * mount, the network, the disk and timers, and performs the actions that it returns.
+ *
+ * main.c parses the options and starts the supervisor. The supervisor forks the worker process,
+ * which calls loop_run().
+ */
 #ifndef FS_DAEMON_LOOP_H
 #define FS_DAEMON_LOOP_H
 
@@ -10,15 +14,15 @@
  * that. loop_prepare() returns it if no member has answered during CONFIG_STEP_TRY. */
 #define LOOP_TRY_AGAIN EXIT_NOT_ACQUIRED
 
-/* Runs a node until it is told to stop, or has to. Calls `ready` when the mount is in use. Reports
- * every problem itself. Returns the exit status. */
+/* Runs a node until it is asked to stop or fails. Calls `ready` once the mount is serving. Logs all
+ * errors itself, and returns the exit status. */
 enum exit_code loop_run(const struct config *config, void (*ready)(void *context), void *context);
 
-/* Does the step `config->prepare` in the data directory, and starts no node. */
+/* Performs `lockfsd --prepare STEP` on the data directory, without starting a node. */
 enum exit_code loop_prepare(const struct config *config);
 
-/* Whether this build can read the shared file of a server, which may still run. A process that has
- * called loop_run() must not call this. */
+/* Whether this build can load the checkpoint in `shared_fd`, whose worker may still be running.
+ * Must not be called in a process that has called loop_run(). */
 bool loop_can_take_over(int shared_fd);
 
 #endif

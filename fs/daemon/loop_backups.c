@@ -1,7 +1,8 @@
 /*
- * The frozen copies of the lock table from which backups are read (rule C14). Each copy is a child
- * process that is forked between two steps. It gets the reads of one open file through a socket,
- * and answers each with one packet. The server never waits for it.
+ * Serves backups from frozen copies of the lock table, so that each backup is consistent (rule
+ * C14). A frozen copy is a child process, forked between two steps of the node. It receives the
+ * reads of one open backup file through a socket, and answers each with one packet. The worker
+ * never blocks on it.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +26,7 @@ struct frozen_copy {
     int socket;
     pid_t pid;
     bool is_killed;
-    struct node_backup_task task; /* the latest one */
+    struct node_backup_task task; /* the most recent request sent to this child */
 };
 
 static struct packet {
@@ -35,9 +36,10 @@ static struct packet {
 
 static const size_t head_bytes = offsetof(struct packet, text);
 
-/* The child */
+/* Code that runs in the child */
 
-/* A copy needs more memory the more the server's table changes. */
+/* Makes this child the OOM killer's first choice. Its memory use grows as the worker modifies the
+ * pages that they share. */
 static bool offer_to_oom_killer(void)
 {
     const int file = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
@@ -59,7 +61,7 @@ static _Noreturn void serve_reads(const struct lock_table *table, int64_t wall_m
     _exit(0);
 }
 
-/* The server */
+/* Code that runs in the worker */
 
 static void answer(struct daemon *daemon, struct node_backup_ticket ticket, int error, size_t len)
 {
@@ -68,7 +70,8 @@ static void answer(struct daemon *daemon, struct node_backup_ticket ticket, int 
     daemon->turn_end_wanted = true;
 }
 
-/* The child is reaped when its socket closes, since freeing its memory takes time. */
+/* Kills the child without waiting, because freeing its memory takes time. It is reaped when its
+ * socket closes. */
 static void kill_copy(struct frozen_copy *copy)
 {
     kill(copy->pid, SIGKILL);
@@ -106,7 +109,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* The copy that was read least recently gives way, so stalled readers prevent no backup. */
+/* At the limit of concurrent backups, kills the least recently read copy, so that stalled readers
+ * cannot block new backups. */
 static void make_room(const struct daemon *daemon)
 {
     struct frozen_copy *oldest = NULL;
@@ -122,7 +126,8 @@ static void make_room(const struct daemon *daemon)
         kill_copy(oldest);
 }
 
-/* Puts a new copy at the head of the list. Returns 0 or a negative errno. */
+/* Forks a child process, whose memory is a frozen copy of the state to back up, and puts it at the
+ * head of the list. Returns 0 or a negative errno. */
 static int freeze(struct daemon *daemon)
 {
     const int64_t wall_ms = node_date_ms(daemon->node, clock_ms());
@@ -154,7 +159,8 @@ static int freeze(struct daemon *daemon)
     return uv_poll_start(&copy->poll, UV_READABLE, on_readable);
 }
 
-/* Returns 0, or the negative errno with which the read fails. */
+/* Starts, continues or ends a backup. Returns 0, or the negative errno with which the read should
+ * fail. */
 static int carry_out(struct daemon *daemon, const struct node_backup_task *task)
 {
     struct frozen_copy *copy = daemon->frozen_copies;

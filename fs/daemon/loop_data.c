@@ -1,4 +1,6 @@
-/* Opens and locks the data directory at a start. */
+/*
+ * Opens and locks the data directory at startup, waiting briefly if a previous daemon still has it.
+ */
 #include <errno.h>
 
 #include "fs/base/no_cluster.h"

@@ -1,4 +1,7 @@
-/* `lockfsd --prepare`: the steps of `lockfs init` and `lockfs join` in the data directory. */
+/*
+ * Implements `lockfsd --prepare STEP`, through which `lockfs init` and `lockfs join` modify the
+ * data directory.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
@@ -9,8 +12,8 @@
 #include "loop.h"
 #include "loop_internal.h"
 
-/* Opens the data directory without its lock, which a running daemon may have. Returns 0 or a
- * negative errno. */
+/* Opens the data directory without locking it, since a running daemon may hold the lock. Returns 0
+ * or a negative errno. */
 static int peek_at_data(struct daemon *daemon)
 {
     const int directory = open(daemon->config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -77,7 +80,8 @@ static int prepare_leave(struct daemon *daemon)
     if (error != -ENOENT)
         return error;
     if (daemon->data_dir.is_invited)
-        return 0; /* another attempt to join may have the lock */
+        /* Already marked for a join, and another attempt may be holding the directory's lock. */
+        return 0;
     error = loop__lock_data(daemon);
     if (error)
         return error;
@@ -124,7 +128,8 @@ static int prepare_join(struct daemon *daemon)
     if (daemon->data_dir.is_replacing && only_tries)
         return -EHOSTUNREACH;
     if (daemon->data_dir.is_replacing) {
-        daemon->data_dir.is_invited = true; /* a forced join needs no step LEAVE */
+        /* A forced join skips `--prepare leave`, which normally sets this. */
+        daemon->data_dir.is_invited = true;
         fencing_end_old_cluster(daemon->config, daemon->data_dir.directory);
     }
     return loop__start_membership(daemon, only_tries ? MEMBERSHIP_TRY_JOIN : MEMBERSHIP_JOIN);

@@ -1,4 +1,7 @@
-/* The life of a server: it starts, runs the event loop, and ends with an exit status. */
+/*
+ * The top level of the worker process: it starts the node, runs the event loop, shuts down, and
+ * chooses the exit status.
+ */
 #include <assert.h>
 #include <signal.h>
 #include <string.h>
@@ -12,7 +15,8 @@
 #include "loop.h"
 #include "loop_internal.h"
 
-/* The cluster appends a number to a name that is taken, so only the prefix is compared. */
+/* Warns if --name differs from the node's existing name. Only the prefix is compared, because the
+ * cluster appends a number to a name that is already taken. */
 static void check_name(const struct daemon *daemon)
 {
     const char *wanted = daemon->config->name;
@@ -40,7 +44,8 @@ static void report_limits_without_root(const struct daemon *daemon)
         daemon->config->unguarded ? "" : "; its guard does not keep root from taking local locks");
 }
 
-/* Uses _exit(2) if a name lookup hangs, because exit(3) would wait for libuv's threads. */
+/* Shuts down and returns the exit status. If a DNS lookup is stuck, it calls _exit(2) instead,
+ * because exit(3) would wait for libuv's threads. */
 static enum exit_code end(struct daemon *daemon, enum exit_code code)
 {
     const bool joins_anew = membership_joins_anew(daemon->membership);
@@ -67,14 +72,14 @@ static enum exit_code end(struct daemon *daemon, enum exit_code code)
 
 enum exit_code loop_run(const struct config *config, void (*ready)(void *context), void *context)
 {
-    /* A process calls this only once. The struct may outlive the call, like the threads of libuv.
-     */
+    /* Static because libuv's threads can outlive this call, which each process makes only once. */
     static struct daemon daemon;
     assert(!daemon.config);
     daemon.config = config;
     daemon.exit_code = EXIT_DONE;
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGCHLD, SIG_DFL); /* with SIG_IGN, the exit status of a snapshot's child is lost */
+    /* An inherited SIG_IGN would discard the snapshot child's exit status. */
+    signal(SIGCHLD, SIG_DFL);
     proc_reader_enable();
     daemon.inherits = supervised_inherited(&daemon.inherited.fuse, &daemon.inherited.shared,
                                            &daemon.inherited.data_lock);
@@ -106,7 +111,7 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
             check_name(&daemon);
             check_fence(&daemon);
         }
-        /* Returns when the session begins, or at a stop. */
+        /* This returns when the node's session begins, and when the daemon stops. */
         uv_run(&daemon.loop, UV_RUN_DEFAULT);
     }
     loop__leave_if_asked(&daemon);

@@ -1,10 +1,10 @@
 /*
- * Encodes what this node sends to other members, and adds the entries or the part of the snapshot
- * that a message of Raft names.
+ * Encodes and sends messages to other nodes. A Raft message only refers to log entries or a
+ * snapshot chunk, and this file attaches the actual data.
  *
- * A member that lags needs bytes that are only on disk. Such a message is queued, and a thread
- * reads them. Further messages of Raft to that member queue up behind it, so they keep their order.
- * A message that finds no room, or cannot be read, is dropped, and Raft repeats it.
+ * A lagging node may need data that is only on disk. Such a message is queued while a thread reads
+ * the data, and later Raft messages to the same node are queued after it to preserve their order.
+ * If the queue is full or the read fails, the message is dropped, and Raft sends it again.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -15,24 +15,27 @@
 #include "fs/os/worker.h"
 #include "loop_internal.h"
 
-/* Queued messages to one member: a full window of Raft, and the heartbeats between. */
+/* The maximum number of queued messages per node: a full Raft window, plus the heartbeats in
+ * between. */
 enum { QUEUED_MAX = 2 * (RAFT_INFLIGHT_MAX + RAFT_CHUNKS_MAX) };
 
 struct bytes {
     char *data;
     size_t len;
     size_t capacity;
-    bool has_failed; /* for lack of memory */
+    bool has_failed; /* an allocation has failed */
 };
 
-/* It is sent as `head`, `read` and `tail`. */
+/* A message that waits for a disk read. It is sent as the concatenation of `head`, `read` and
+ * `tail`. */
 struct queued_message {
     struct queued_message *next;
     uint64_t to;
     char head[CODEC_PEER_HEADER_BYTES];
     size_t head_len;
-    struct snapshot_part part; /* to be read, unless its `len` is 0 */
-    struct wal *log;           /* a copy, from which `first` to `last` are read; or NULL */
+    struct snapshot_part part; /* the snapshot chunk to read; its `len` is 0 if there is none */
+    /* A read-only copy of the log for reading entries `first` to `last`, or NULL. */
+    struct wal *log;
     uint64_t first;
     uint64_t last;
     struct bytes read;
@@ -76,7 +79,8 @@ static bool needs_disk(const struct queued_message *queued)
     return queued->log || queued->part.len;
 }
 
-/* The thread owns the first message of the queue, except for its `next` and `to`. */
+/* Reads the data for the first queued message. Runs on the reader thread, which owns that message
+ * except for `next` and `to`. */
 static void read_first(void *context)
 {
     struct send_queue *queue = &((struct daemon *)context)->send_queue;
@@ -131,7 +135,7 @@ void loop__close_send_queue(struct daemon *daemon)
     }
 }
 
-/* The last entry of a message that is no longer in memory; 0: there is none. */
+/* Returns the index of the message's last entry that is no longer in memory, or 0 if all are. */
 static uint64_t last_on_disk(const struct daemon *daemon, const struct raft_message *message)
 {
     char buffer[LIMIT_COMMAND_BYTES];
@@ -168,8 +172,8 @@ static bool has_chunk(const struct raft_message *message)
     return message->type == RAFT_MESSAGE_SNAPSHOT && message->snapshot.bytes > 0;
 }
 
-/* Fails beyond the end of the snapshot, or if a newer one has replaced it. The node will then ask
- * to send the newer one. */
+/* Fills in a queued message. For a snapshot chunk, this fails if the offset is beyond the end or a
+ * newer snapshot exists. The node then asks to send the newer one. */
 static bool prepare(const struct daemon *daemon, struct raft_message message, uint64_t on_disk,
                     struct queued_message *queued)
 {

@@ -1,6 +1,7 @@
 /*
- * Runs the node: passes one event to node_step(), carries out the actions that result, and flushes
- * their output at the end of each turn of the loop.
+ * Drives the node. Each step passes one event to node_step() and performs the resulting actions.
+ * Their network and log output is flushed once at the end of each event loop iteration, called a
+ * turn.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -15,14 +16,15 @@
 #include "loop_internal.h"
 #include "notice.h"
 
-/* Room in the log beyond the reserve, so that work does not wait for preallocation. */
+/* How much log space to preallocate beyond what the node requires, so that new commands do not have
+ * to wait for it. */
 enum { LOG_AHEAD_BYTES = 2 << 20 };
 
-/* The kernel has no timer for clock_ns(), and one of CLOCK_BOOTTIME is off by up to 10 % while the
- * system clock is slewed. So a long wait sleeps for 90 % of the time, and then arms the timer
- * again. A wait of up to four election timeouts is not split, because 10 % of it is within the
- * margin of the shortest lease. It gets 0.1 % more, so that ordinary slewing does not end it
- * early. */
+/* The kernel has no timer for the clock that clock_ns() reads, and a CLOCK_BOOTTIME timer can be
+ * off by up to 10% while the system clock is being slewed. A long wait therefore sleeps for 90% of
+ * the time and then rearms the timer. A wait of up to four election timeouts is not split, because
+ * an error of 10% is within the margin of the shortest lease. It is extended by 0.1%, so that
+ * ordinary slewing does not end it early. */
 void loop__arm_timer(const struct daemon *daemon)
 {
     const int64_t whole_ns = 4000000LL * daemon->cluster->settings.election_ms;
@@ -51,7 +53,8 @@ static void carry_out(void *context, const struct node_action *action)
                          action->persist_entry.term, action->persist_entry.entry_type,
                          action->persist_entry.data.data, action->persist_entry.data.len);
         daemon->urgent = daemon->urgent || action->persist_entry.urgent;
-        /* The disk then works while this step applies what the message has committed. */
+        /* Flush after the last entry of a leader's message, so that the disk works while this step
+         * applies the newly committed entries. */
         if (action->persist_entry.ends_message)
             wal_flush(daemon->wal);
         if (!daemon->timed_index && node_is_leader(daemon->node)) {
@@ -161,7 +164,8 @@ static void carry_out(void *context, const struct node_action *action)
     }
 }
 
-/* A successor has no lease to shorten until it has loaded the mirror. */
+/* Returns how long the virtual machine was paused since the last check. During a live restart the
+ * check is postponed, because there is no lease to shorten until the checkpoint is loaded. */
 static uint64_t check_pause(const struct daemon *daemon)
 {
     static struct report_limit limit;
@@ -176,7 +180,8 @@ static uint64_t check_pause(const struct daemon *daemon)
     return paused_ms;
 }
 
-/* Ends a step: tells the supervisor the lease, and then lets the replies go out. */
+/* Finishes a step: publishes the lease to the supervisor and the fencer, commits the checkpoint,
+ * and then sends the replies. */
 static void commit_step(struct daemon *daemon)
 {
     /* The supervisor learns the lease before the replies go out, so it knows the lease of every
@@ -200,8 +205,8 @@ void loop__step_once(struct daemon *daemon, struct node_event *event)
     event->paused_ms = check_pause(daemon);
     event->log_room = daemon->wal ? wal_room(daemon->wal) : 0;
     event->log_grows = daemon->wal && !wal_is_short_of_room(daemon->wal);
-    /* The room is reserved before callers and other nodes are served. Until then, the commands with
-     * which the node starts must not find the disk full. */
+    /* Report unlimited snapshot space until the snapshot writer exists, so that the node's startup
+     * commands do not fail. The space is reserved before callers or other nodes are served. */
     event->snapshot_room = daemon->snapshots ? snapshot_writer_room(daemon->snapshots) : UINT64_MAX;
     event->snapshot_grows = daemon->snapshots && snapshot_writer_room_grows(daemon->snapshots);
     daemon->counts.log_write_ms = daemon->wal ? wal_write_ms(daemon->wal) : 0;
@@ -253,8 +258,9 @@ static void consider_snapshot(struct daemon *daemon)
                              wal_is_short_of_room(daemon->wal));
 }
 
-/* A snapshot frees what it does not need of the reserve, and then makes the reserve again. On a
- * full disk, the log must not take that room in between. */
+/* Whether the log may allocate more disk space now. Writing a snapshot briefly frees the unused
+ * part of its preallocated file before a new one is allocated. On a full disk, the log must not
+ * grab that space in between. */
 static bool may_log_grow(const struct daemon *daemon)
 {
     return !wal_is_short_of_room(daemon->wal) || !daemon->snapshots ||
@@ -279,7 +285,8 @@ void loop__on_recovered_entry(void *context, uint64_t index, uint64_t term, uint
     struct node_event event = {.type = NODE_EVENT_RECOVERED_ENTRY,
                                .now_ms = daemon->step_ns / 1000000,
                                .recovered_entry = {index, term, type, {data, len}}};
-    /* The node only records the entry. Reading the clocks would take longer than that. */
+    /* Call node_step() directly. It only records the entry, which takes less time than loop__step()
+     * would need to read the clocks. */
     node_step(daemon->node, &event, carry_out, daemon);
 }
 
@@ -312,7 +319,8 @@ void loop__stop(struct daemon *daemon, enum exit_code exit_code)
 {
     if (daemon->exit_code == EXIT_DONE)
         daemon->exit_code = exit_code;
-    /* A successor would not know of the failure, and would continue from the step that failed. */
+    /* After a failure, prevent a live restart. A new worker would not know about the failure, and
+     * would continue from the step that failed. */
     if (exit_code != EXIT_DONE)
         supervised_end();
     daemon->stopping = true;

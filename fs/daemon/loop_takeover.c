@@ -1,4 +1,7 @@
-/* How a server prepares for the next one, takes over from the last one, and leaves (rule C18). */
+/*
+ * The worker's part in a live restart (rule C18): setting up the checkpoint in a shared in-memory
+ * file, taking over from the previous worker, and exiting in favor of the next one.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -82,9 +85,9 @@ void loop__share(struct daemon *daemon)
     supervised_keep(fuse_edge_fd(daemon->fuse), daemon->shared.fd, daemon->data_dir.lock_file);
 }
 
-/* Waits until the node has applied as much as the last server had. A node can apply an entry
- * before its own disk has it, and its successor then needs a leader for that entry. If no
- * leader comes in time and no holder is paused, the supervisor gives the mount up. */
+/* Waits until the node has applied as many log entries as the previous worker had. That worker may
+ * have applied entries that were not on its disk yet, and these must now come from a leader. If no
+ * leader appears in time and no holder is paused, the supervisor abandons the mount. */
 int loop__take_over(struct daemon *daemon)
 {
     while (daemon->sharing == SHARING_INHERITED && !daemon->stopping) {
@@ -102,7 +105,8 @@ void loop__on_leave(uv_signal_t *handle, int number)
 {
     struct daemon *daemon = handle->data;
     struct node_event event = {.type = NODE_EVENT_HAND_OVER};
-    /* Without a mount there is nothing to take over, but the node keeps its vote. */
+    /* A node without a mount has nothing to hand over, but exits in the same way so that it keeps
+     * its vote. */
     if (daemon->sharing == SHARING_OWN ||
         (daemon->config->no_mount && daemon->serves && !daemon->config->alone)) {
         daemon->leaves = true;
@@ -110,7 +114,8 @@ void loop__on_leave(uv_signal_t *handle, int number)
         daemon->urgent = true;
         loop__end_turn(daemon);
     } else if (daemon->inherits) {
-        daemon->leaves = true; /* the shared file is still as the last server has left it */
+        /* The inherited checkpoint is untouched, so the next worker can use it. */
+        daemon->leaves = true;
         loop__stop(daemon, EXIT_DONE);
     } else {
         supervised_starts_over();
@@ -118,8 +123,8 @@ void loop__on_leave(uv_signal_t *handle, int number)
     }
 }
 
-/* Whether a thread other than the log's is at the disk. If it hung there, the process could not
- * exit, and no successor would start. */
+/* Whether a thread other than the log writer is doing disk I/O. If such a thread got stuck, this
+ * process could not exit, and the next worker would never start. */
 static bool uses_disk(const struct daemon *daemon)
 {
     return membership_is_storing(daemon->membership) ||
@@ -127,10 +132,10 @@ static bool uses_disk(const struct daemon *daemon)
            daemon->send_queue.first;
 }
 
-/* No lease is renewed between two servers, so the successor must not have to wait for the disk.
- * This server goes on serving until all that it has begun to write is durable, however long that
- * takes. The log is halted last, because a quorum may need it. Entries that arrive later were never
- * acknowledged, so the leader sends them to the successor. */
+/* Makes all writes durable before exiting. No lease is renewed between two workers, so the next one
+ * must not have to wait for the disk. This worker keeps serving meanwhile, however long that takes.
+ * The log is halted last, because the quorum may depend on it. Entries that arrive after that are
+ * never acknowledged, so the leader resends them to the next worker. */
 static struct handover finish_writing(struct daemon *daemon)
 {
     supervised_waits_for_disk();

@@ -1,4 +1,7 @@
-/* Metrics and health over HTTP, see metrics_server.h. */
+/*
+ * Serves /metrics and /healthz on an HTTP thread, which asks the event loop for a new report
+ * whenever its cached one is too old.
+ */
 #include "metrics_server.h"
 
 #include <assert.h>
@@ -16,14 +19,14 @@
 enum {
     CONNECTIONS_MAX = 16,
     CONNECTIONS_MAX_OF_ADDRESS = 8,
-    CONNECTION_BYTES = 8 << 10, /* for the head of a request and of its answer */
+    CONNECTION_BYTES = 8 << 10, /* memory for the request and response headers */
     CONNECTION_IDLE_S = 5,
 };
 
 struct metrics_server {
     struct MHD_Daemon *http;
-    uv_async_t wanted; /* wakes the loop */
-    int written;       /* an eventfd: wakes the thread */
+    uv_async_t wanted; /* wakes the event loop to ask for a report */
+    int written;       /* eventfd that tells the HTTP thread that the report is ready */
     atomic_bool closing;
     void (*write_report)(void *context, struct metrics_report *ret_report);
     void *context;
@@ -51,7 +54,8 @@ static bool refresh(struct metrics_server *server)
     /* An answer that came too late for the last client is too old for this one. */
     if (server->asked && eventfd_read(server->written, &count) == 0)
         server->asked = false;
-    /* What was read may be the wake-up of metrics_server_close(), which comes only once. */
+    /* The read above may have consumed the one wakeup that metrics_server_close() sends, so check
+     * for shutdown now. */
     if (atomic_load(&server->closing))
         return false;
     if (!server->asked && uv_hrtime() < server->fresh_until_ns)
@@ -68,7 +72,7 @@ static bool refresh(struct metrics_server *server)
     return true;
 }
 
-/* Copies the text: a client may read it slowly. */
+/* Queues an HTTP response. The text is copied, because a client may read it slowly. */
 static enum MHD_Result answer(struct MHD_Connection *connection, unsigned status, const char *type,
                               const char *text, size_t len)
 {
@@ -120,7 +124,7 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
                report->problem ? report->problem : "This node can grant locks.");
 }
 
-/* The thread receives no signals, since the loop handles them. */
+/* Starts the HTTP thread with all signals blocked, because the event loop handles them. */
 static struct MHD_Daemon *start_http(struct metrics_server *server, int listener)
 {
     sigset_t all, before;
@@ -162,7 +166,8 @@ int metrics_server_open(uv_loop_t *loop, int listener,
     server->http = start_http(server, listener);
     if (!server->http) {
         uv_close((uv_handle_t *)&server->wanted, free_server);
-        return -ENOMEM; /* the library has closed the socket, or the process ends soon */
+        /* Do not close `listener`: libmicrohttpd has done so, or the process is about to exit. */
+        return -ENOMEM;
     }
     *ret_server = server;
     return 0;

@@ -1,10 +1,10 @@
 /*
- * Serves /metrics and /healthz over HTTP, in a thread of its own (libmicrohttpd).
+ * Serves /metrics and /healthz over HTTP, using libmicrohttpd on a separate thread.
  *
- * The thread never accesses the node, and shares no lock with the event loop. When a client wants
- * numbers that are older than METRICS_SERVER_FRESH_MS, the thread asks the loop for a report and
- * waits. So clients can make the loop write ten reports a second, and nothing else. Connections,
- * and the memory of each, are limited.
+ * That thread never accesses the node, and shares no lock with the event loop. If its cached report
+ * is older than METRICS_SERVER_FRESH_MS when a client asks, it requests a new one from the event
+ * loop and waits. The most that clients can cost the event loop is therefore ten reports per
+ * second. The number of connections and the memory for each are limited.
  */
 #ifndef FS_DAEMON_METRICS_SERVER_H
 #define FS_DAEMON_METRICS_SERVER_H
@@ -16,14 +16,16 @@
 enum {
     METRICS_SERVER_BACKLOG = 16,
     METRICS_SERVER_FRESH_MS = 100,
-    /* A loop that does not answer within this time grants no locks. */
+    /* If the event loop does not answer within this time, it cannot be granting locks, and clients
+     * get an error. */
     METRICS_SERVER_WAIT_MS = 1000,
 };
 
 struct metrics_report {
     char metrics[NODE_METRICS_BYTES];
     size_t metrics_len;
-    const char *problem; /* a static sentence: why no locks are granted here; NULL: they are */
+    /* Static text that says why this node cannot grant locks; NULL if it can. */
+    const char *problem;
 };
 
 struct metrics_server;

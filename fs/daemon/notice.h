@@ -1,10 +1,10 @@
-/* Messages of the node to the operator, as text. */
+/* Formats the node's notices as log messages for the operator. */
 #ifndef FS_DAEMON_NOTICE_H
 #define FS_DAEMON_NOTICE_H
 
 #include "fs/node.h"
 
-/* Reports a notice. Limits the rate of those that others can cause at will. */
+/* Logs a notice. Notices that users can trigger at will are rate-limited. */
 void notice_report(struct node *node, const struct node_notice *notice, const char *mount_point);
 
 #endif

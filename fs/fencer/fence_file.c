@@ -1,4 +1,8 @@
-/* See fence_file.h. */
+/*
+ * Saves the shared table of lock holders to the file `holders`, and loads it again, so that a new
+ * daemon can deal with the holders that a killed daemon left behind. Besides fences, the table
+ * records promises, which are leases guaranteed to programs through LOCKFS_IOC_LEASE.
+ */
 #include "fence_file.h"
 
 #include <errno.h>
@@ -17,14 +21,14 @@
 
 #define FILE_NAME "holders"
 
-/* A failed save costs the whole file. So it has room for this many further rows, which each open
- * file may need, when the disk fills up. */
+/* If a save fails, the whole file has to be discarded. Since every newly opened file may need a
+ * row, space for this many more rows is preallocated in case the disk fills up. */
 enum { SPARE_ROWS = 256 };
 /* Up to this many adjacent rows are written by one system call. */
 enum { BATCH_ROWS = 32 };
 
 struct header {
-    uint64_t place; /* see place_of() */
+    uint64_t place; /* hash of the boot ID, the PID namespace and the directory */
     uint64_t table;
     uint64_t device;
     int64_t heard_ms;
@@ -36,8 +40,9 @@ struct header {
     uint16_t has_all_promises;
 };
 
-/* Row N has the Nth item of each array in the table, or zeros. The header lies before the rows.
- * No row crosses the end of a page, where SIGKILL or a full disk could cut a write short. */
+/* Row N of the file holds item N of each array in the table, or zeros. The header comes before the
+ * rows. No row crosses a page boundary, which is where SIGKILL or a full disk could cut a write
+ * short. */
 struct row {
     _Alignas(512) struct fence fence;
     struct fence_open_file file;
@@ -48,7 +53,7 @@ struct row {
 
 _Static_assert(sizeof(struct row) == 512, "a page holds whole rows");
 
-/* Identifies the boot, the pid namespace and the directory. */
+/* Identifies the boot, the PID namespace and the directory. */
 static uint64_t place_of(int directory)
 {
     uint8_t boot_id[BOOT_ID_BYTES] = {0};
@@ -92,14 +97,15 @@ static struct header header_of(uint64_t place, const struct fence_table *table)
     return header;
 }
 
-/* How often a ring with `size` places has put an item into this row. */
+/* Returns how often this row has been written by a ring buffer with `size` slots that has received
+ * `end` items. */
 static uint32_t laps(uint64_t end, uint32_t size, uint32_t row)
 {
     return row <= size ? (uint32_t)((end + size - row) / size) : 0;
 }
 
-/* This grows with each change of a row. It reads no unused part of the table, since that would
- * allocate the memory. */
+/* Returns a number that increases whenever anything in the row changes. Unused parts of the table
+ * are not read, because reading shared memory allocates it. */
 static uint32_t version_of(const struct fence_table *table, const struct header *header,
                            uint32_t row)
 {
@@ -137,9 +143,10 @@ static void get_row(const struct fence_table *table, uint32_t number, struct row
         ret_row->killed = table->killed[number - 1];
 }
 
-/* The daemon may be killed after any write, and the next one must still find the holders. So the
- * old header stays valid until the rows are written, and each row is either old or new. A table
- * that may lack promises says so first, since its rows may overwrite some. */
+/* The daemon may be killed after any write, and the next daemon must still find the holders. The
+ * header is therefore written last, and each row is either completely old or completely new. If the
+ * table may lack promises, that flag is written first, because its rows may overwrite promises in
+ * the file. */
 int fence_file_save(int directory, const struct fence_table *table, struct fence_file *file)
 {
     const int fd = openat(directory, FILE_NAME, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
@@ -148,7 +155,7 @@ int fence_file_save(int directory, const struct fence_table *table, struct fence
     struct row batch[BATCH_ROWS];
     struct stat status;
 
-    /* A file that has been removed is written anew. */
+    /* If the file has been removed, all rows must be written again. */
     const bool is_new = error || fstat(fd, &status) < 0 || status.st_size == 0;
     if (!error && !header.has_all_promises)
         error = write_at(fd, offsetof(struct header, has_all_promises), &header.has_all_promises,
@@ -184,7 +191,8 @@ int fence_file_remove(int directory)
 
 /* Reading */
 
-/* Returns the open file, or -1 if there is none with a header. */
+/* Opens the file and reads its header. Returns the descriptor, or -1 if the file is missing or
+ * invalid. */
 static int read_header(int directory, struct header *ret_header)
 {
     const int file = openat(directory, FILE_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
@@ -196,8 +204,9 @@ static int read_header(int directory, struct header *ret_header)
     return -1;
 }
 
-/* The kernel gives the device number of a mount to another one as soon as no file of it is open.
- * So if that number belongs to a filesystem that answers, the claims have no holders any more. */
+/* Keeps the fencer from killing processes that merely have a file with the same device and inode
+ * number open. The kernel reuses a mount's device number once none of its files is open. So if the
+ * old number now belongs to a working filesystem, the old claims have no holders left. */
 static bool drop_claims_if_reused(void *context, uint32_t pid, const char *name)
 {
     struct fence_table *table = context;
@@ -214,7 +223,7 @@ static bool drop_claims_if_reused(void *context, uint32_t pid, const char *name)
         if (fence_table_get(table, row, &fence) && fence.kind != FENCE_LOCKFILE &&
             fence.inode == file.stx_ino && statfs(path, &status) == 0)
             fence_table_put(table, row, &(struct fence){0});
-    return false; /* the search goes on */
+    return false; /* continue with the next descriptor */
 }
 
 static void load_row(struct fence_table *table, uint32_t number, struct row *row, bool knows_pids)

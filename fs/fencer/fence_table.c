@@ -1,4 +1,7 @@
-/* See fence_table.h. */
+/*
+ * Lock-free access to the shared-memory table of lock holders. Each value is double-buffered and
+ * has a version counter, so that readers get a consistent copy even if a writer dies.
+ */
 #include "fence_table.h"
 
 #include <assert.h>
@@ -14,7 +17,7 @@ static_assert(3 * LIMIT_HANDLES + LIMIT_LOCKFILE_HOLDERS < FENCE_TABLE_ROWS &&
                   LIMIT_HANDLES + LIMIT_PENDING_ENTRIES < FENCE_TABLE_ROWS,
               "each fence and each handle has a row");
 
-/* Times can be added to this without an overflow. */
+/* Stands for infinity, but is small enough that times can be added to it without overflow. */
 static const int64_t for_ever_ms = INT64_MAX / 2;
 
 struct fence_table *fence_table_map(int file)
@@ -32,7 +35,7 @@ struct fence_table *fence_table_map(int file)
     return memory;
 }
 
-/* Values */
+/* Reading and writing single rows */
 
 static void put(_Atomic uint32_t *version, void *copies, const void *value, size_t size)
 {
@@ -123,7 +126,8 @@ bool fence_table_get_outcome(const struct fence_table *table, uint32_t row,
                              struct fence_report *ret_report)
 {
     if (!table->rows[row].outcome_version)
-        return false; /* reading shared memory would allocate it */
+        /* Avoid touching an unused outcome, since reading shared memory allocates it. */
+        return false;
     get(&table->rows[row].outcome_version, table->outcomes[row], ret_report, sizeof *ret_report);
     return ret_report->fence.id;
 }

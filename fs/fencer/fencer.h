@@ -1,17 +1,21 @@
 /*
- * The fencer is the process that pauses, resumes and kills jobs: see step/fence.h. It runs only
- * while it has work, and shares nothing with the server and the supervisor but the table of fences,
- * so it outlasts both. A lock on the table's file admits one fencer at a time.
+ * The fencer is the process that pauses a holder's process tree when its lease is about to expire,
+ * and later resumes or kills it. fs/step/fence.h defines when.
+ *
+ * It runs only while it has work. It shares nothing with the worker and the supervisor except the
+ * fence table, so it can outlive both. A lock on the table's file ensures that only one fencer runs
+ * at a time.
  */
 #ifndef FS_FENCER_FENCER_H
 #define FS_FENCER_FENCER_H
 
 #include "fs/config/config.h"
 
-/* lockfsd is the fencer if it has this variable, with the target and the format of its messages.
- * Its standard input is then the file of the table. */
+/* If this environment variable is set, lockfsd runs as the fencer. The value gives the target and
+ * format of log messages, and standard input is the file that contains the fence table. */
 #define FENCER_VARIABLE "LOCKFSD_FENCER"
 
+/* The fencer's main function. `variable` is the value of FENCER_VARIABLE. */
 enum exit_code fencer_run(const char *variable);
 
 #endif

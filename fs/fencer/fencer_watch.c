@@ -1,4 +1,7 @@
-/* See fencer_watch.h. */
+/*
+ * Starts the fencer process when lock holders need to be paused or killed, and kills it if it stops
+ * making progress.
+ */
 #include "fencer_watch.h"
 
 #include <fcntl.h>
@@ -41,7 +44,8 @@ static bool has_work(const struct fence_table *table, uint64_t now_ms)
             (fence_table_has_live_claims(table) || fence_table_has_exposed_lockfiles(table)));
 }
 
-/* Only time in which this process ran counts, since the whole machine may have stood still. */
+/* Kills the fencer if its round counter has stalled. Only time during which this process was
+ * running counts, because the whole machine may have been suspended. */
 static void watch_rounds(struct fencer_watch *watch, pid_t fencer, uint64_t now_ms)
 {
     const uint32_t rounds = watch->table->rounds;
@@ -101,7 +105,8 @@ void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause)
         return;
     if (!watch->table->ended)
         watch->table->ended = cause;
-    /* A fencer that is about to exit may not have seen the end. One that begins two rounds has. */
+    /* Wait for the fencer to start two more rounds. One that is about to exit may not have noticed
+     * yet that the mount has ended. */
     const uint32_t rounds = watch->table->rounds;
     while (fencer_watch_check(watch) &&
            (watch->table->rounds - rounds < 2 || has_jobs_to_kill(watch->table))) {

@@ -1,5 +1,7 @@
-/* Starts the fencer when it has work, and kills one that hangs. The server and the supervisor both
- * do that, since either may hang or be dead. */
+/*
+ * Starts the fencer process when lock holders need to be paused or killed, and kills a fencer that
+ * hangs. Both the worker and the supervisor do this, because either of them may be hung or dead.
+ */
 #ifndef FS_FENCER_FENCER_WATCH_H
 #define FS_FENCER_FENCER_WATCH_H
 
@@ -8,19 +10,21 @@
 #include "fence_table.h"
 
 struct fencer_watch {
-    struct fence_table *table; /* NULL: there is no fencing */
-    int file;                  /* of the table */
+    struct fence_table *table; /* NULL if fencing is unavailable */
+    int file;                  /* descriptor of the file that contains the table */
     pid_t child;               /* the fencer that this process has started and not reaped */
     pid_t watched;
-    uint32_t rounds; /* of the table, at the last check */
+    uint32_t rounds; /* the fencer's round counter at the last check */
     uint64_t checked_ms;
-    uint64_t silent_ms; /* for how long this process has seen no new round */
+    uint64_t silent_ms; /* how long the round counter has not advanced */
 };
 
-/* Returns whether the next check is due within LIMIT_FENCER_TICK_MS. */
+/* Starts or kills the fencer if necessary. Returns true if the caller should check again within
+ * LIMIT_FENCER_TICK_MS. */
 bool fencer_watch_check(struct fencer_watch *watch);
 
-/* Has the jobs of all claims killed, and waits for that for at most LIMIT_FENCER_END_MS. */
+/* Tells the fencer that the mount is ending, so that it kills the holders of all claims that are
+ * subject to fencing. Waits up to LIMIT_FENCER_END_MS for that. */
 void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause);
 
 #endif

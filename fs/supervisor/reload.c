@@ -1,4 +1,7 @@
-/* See reload.h. */
+/*
+ * The signal protocol of `lockfsd --reload`. The requesting process, called the reloader, sends
+ * SIGUSR2 with its PID, and the daemon answers with a signal that carries the outcome.
+ */
 #include "reload.h"
 
 #include <errno.h>
@@ -13,7 +16,7 @@
 #include "fs/mount/process.h"
 #include "fs/os/report.h"
 
-/* Processes ignore this signal by default, so it is harmless if the reloader's pid has been
+/* Processes ignore this signal by default, so it is harmless if the reloader's PID has been
  * reused. */
 #define SIGNAL_ANSWER SIGURG
 
@@ -21,8 +24,8 @@
 
 static const _Atomic int32_t *receiver;
 
-/* The daemon of an ordinary user may signal this root process only if that user is its saved user
- * id: see kill(2). */
+/* Allows an unprivileged daemon to send its answer to this process, which may run as root. kill(2)
+ * permits that if the daemon's user is our saved UID. */
 static int accept_signals_of(pid_t daemon)
 {
     char path[32];
@@ -39,7 +42,8 @@ enum exit_code reload_ask(pid_t daemon)
     sigset_t signals;
     siginfo_t answer;
 
-    /* SIGUSR2 ends most programs, and the number may be from a daemon that ended long ago. */
+    /* Check that the target is a lockfsd. The PID may be stale, and SIGUSR2 terminates most
+     * programs. */
     if (process_identify((uint32_t)daemon, &process) != 0 || !strstr(process.comm, "lockfsd"))
         return report_fatal(EXIT_UNAVAILABLE, "--reload: process %d is not a lockfsd", (int)daemon);
     sigemptyset(&signals);
@@ -74,7 +78,8 @@ enum exit_code reload_execute(const char *program, char *argv[], char *variable,
 
     snprintf(number, sizeof number, "%d", (int)reloader);
     report_finish();
-    signal(SIGUSR2, SIG_IGN); /* a reload must not kill the program before that expects one */
+    /* Another reload must not kill the new program before it has a handler. */
+    signal(SIGUSR2, SIG_IGN);
     if (setenv(RELOADER, number, 1) == 0 && (!variable || putenv(variable) == 0))
         execv(program, argv);
     report_answer("cannot execute %s: %s", program, strerror(errno));

@@ -1,7 +1,7 @@
 /*
- * `lockfsd --reload PID` sends SIGUSR2 and waits for the outcome, so that `systemctl reload` and a
- * package upgrade can report a failure. The signal carries the pid of the waiting process, the
- * reloader.
+ * Implements `lockfsd --reload PID`, which requests a live restart. It sends SIGUSR2 and waits for
+ * the outcome, so that `systemctl reload` and package upgrades can report a failure. The signal
+ * carries the PID of the waiting process, which is called the reloader.
  */
 #ifndef FS_SUPERVISOR_RELOAD_H
 #define FS_SUPERVISOR_RELOAD_H
@@ -12,7 +12,8 @@
 
 #include "fs/base/exit_codes.h"
 
-/* Asks a daemon to reload, and reports a failure. `daemon` may be its supervisor or its server. */
+/* Asks a daemon to reload, waits for the outcome, and prints any error. `daemon` may be the PID of
+ * its supervisor or of its worker. */
 enum exit_code reload_ask(pid_t daemon);
 
 /* Sends the outcome to the reloader, unless `reloader` is 0. EXIT_UNAVAILABLE means that the reload
@@ -23,12 +24,12 @@ void reload_answer(pid_t reloader, enum exit_code outcome);
  * unless that is NULL. Returns only after reporting a failure. */
 enum exit_code reload_execute(const char *program, char *argv[], char *variable, pid_t reloader);
 
-/* In the executed program: returns the process that still waits for the outcome, or 0. Later calls
- * return 0. */
+/* Call this after the exec by reload_execute(). Returns the PID of the reloader that is still
+ * waiting, or 0. Later calls return 0. */
 pid_t reload_take_reloader(void);
 
-/* In a server: forwards each SIGUSR2 to the supervisor, or refuses the reload if the pointer is
- * NULL. */
+/* Installs the worker's SIGUSR2 handler, which forwards the signal to the supervisor. If
+ * `supervisor_pid` is NULL, the handler refuses the reload instead. */
 void reload_pass_on(const _Atomic int32_t *supervisor_pid);
 
 #endif

@@ -1,4 +1,7 @@
-/* What a server tells its supervisor, and what it does without one. See supervised.h. */
+/*
+ * The worker's side of supervision. It publishes its descriptors, its lease and the holders'
+ * requests for loss signals to the supervisor, and starts a new supervisor if that process dies.
+ */
 #include "supervised.h"
 
 #include <fcntl.h>
@@ -20,14 +23,15 @@ static struct supervision supervision; /* its record is NULL with --alone */
 static int to_supervisor;
 static bool is_ready;
 static uv_poll_t watch;
-static int watched;       /* the pidfd of the supervisor, or the lifeline */
-static pid_t replacement; /* the supervisor that this server has started last; 0: none */
+/* The supervisor's pidfd, or a pipe that hangs up when systemd drops our descriptors. */
+static int watched;
+static pid_t replacement; /* the supervisor that this worker started most recently, or 0 */
 
-/* The changes that supervised_publish() will publish. */
+/* Changes that the supervisor must not see until supervised_publish() is called. */
 static struct {
     bool has_lease;
     uint64_t lease_end_ms;
-    uint32_t first_slot; /* the withdrawn signals lie from here to before `end_slot` */
+    uint32_t first_slot; /* all withdrawn signal requests are in the slots [first_slot, end_slot) */
     uint32_t end_slot;
 } deferred;
 
@@ -64,8 +68,9 @@ static void note_mount(struct supervision_record *record)
     strcpy(record->mount_source, top.source);
 }
 
-/* The listener is sent after the mount's descriptors, since the store of systemd may have no room
- * for all. If the supervisor is dead, the one that this server starts inherits the socket. */
+/* Sends the listening socket to the supervisor. It goes after the mount's descriptors, because
+ * systemd's store may not have room for all of them. If the supervisor is dead, its replacement
+ * inherits the socket from this worker. */
 static void send_listener(void)
 {
     if (supervision.files[KEPT_FUSE] >= 0 && supervision.files[KEPT_LISTENER] >= 0)
@@ -115,7 +120,8 @@ static void start_watch(uv_loop_t *loop, uv_poll_cb on_event)
     uv_unref((uv_handle_t *)&watch);
 }
 
-/* A server that is ready stays, and needs a channel because it may begin to listen later. */
+/* Starts a new supervisor. A worker that is already serving keeps running under it, and needs a
+ * socket to it in case it opens a listening port later. */
 static pid_t start_supervisor(void)
 {
     struct supervision next = supervision;
@@ -133,8 +139,8 @@ static pid_t start_supervisor(void)
     return pid;
 }
 
-/* The new supervisor runs the same program as this server. If the previous replacement could not
- * start, no other one is tried, unless that one was killed. */
+/* Replaces a dead supervisor with one that runs the same executable as this worker. If the previous
+ * replacement failed to start, there is no further attempt unless SIGKILL was the cause. */
 static void replace_supervisor(uv_handle_t *handle)
 {
     int status = 0;
@@ -162,8 +168,9 @@ static void on_store_dropped(uv_poll_t *handle, int status, int events)
     kill(getpid(), SIGINT);
 }
 
-/* Under systemd the next supervisor must be the main process of the unit. systemd starts it unless
- * the unit stops, which empties the store. */
+/* Under systemd the worker cannot start the next supervisor, because that must be the unit's main
+ * process. Wait for systemd to start it. If the unit is stopping instead, systemd empties its
+ * descriptor store, and the pipe hangs up. */
 static void await_supervisor(uv_handle_t *handle)
 {
     close(watched);
@@ -190,7 +197,7 @@ void supervised_ready(uv_loop_t *loop)
     if (!supervision.record)
         return;
     note_mount(supervision.record);
-    /* If it is dead, the watch notices that. */
+    /* Errors are ignored, because supervised_watch() detects a dead supervisor. */
     datagram_send(to_supervisor, SERVER_READY, NULL, 0);
     is_ready = true;
     supervised_watch(loop);
@@ -268,8 +275,8 @@ void supervised_signal_on_loss(const struct node_action *action)
     if (slot >= record->loss_signals_used)
         record->loss_signals_used = slot + 1;
     struct loss_signal *wanted = &record->loss_signals[slot];
-    /* If the server dies between two of these writes, no process may get the signal that another
-     * one has asked for. */
+    /* Clear the signal before changing the target. If the worker dies between these writes, no
+     * process may get a signal that another one requested. */
     if (wanted->pid != holder->pid || wanted->start != holder->start ||
         wanted->sender != action->signal.sender) {
         wanted->number = 0;
@@ -278,7 +285,8 @@ void supervised_signal_on_loss(const struct node_action *action)
         wanted->sender = action->signal.sender;
     }
     wanted->lease_ms = action->signal.lease_ms;
-    /* A successor repeats each request, also one that the supervisor has served meanwhile. */
+    /* A new worker registers every request again. Do not rearm one whose signal the supervisor has
+     * sent in the meantime. */
     if (!wanted->is_withdrawn || wanted->number != LOSS_SIGNAL_SENT)
         wanted->number = action->signal.number;
     wanted->is_withdrawn = false;

@@ -1,4 +1,9 @@
-/* The server's side of supervision.h. With --alone there is no supervisor, and these do nothing. */
+/*
+ * The worker process's interface to its supervisor. The supervisor keeps the mount open between two
+ * workers, and replaces a worker that crashes or hangs. If the worker cannot do so, the supervisor
+ * also sends the signals that holders have requested for the loss of a lock (LOCKFS_IOC_ON_LOSS).
+ * With --alone there is no supervisor, and these functions do nothing.
+ */
 #ifndef FS_SUPERVISOR_SUPERVISED_H
 #define FS_SUPERVISOR_SUPERVISED_H
 
@@ -10,84 +15,96 @@ struct fence_table;
 struct node_action;
 struct node_lease;
 
-/* The supervisor calls this in its child. `channel` is a socket to it, `parent` its pidfd. */
+/* Initializes this module in a newly forked worker. `channel` is a socket to the supervisor, and
+ * `parent` is the supervisor's pidfd. */
 void supervised_begin(const struct supervision *inherited, int channel, int parent);
-/* This server has chosen to end, so it gets no successor even if it dies before it exits. */
+/* Records that this worker is exiting on purpose, so that it is not replaced even if it crashes on
+ * the way out. */
 void supervised_end(void);
 
 /* Whether there is a mount to take over. The caller then owns the descriptors. */
 bool supervised_inherited(int *ret_fuse, int *ret_shared, int *ret_data_lock);
 
-/* After a new mount: the supervisor gets copies. They must stay open while the loop runs. Without
- * this call the next server starts over. */
+/* Sends the supervisor duplicates of the descriptors that a live restart needs. Call this after
+ * mounting, and keep the descriptors open while the event loop runs. Without this call, the next
+ * worker starts with a new mount. */
 void supervised_keep(int fuse, int shared, int data_lock);
 
-/* The listening socket that the last server has left, or -1. The caller does not own it. */
+/* Returns the listening socket inherited from the previous worker, or -1. The caller must not close
+ * it. */
 int supervised_listener(void);
 
-/* This server listens for other nodes on `listener` from now on. The supervisor gets a copy, and
- * the socket of supervised_listener() is closed. */
+/* Gives the supervisor a duplicate of the socket on which this worker now listens for other nodes.
+ * Closes the socket that supervised_listener() returned before. */
 void supervised_keep_listener(int listener);
 
-/* From now on the server replaces a supervisor that dies. A server that inherits a mount must call
- * this before it is ready: it may wait for a leader, and meanwhile only a supervisor signals
- * holders that lose their claims. */
+/* Starts watching the supervisor, in order to replace it if it dies. A worker that inherits a mount
+ * must call this before it is ready. It may have to wait for a leader, and until then only a
+ * supervisor can signal holders that lose their claims. */
 void supervised_watch(uv_loop_t *loop);
 
-/* From now on the server itself signals holders that lose their claims, and watches the
- * supervisor. */
+/* Tells the supervisor that this worker is serving. From now on the worker itself signals holders
+ * that lose their claims, and watches the supervisor. */
 void supervised_ready(uv_loop_t *loop);
 
-/* Tells the supervisor the lease. Call this after each step, before its replies are sent. */
+/* Publishes the node's current lease to the supervisor. Call this after each node_step(), before
+ * its replies are sent. */
 void supervised_lease(const struct node_lease *lease);
 
-/* Promises the next step by this time of clock_ms(); after that the supervisor assumes a hang. 0
- * promises no further step. The node always has a timer, so an idle server need not wake up for
- * this. */
+/* Sets the watchdog deadline: the worker will run its next step by `due_ms`, a value of clock_ms(),
+ * or else the supervisor assumes that it hangs. 0 disables the watchdog. The node always has a
+ * timer running, so an idle worker needs no extra wakeups for this. */
 void supervised_next_step(uint64_t due_ms);
 
-/* The value for `applying_index` in struct node_config. */
+/* Returns the shared variable in which the node shows the supervisor which log entry it is applying
+ * (`applying_index` in struct node_config), or NULL. */
 volatile uint64_t *supervised_applying_index(void);
 
 /* The supervisor's table of fences and its file. Returns false if it has none. */
 bool supervised_fences(struct fence_table **ret_table, int *ret_file);
 
-/* The last reading of the RTC, by this server or an earlier one. */
+/* Returns the last reading of the hardware clock, which is preserved from one worker to the
+ * next. */
 struct rtc_watch *supervised_rtc(void);
 
-/* Records that a request was answered. The supervisor then counts this server as useful, even if it
- * dies soon. */
+/* Records that a request has been answered. If this worker then dies soon, the supervisor still
+ * counts it as having made progress. */
 void supervised_answered(void);
 
-/* Carries out a NODE_ACTION_ON_LOSS. */
+/* Registers or withdraws a holder's request for a signal when its lock is lost
+ * (NODE_ACTION_ON_LOSS). */
 void supervised_signal_on_loss(const struct node_action *action);
-/* Withdraws the requests for signals that the last server has noted. The node repeats those that
- * still count. */
+/* Withdraws all signal requests that the previous worker registered. The node then registers those
+ * that are still valid again. */
 void supervised_withdraw_signals(void);
-/* Whether the supervisor has sent the signal of this handle, because the server was not running. */
+/* Whether the supervisor has already sent the loss signal for this open file, because the worker
+ * did not do so in time. */
 bool supervised_has_signalled(uint32_t handle_slot);
 
-/* Call this when all replies and signals so far are sent. Only now does the supervisor learn that a
- * request for a signal was withdrawn, or that the lease was extended. A loss may have caused
- * either, and if the server dies before it has signalled the holder, the supervisor must still do
- * so. */
+/* Makes withdrawn signal requests and a later end of the lease visible to the supervisor. Call this
+ * only after all pending replies and signals have been sent. Either change may be the result of a
+ * lost lock, and if the worker dies before signaling that holder, the supervisor must still do
+ * it. */
 void supervised_publish(void);
 
-/* Call one of these before an exit, so that a successor takes the mount over, or begins with a new
- * mount. Otherwise the exit is final. */
+/* Call one of these before exiting to ask for a successor. After supervised_leaves() the next
+ * worker takes over the mount, and after supervised_starts_over() it creates a new one. Otherwise
+ * the whole daemon exits. */
 void supervised_leaves(struct handover handover);
 void supervised_starts_over(void);
 
-/* Keeps the supervisor from killing this server for taking long to leave. */
+/* Tells the supervisor that this departing worker is still flushing to disk, so that it is not
+ * killed for being slow to exit. */
 void supervised_waits_for_disk(void);
-/* A successor calls this regularly while it waits for entries that its log lacks. */
+/* A new worker calls this regularly while it waits for a leader to send missing log entries, so
+ * that the supervisor keeps waiting too. */
 void supervised_waits_for_leader(void);
-/* Returns what the last server has passed to supervised_leaves(), or zeros, and erases it. Call
- * this before anything is written to the data directory. */
+/* Returns and clears what the previous worker passed to supervised_leaves(), or returns zeros. Call
+ * this before writing anything to the data directory. */
 struct handover supervised_take_handover(void);
 
-/* Counts a signal to stop, and returns true if it duplicates an earlier one. A SIGTERM that is sent
- * to both processes reaches the server twice, because the supervisor forwards its copy as
+/* Counts a stop signal, and returns true if it merely duplicates an earlier one. A SIGTERM that is
+ * sent to both processes reaches the worker twice, because the supervisor forwards its own as
  * SIGINT. */
 bool supervised_count_signal(int number);
 

@@ -1,4 +1,8 @@
-/* How the descriptors of a mount pass from one process to the next. See supervision.h. */
+/*
+ * Passes the mount's descriptors and the shared record from one lockfsd process to the next, either
+ * across exec or through systemd's descriptor store. Also abandons the mount when nobody can take
+ * over.
+ */
 #include "supervision.h"
 
 #include <errno.h>
@@ -21,13 +25,15 @@
 #include "fs/os/mounts.h"
 #include "fs/os/service.h"
 
-/* The variable has the origin, the number of each kept descriptor, and that of the channel. */
+/* This environment variable holds space-separated numbers: the enum supervision_origin, each kept
+ * descriptor, and the socket to the worker. */
 #define HANDOVER "LOCKFSD_HANDOVER"
 
 static const char *const store_names[KEPT_COUNT] = {"record", "lifeline",  "fuse",
                                                     "shared", "data-lock", "listener"};
 
-/* The file only grows: another version may have more handles, or fewer. */
+/* Maps the shared record. The file is never shrunk, because its size depends on the limit on open
+ * files, which may differ between versions. */
 static int map_record(struct supervision *supervision)
 {
     const int file = supervision->files[KEPT_RECORD];
@@ -45,12 +51,13 @@ static int map_record(struct supervision *supervision)
     if (memory == MAP_FAILED)
         return -errno;
     supervision->record = memory;
-    /* The server reports a failure. */
+    /* If the fence table cannot be mapped, the worker reports that later. */
     supervision->fencer = (struct fencer_watch){.table = fence_table_map(file), .file = file};
     return 0;
 }
 
-/* Only the store may have the end for writing, or the pipe would never hang up. */
+/* Reopens a pipe for reading, and closes our write end. Only systemd's store may hold the write
+ * end, or the pipe would never hang up. */
 static int exchange_for_reading_end(int writing_end)
 {
     char path[32];
@@ -61,7 +68,8 @@ static int exchange_for_reading_end(int writing_end)
     return reading_end;
 }
 
-/* Another version may hand fewer descriptors over. */
+/* Parses the next descriptor number. Returns -1 at the end of the list, since another version may
+ * pass fewer descriptors. */
 static int next_handed_over(char **handover)
 {
     return *handover && **handover ? (int)strtol(*handover, handover, 10) : -1;
@@ -156,7 +164,8 @@ void supervision_end(struct supervision *supervision)
     sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
-/* A server has threads, so its child makes system calls only. Returns a negative errno. */
+/* Executes `program` with the kept descriptors, and returns a negative errno if that fails. It
+ * makes only system calls, because it may run in a fork of the multithreaded worker. */
 static int execute(const struct supervision *supervision, int program, char **environment)
 {
     for (int i = 0; i < KEPT_COUNT; i++)
@@ -204,7 +213,8 @@ void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms)
 {
     struct supervision_record *record = supervision->record;
 
-    proc_reader_enable(); /* a holder may be waiting for the mount, which has no server */
+    /* Reading /proc can block on a holder that is waiting for the unserved mount. */
+    proc_reader_enable();
     for (uint32_t i = 0; i < record->loss_signals_used; i++) {
         struct loss_signal *wanted = &record->loss_signals[i];
         int32_t number = wanted->number;
@@ -226,11 +236,12 @@ void supervision_give_up_mount(struct supervision *supervision)
     fencer_watch_end_mount(&supervision->fencer, FENCE_DAEMON_DIED);
     supervision_keep(supervision, KEPT_FUSE, -1);
     supervision_keep(supervision, KEPT_SHARED, -1);
-    /* MNT_FORCE frees the callers even while another process has a copy of the descriptor. */
+    /* MNT_FORCE aborts the blocked calls even if another process still has /dev/fuse open. */
     if (is_mounted(record) &&
         umount2(record->mount_point, MNT_FORCE | MNT_DETACH | UMOUNT_NOFOLLOW) < 0)
         mounts_detach(record->mount_point);
-    /* The next daemon waits for the data directory, and then expects the port to be free. */
+    /* Release the port first. The next daemon waits only for the data directory's lock, and then
+     * expects the port to be free. */
     supervision_keep(supervision, KEPT_LISTENER, -1);
     supervision_keep(supervision, KEPT_DATA_LOCK, -1);
     record->mount_source[0] = '\0';

@@ -1,10 +1,12 @@
 /*
- * See supervisor.h.
+ * The supervisor process. It keeps the mount open, starts workers, and replaces one that crashes or
+ * hangs. If no worker takes over in time, it abandons the mount.
  *
- * A server is a fork of the supervisor, so after a crash the same program runs with the same
- * options, whatever was installed or edited since. An upgrade replaces the supervisor first, while
- * the old server still serves; the new supervisor then tells that server to leave. So one of the
- * two processes always watches the lease.
+ * A worker is a fork of the supervisor, so after a crash the same program runs with the same
+ * options, whatever has been installed or edited since. For an upgrade, the new executable is first
+ * run as a "checker" to test that it can take over. It then replaces the supervisor while the old
+ * worker is still serving, and asks that worker to exit. In this way one of the two processes is
+ * always watching the lease.
  */
 #include "supervisor.h"
 
@@ -29,9 +31,10 @@
 #include "reload.h"
 #include "supervised.h"
 
-/* poll(2) does not count on the clock of leases (rule C2), so a deadline is checked this often. */
+/* How often to check a pending deadline. A single long timeout would not do, because poll(2) uses a
+ * different clock than leases (rule C2). */
 enum { TICK_MS = 10 };
-/* A server does not wake the supervisor when a lease begins, so that is checked this often. */
+/* How often to wake up otherwise. The worker does not notify the supervisor when a lease begins. */
 enum { IDLE_TICK_MS = 200 };
 
 struct supervisor {
@@ -40,23 +43,23 @@ struct supervisor {
     const struct config *config;
     const struct supervisor_handler *handler;
     int signals;
-    int server;  /* a pidfd; -1: none runs */
-    int channel; /* from the server; -1: none */
-    int program; /* the one that `checker` runs */
+    int server;  /* pidfd of the worker; -1 if none is running */
+    int channel; /* socket for messages from the worker, or -1 */
+    int program; /* the new executable that `checker` is testing */
     pid_t checker;
-    /* By clock_ms(); 0: not set. */
+    /* The following times are values of clock_ms(), or 0 if not set. */
     uint64_t ready_ms;
-    uint64_t kill_at_ms; /* for the checker, or else for the server that was told to leave */
+    uint64_t kill_at_ms; /* when to kill the checker, or else the worker that was asked to exit */
     uint64_t let_go_at_ms;
-    uint64_t watched_ms;     /* when the server's steps were last checked */
-    uint64_t step_due_ms;    /* the value in the record at that time */
-    uint64_t applying_index; /* likewise */
-    uint64_t awaited_index;  /* the last entry that was reported as slow */
-    uint64_t overdue_ms;     /* for how long this process has seen that step overdue */
-    unsigned deaths;         /* consecutive deaths of servers that were not useful */
-    unsigned faults;         /* crashes other than SIGKILL since a server last lived long */
+    uint64_t watched_ms;     /* when the worker's progress was last checked */
+    uint64_t step_due_ms;    /* the worker's watchdog deadline at that check */
+    uint64_t applying_index; /* the log entry that the worker was applying at that check */
+    uint64_t awaited_index;  /* the last log entry that was reported as slow */
+    uint64_t overdue_ms;     /* how long the worker has been past its watchdog deadline */
+    unsigned deaths;         /* consecutive workers that died early without answering a request */
+    unsigned faults; /* crashes, other than by SIGKILL, since a worker last ran for a long time */
     bool has_store;
-    bool starts_over; /* when the present server has ended */
+    bool starts_over; /* create a new mount once the current worker has exited */
     bool stops;
     bool is_done;
     enum exit_code exit_code;
@@ -72,7 +75,8 @@ static void signal_server(const struct supervisor *self, int number)
     sys_pidfd_send_signal(self->server, number);
 }
 
-/* Nobody else would end a server that hangs, since the unit has KillMode=process. */
+/* Sets an alarm for killing a worker that hangs while stopping. systemd would not kill it, because
+ * the unit has KillMode=process. */
 static void limit_drain(const struct supervisor *self)
 {
     alarm((self->config->drain_timeout_ms + LIMIT_STOP_MS) / 1000);
@@ -98,9 +102,10 @@ static void finish(struct supervisor *self, enum exit_code exit_code)
     self->exit_code = exit_code;
 }
 
-/* Servers */
+/* Starting and watching workers */
 
-/* Parent and child both call this after the fork, since either may die before it gets here. */
+/* Records the worker's PID and start time. Both parent and child call this after the fork, because
+ * either may die before it gets here. */
 static void note_server(struct supervision_record *record, pid_t pid)
 {
     struct process server;
@@ -206,8 +211,9 @@ static bool has_fenced_holders(const struct supervisor *self)
     return fences && fence_table_has_live_claims(fences);
 }
 
-/* Sets the time by which a successor must serve. Until then calls wait, and check_deadlines()
- * signals the holders whose claims end. Jobs that are fenced can outlast their lease. */
+/* Sets the deadline by which a new worker must be serving. Until then, calls on the mount block,
+ * and check_deadlines() signals holders whose claims expire. With fenced holders the deadline may
+ * lie beyond the lease, because the fencer pauses them. */
 static void start_deadline(struct supervisor *self)
 {
     const uint64_t lease_end_ms = self->record->lease_end_ms;
@@ -219,7 +225,7 @@ static void start_deadline(struct supervisor *self)
             MIN(self->let_go_at_ms, MAX(lease_end_ms, self->record->takeover_due_ms));
 }
 
-/* Returns whether another server is worth a try. */
+/* Counts and logs a worker's crash. Returns whether another worker should be started. */
 static bool count_death(struct supervisor *self, int signal_number)
 {
     const bool lived_long = self->ready_ms && clock_ms() - self->ready_ms >= LIMIT_USEFUL_LIFE_MS;
@@ -244,7 +250,7 @@ static void on_server_ended(struct supervisor *self)
     siginfo_t status = {0};
 
     waitid(SYS_WAIT_BY_PIDFD, (id_t)self->server, &status,
-           WEXITED); /* fails unless it was our child */
+           WEXITED); /* fails if the worker was not our child */
     close(self->server);
     self->server = -1;
     close_channel(self);
@@ -279,9 +285,9 @@ static bool lease_ends_by(const struct supervisor *self, uint64_t at_ms)
     return lease_end_ms && lease_end_ms <= at_ms;
 }
 
-/* A server that computes, or waits for a processor or a disk, may only be busy, and gets half of
- * the shortest lease. One that is stopped or asleep gets a quarter. The rest is for its successor.
- */
+/* Whether the worker should be considered hung. One that is running, or waiting for a CPU or a
+ * disk, may just be busy, and gets half of the shortest lease. One that is stopped or asleep gets a
+ * quarter. That leaves the rest of the lease for its replacement. */
 static bool server_hangs(const struct supervisor *self)
 {
     const uint64_t half_ms = MIN(self->record->shortest_lease_ms / 2, LIMIT_HANG_MS);
@@ -290,9 +296,10 @@ static bool server_hangs(const struct supervisor *self)
            (self->overdue_ms > half_ms / 2 && !process_is_busy(self->record->server_pid));
 }
 
-/* No committed entry is ever skipped, so each successor would meet the same entry. One successor is
- * tried, since the cause may lie in the server's memory. From then on, a server that computes gets
- * all the time that an entry needs (rule C28). */
+/* Whether to keep waiting for a worker that is slow to apply a log entry. Committed entries are
+ * never skipped, so every new worker would hit the same entry. One replacement is tried, in case
+ * the cause was in the worker's memory. After that, a busy worker gets as much time as the entry
+ * needs (rule C28). */
 static bool waits_for_entry(struct supervisor *self)
 {
     const uint64_t index = self->applying_index;
@@ -307,8 +314,9 @@ static bool waits_for_entry(struct supervisor *self)
     return true;
 }
 
-/* Only time in which the supervisor ran counts. If the machine has slept, or both processes were
- * stopped, the server has had no chance to make its step. */
+/* Kills the worker if it has missed its watchdog deadline for too long. Only time during which the
+ * supervisor was running counts. If the machine was suspended or both processes were stopped, the
+ * worker had no chance to run. */
 static void watch_steps(struct supervisor *self, uint64_t now_ms)
 {
     const uint64_t due_ms = self->record->step_due_ms;
@@ -340,12 +348,12 @@ static void check_deadlines(struct supervisor *self)
 
     watch_steps(self, now_ms);
     fencer_watch_check(&self->supervision->fencer);
-    /* A live server may still fail to signal holders: it may hang, be stopped, or be dumping
-     * core. */
+    /* Signal holders whose leases have expired even if the worker is alive, since it may be hung,
+     * stopped or dumping core. */
     if (lease_ends_by(self, now_ms - TICK_MS))
         supervision_signal_losses(self->supervision, now_ms - TICK_MS);
-    /* A server that waits for its disk renews its lease meanwhile, which a successor could not. If
-     * it hangs itself, watch_steps() kills it. */
+    /* Do not kill a departing worker that is waiting for its disk. It keeps renewing the lease,
+     * which a new worker could not do. If it really hangs, watch_steps() kills it. */
     const bool is_spared = self->record->waits_for_disk && !self->checker && !self->stops;
     if (self->kill_at_ms && now_ms >= self->kill_at_ms && !is_spared) {
         self->kill_at_ms = 0;
@@ -356,13 +364,13 @@ static void check_deadlines(struct supervisor *self)
             start_deadline(self);
         }
     }
-    /* Letting go would kill the paused holders, so they wait out an outage of any length together
-     * with a successor that only lacks a leader. */
+    /* Abandon the mount at the deadline, unless there are fenced holders and the new worker is only
+     * waiting for a leader. Abandoning it would kill the paused holders, who can otherwise sit out
+     * an outage of any length. */
     if (self->let_go_at_ms && now_ms >= self->let_go_at_ms &&
         !(now_ms < self->record->waits_for_leader_ms + LIMIT_TAKEOVER_MS && !self->stops &&
           has_fenced_holders(self))) {
-        /* The supervisor does not wait for the server's exit, since the server may hang on a
-         * disk. */
+        /* Do not wait for the worker to exit, because it may be stuck in disk I/O. */
         signal_server(self, SIGKILL);
         close_channel(self);
         self->starts_over = true;
@@ -371,7 +379,7 @@ static void check_deadlines(struct supervisor *self)
     }
 }
 
-/* Takes charge of the server of an earlier supervisor, which may have ended. */
+/* Adopts the worker of a previous supervisor. That worker may already have exited. */
 static void adopt(struct supervisor *self)
 {
     const struct supervision_record *record = self->record;
@@ -392,8 +400,9 @@ static void adopt(struct supervisor *self)
         signal_server(self, SIGINT);
         limit_drain(self);
     } else if (origin != ORIGIN_SERVER || !record->has_answered) {
-        /* A server that is still taking over could not tell this supervisor when it is ready. So it
-         * is replaced by one that can, and that has a deadline. */
+        /* Replace the worker, either for a reload or because it is still taking over. In the latter
+         * case it has no way to tell this supervisor when it is ready, whereas a new worker does,
+         * and gets a deadline. */
         signal_server(self, SIGUSR1);
         self->kill_at_ms = clock_ms() + LIMIT_LEAVE_MS;
     }
@@ -446,7 +455,7 @@ static void on_checked(struct supervisor *self, const siginfo_t *status)
     }
 }
 
-/* Reaps all children but the server. The first process of a container also inherits orphans. */
+/* Reaps all children except the worker. If this is PID 1 of a container, they include orphans. */
 static void reap(struct supervisor *self)
 {
     siginfo_t status = {0};
@@ -461,7 +470,8 @@ static void reap(struct supervisor *self)
 
 static void stop(struct supervisor *self)
 {
-    /* A successor takes over first, so that it can wait for the claims. */
+    /* During a live restart, let the new worker take over first, so that it can wait for claims to
+     * be released. A second stop request abandons the mount at once. */
     if (self->stops && self->let_go_at_ms)
         self->let_go_at_ms = clock_ms();
     else if (!self->let_go_at_ms)
@@ -491,7 +501,8 @@ static void on_signal(struct supervisor *self)
     } else if (number == SIGUSR1) {
         report_warning("SIGUSR1 stops the daemon, because systemd does not store its descriptors. "
                        "For a live restart, which keeps all locks, use SIGUSR2");
-        /* This is the server's own first signal, so the SIGTERM of systemd is not a second one. */
+        /* Send SIGTERM, not SIGINT. When we later forward systemd's SIGTERM as SIGINT, the worker
+         * then takes it for a duplicate and not for a second stop request. */
         signal_server(self, SIGTERM);
     } else if (number != SIGCHLD && (number != SIGHUP || !self->record->in_background)) {
         stop(self);
@@ -503,7 +514,7 @@ static int open_signals(void)
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2, SIGCHLD, SIGALRM};
     sigset_t signals;
 
-    signal(SIGCHLD, SIG_DFL); /* with SIG_IGN, the exit status of a server is lost */
+    signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the worker's exit status */
     sigemptyset(&signals);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
         sigaddset(&signals, numbers[i]);
@@ -511,7 +522,8 @@ static int open_signals(void)
     return signalfd(-1, &signals, SFD_CLOEXEC);
 }
 
-/* A fencer that finds neither a supervisor nor a server knows that the mount has ended. */
+/* Registers this supervisor in the fence table. If the fencer finds neither a supervisor nor a
+ * worker alive, it concludes that the mount has ended. */
 static void introduce_to_fencer(const struct supervisor *self)
 {
     struct fence_table *fences = self->supervision->fencer.table;
@@ -523,7 +535,7 @@ static void introduce_to_fencer(const struct supervisor *self)
     fences->is_stored = self->has_store;
 }
 
-/* Handles one event. The last messages of a server are handled before its exit. */
+/* Waits for one event and handles it. A worker's last messages are handled before its exit. */
 static void turn(struct supervisor *self)
 {
     enum { CHANNEL, SERVER, LIFELINE, SIGNALS, COUNT };
@@ -570,10 +582,10 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
                             error == -EFBIG ? "the file size limit is too low for the "
                                               "supervisor: raise it (ulimit -f), or use --alone"
                                             : strerror(-error));
-    supervision->channel = -1; /* it is not for the next supervisor */
+    supervision->channel = -1; /* do not pass this socket on to the next supervisor */
     self.record = supervision->record;
     self.has_store = supervision->files[KEPT_LIFELINE] >= 0;
-    process_correct_start_times(); /* the server reports a failure */
+    process_correct_start_times(); /* if this fails, the worker reports it */
     introduce_to_fencer(&self);
     if (supervision->origin == ORIGIN_FIRST)
         start_server(&self);

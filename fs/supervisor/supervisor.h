@@ -1,30 +1,32 @@
-/* The process that starts servers, and keeps the mount alive between two of them. lockfsd(8)
- * describes what it does at a crash and at each signal. */
+/*
+ * The supervisor process starts workers, and keeps the mount alive between one worker and the next.
+ * lockfsd(8) describes how it reacts to crashes and signals.
+ */
 #ifndef FS_SUPERVISOR_SUPERVISOR_H
 #define FS_SUPERVISOR_SUPERVISOR_H
 
 #include "supervision.h"
 
-/* A program that was started as ORIGIN_CHECK exits with this status if it can take over. It is not
- * 0, because any unrelated program might exit with 0. */
+/* Before a reload, the new executable is run as a test (ORIGIN_CHECK), and exits with this status
+ * if it can take over. The status is not 0, because any unrelated program might exit with 0. */
 enum { SUPERVISOR_CAN_TAKE_OVER = 99 };
 
 struct supervisor_handler {
-    /* Runs in each child, and returns its exit status. */
+    /* The worker's main function. It runs in a forked child, and returns the exit status. */
     enum exit_code (*serve)(void);
-    /* Runs in the supervisor whenever a server has become ready. */
+    /* Called in the supervisor each time a worker becomes ready. */
     void (*ready)(void);
-    /* See supervisor_obstacle(). */
+    /* Whether this program can load the worker's checkpoint from the given file. */
     bool (*can_take_over)(int shared_fd);
 };
 
-/* Returns when the last server has ended, or when systemd is to start another supervisor. The
- * process must have no threads. */
+/* Runs the supervisor. Returns when the last worker has exited, or when systemd is about to start
+ * another supervisor. The process must have no threads. */
 enum exit_code supervisor_run(struct supervision *supervision, const struct config *config,
                               const struct supervisor_handler *handler);
 
-/* Why a server of this program cannot take the mount over with these options; NULL: it can.
- * `can_take_over` says whether this program can read the descriptor KEPT_SHARED. */
+/* Returns the reason why this program, with these options, cannot take over the existing mount, or
+ * NULL if it can. `can_take_over` tests whether this program can load the worker's checkpoint. */
 const char *supervisor_obstacle(const struct supervision *supervision, const struct config *config,
                                 bool (*can_take_over)(int shared_fd));
 

@@ -1,4 +1,8 @@
-/* See wait_for_cluster.h. */
+/*
+ * The daemon's main loop while the machine has no cluster. It serves a placeholder mount that
+ * refuses all locks, tries to join if it has a join token, and re-executes the daemon once the data
+ * directory has a cluster.
+ */
 #include "wait_for_cluster.h"
 
 #include <fcntl.h>
@@ -21,31 +25,33 @@
 #include "fs/store/data_dir.h"
 #include "reload.h"
 
-/* How often the data directory is read. It may not exist yet, or get a disk mounted on it, so
- * inotify(7) would not do. */
+/* How often to poll the data directory. inotify(7) would not work, because the directory may not
+ * exist yet, or a disk may be mounted on it later. */
 enum { POLL_MS = 250 };
 
 enum {
     /* The pause before the next attempt to join, or before the options are read again. */
     RETRY_MS = 1000,
-    /* The same after the cluster has refused the invitation, which is logged each time. */
+    /* The longer delay after the cluster has refused the join token, since each refusal is
+     * logged. */
     REFUSED_RETRY_MS = 60 * 1000,
-    /* How long readiness is delayed for a join, which holds up the services that depend on this
-     * one. */
+    /* How long to wait for a join before reporting readiness. Services that depend on this one wait
+     * too. */
     READY_MS = 10 * 1000,
-    /* An attempt that is cut short may cost a use of the invitation, so it gets this time. */
+    /* How long to let a running join attempt finish before exiting. Interrupting it could waste one
+     * use of the join token. */
     LAST_ATTEMPT_MS = 3000,
 };
 
-/* A thread tries to join, so that the mount answers meanwhile. It needs as large a stack as a start
- * does, and inherits the blocked signals. */
+/* The current attempt to join. It runs on a thread so that the mount stays responsive. The thread
+ * needs as large a stack as a normal start, and inherits the blocked signals. */
 static struct {
     enum exit_code (*prepare)(const struct config *config);
     struct config config;
     uv_thread_t thread;
     enum { ATTEMPT_NONE, ATTEMPT_RUNS, ATTEMPT_ENDED } _Atomic state;
     uint64_t due_ms;
-    _Atomic bool was_refused; /* the last attempt that has ended */
+    _Atomic bool was_refused; /* the cluster refused the last completed attempt */
 } attempt;
 
 /* The process that waits for the outcome of a reload, or 0. */
@@ -79,10 +85,10 @@ static bool is_replacing(const struct config *config)
     return has_mark(config, data_dir_is_replacing);
 }
 
-/* The options may still have a join token of a cluster that the operator has left, and the daemon
- * would refuse to start with it. So this records the token's cluster while the data are being
- * replaced, and ignores the token afterwards. It also records the number 0, which the options have
- * when a token from standard input or from a file is missing at a later start. */
+/* Ignores a join token for a cluster that the operator has since left, which would otherwise keep
+ * the daemon from starting. While the data is being replaced, this records the token's cluster ID,
+ * and afterwards it drops a token with that ID. It also records ID 0, which is what the options
+ * contain if a token from standard input or a file is missing at a later start. */
 static void drop_old_invitation(struct config *config)
 {
     static struct cluster present;
@@ -134,7 +140,8 @@ bool waiting_is_needed(const struct config *config)
     const bool is_invited = directory >= 0 && data_dir_is_invited(directory);
     if (directory >= 0)
         close(directory);
-    /* A node that has lost its data does not wait. The usual start reports that loss. */
+    /* Wait if there is no cluster yet. If the mount point has been used before, however, the node
+     * has lost its data, and a normal start should report that. */
     if (error == -ENOENT)
         return is_invited || has_invitation || config->no_mount ||
                !guard_has_served(config->mount_point);
@@ -157,7 +164,7 @@ static const struct config *read_options(char *argv[])
     return &config;
 }
 
-/* Whether the options have another invitation now, or `no-mount` has come or gone. */
+/* Whether the options now have a different join token, or `no-mount` was added or removed. */
 static bool has_new_options(const struct config *config, char *argv[])
 {
     const struct config *now = read_options(argv);
@@ -222,7 +229,7 @@ static enum waiting_outcome on_signal(int signals, const struct config *config, 
         reload_answer(sender, EXIT_UNAVAILABLE);
         return WAITS;
     }
-    reloader = sender; /* it is answered when the mount is back, which `lockfs init` needs */
+    reloader = sender; /* answer only once the mount is back, because `lockfs init` needs it */
     return STARTS_ANEW;
 }
 
@@ -276,8 +283,9 @@ static struct fuse_session *mount_refusing(const struct config *config)
     return mount;
 }
 
-/* The options may have got `no-mount` meanwhile, and then nothing would ever serve the mount point.
- * Its guard stays only if programs have locked there before. */
+/* Unmounts the placeholder. If `no-mount` has been added to the options, nothing will ever serve
+ * this mount point, so it is removed with its guard, unless programs have taken locks there
+ * before. */
 static void unmount_refusing(struct fuse_session *mount, const struct config *config, char *argv[])
 {
     refusing_mount_close(mount, config->mount_point);
@@ -285,10 +293,11 @@ static void unmount_refusing(struct fuse_session *mount, const struct config *co
     if (!now || !now->no_mount || guard_has_served(config->mount_point))
         return;
     if (guard_remove(config->mount_point, message, sizeof message) == 0)
-        rmdir(config->mount_point); /* in a plain directory, locks would be local ones */
+        rmdir(config->mount_point); /* programs would take local locks in a plain directory */
 }
 
-/* `mount` is NULL with --no-mount. */
+/* Serves the placeholder mount until there is a reason to stop waiting. `mount` is NULL with
+ * --no-mount. */
 static enum waiting_outcome refuse_locks(struct fuse_session *mount, int signals,
                                          const struct config *config, char *argv[],
                                          void (*ready)(void *context))
@@ -298,7 +307,8 @@ static enum waiting_outcome refuse_locks(struct fuse_session *mount, int signals
     const uint64_t ready_ms = clock_ms() + (joins && config->foreground ? READY_MS : 0);
     enum waiting_outcome outcome = WAITS;
 
-    /* `lockfs join` shows this line, and its user must not be advised to begin a cluster. */
+    /* `lockfs join` shows this message to its user, so during a join it must not suggest creating a
+     * cluster. */
     report_warning("%s: %s", mount ? config->mount_point : config->data,
                    joins      ? "no locks are granted until the cluster has admitted this machine"
                    : replaces ? "no locks are granted while " REPLACING_REASON
@@ -327,7 +337,7 @@ static enum exit_code end(enum waiting_outcome outcome)
     if (!poll_attempt())
         return code;
     report_finish();
-    _exit(code); /* exit(3) would clean OpenSSL up under the thread */
+    _exit(code); /* exit(3) would tear down OpenSSL while the join thread is using it */
 }
 
 enum exit_code waiting_run(const struct config *config, char *argv[], void (*ready)(void *context),
@@ -338,7 +348,7 @@ enum exit_code waiting_run(const struct config *config, char *argv[], void (*rea
     const int signals = open_signals(&before);
 
     attempt.prepare = prepare;
-    /* The name is read now, since an upgrade may replace the file. */
+    /* Read the executable's path now, because an upgrade may replace the file while we wait. */
     if (signals < 0 || readlink("/proc/self/exe", program, sizeof program - 1) < 0)
         return report_fatal(EXIT_UNAVAILABLE, "cannot start: %s", strerror(errno));
     struct fuse_session *mount = config->no_mount ? NULL : mount_refusing(config);
