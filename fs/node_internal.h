@@ -1,4 +1,7 @@
-/* The parts of a node. */
+/*
+ * The definition of struct node, which ties the lock table, the replicated log, the session and the
+ * request handling together.
+ */
 #ifndef FS_NODE_INTERNAL_H
 #define FS_NODE_INTERNAL_H
 
@@ -6,17 +9,17 @@
 #include "node.h"
 
 struct node {
-    struct step step; /* what the parts share */
+    struct step step; /* time, configuration and action sink, shared by all parts */
     struct lock_table *table;
-    struct lock_table *other_table; /* where a leader's snapshot is restored */
+    struct lock_table *other_table; /* a leader's snapshot is restored into this table */
     bool other_is_whole;            /* other_table is completely restored */
     struct replica *replica;
     struct session *session;
     struct fencing *fencing;
     struct requests *requests;
-    struct mirror *mirror;                /* NULL: no other server will take over */
-    const struct mirror_image *inherited; /* while step.catches_up */
-    /* The last entry that was applied when the mirror was committed. */
+    struct mirror *mirror;                /* checkpoint for a live restart, or NULL */
+    const struct mirror_image *inherited; /* the previous worker's checkpoint, until it is loaded */
+    /* The last entry that had been applied when the checkpoint was committed. */
     struct {
         uint64_t index;
         uint64_t term;
@@ -24,7 +27,7 @@ struct node {
     } mirrored;
     uint64_t applied_work;
     uint64_t advanced;  /* the applied index at the last advance() */
-    bool is_unfinished; /* the last event has left finish_step() to the next one */
+    bool is_unfinished; /* the last event postponed finish_step() to the next event */
 };
 
 #endif

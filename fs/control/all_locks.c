@@ -1,20 +1,20 @@
 /*
- * The two files that walk over the tree of locks, and show those that the reader may see. A lock
- * comes before those in it.
+ * Renders the two control files that walk the whole tree of locks. They show only the locks that
+ * the reader may see, with each lock before those inside it.
  *
- * `.lockfs/all-holders`, to which `holders` in the root is a link, has the lines of `holders` of
- * each lock, with paths from the root. `.lockfs/locks` has these lines:
+ * `.lockfs/all-holders` contains the lines of every lock's `holders`, with paths from the root.
+ * `holders` in the root is a symbolic link to it. `.lockfs/locks` has these lines:
  *
  *     index N age_ms M               first, and wherever a read has ended early
- *     lock PATH unlimited            each file in it is a lock of its own
- *     holder PATH ...                a line of its `holders`
- *     waiter PATH ...                a line of its `waiters`
+ *     lock PATH unlimited            each file in this directory is a separate lock
+ *     holder PATH ...                a line of the lock's `holders`
+ *     waiter PATH ...                a line of the lock's `waiters`
  *
- * `lockfs ls` writes "below INODE" to that file. The walk then begins at this lock, and every lock
- * has a line, so there are two more:
+ * `lockfs ls` first writes "below INODE" to that file. The walk then starts at that lock and gives
+ * every lock a line, which adds two more forms:
  *
  *     lock PATH limited
- *     lock PATH closed=UID,GID,MODE  the reader may not read or search it, so nothing in it follows
+ *     lock PATH closed=UID,GID,MODE  the reader may not read or search it, so it is skipped
  */
 #include <assert.h>
 
@@ -22,8 +22,8 @@
 
 /* The walk */
 
-/* Moves to the first lock in the present one if `descends`, and else to the next one beside it or
- * beside a lock above it. Returns false at the end. */
+/* Moves the cursor to the next lock in depth-first order, skipping the current lock's children
+ * unless `descends` is set. Returns false at the end. */
 static bool advance(const struct rendering *file, bool descends, struct lock_view *ret_lock)
 {
     const struct lock_table *table = file->requests->table;
@@ -42,7 +42,8 @@ static bool advance(const struct rendering *file, bool descends, struct lock_vie
     return false;
 }
 
-/* The user who runs the daemon sees all locks in the plain `.lockfs/locks`, as in `events`. */
+/* The daemon's user sees all locks in `.lockfs/locks`, as in `events`, unless "below INODE" was
+ * written. */
 static bool sees_all(const struct rendering *file)
 {
     return file->naming == NAMING_LISTED && !file->reader->start &&
@@ -55,8 +56,9 @@ static bool is_open(const struct rendering *file, const struct lock_view *lock)
                               view__has_right(lock, file->request, NODE_RIGHT_TO_SEARCH));
 }
 
-/* Whether a walk from the root would show this lock. The right to search the locks above it is not
- * enough, since an inode number can be guessed, and the lines have the whole path. */
+/* Whether the caller would find this lock by listing directories from the root. Search permission
+ * on its ancestors is not enough, because an inode number can be guessed, and the output reveals
+ * the full path. */
 static bool is_reachable(const struct rendering *file, uint64_t id)
 {
     struct lock_view lock;
@@ -66,9 +68,9 @@ static bool is_reachable(const struct rendering *file, uint64_t id)
     return true;
 }
 
-/* Finds the lock of the last line again. `ret_lock` comes with the lock at which the walk began.
- * If the wanted lock or one above it has been removed, or is closed to the reader, the cursor moves
- * up to that one, and the result is false. */
+/* Finds the cursor's lock again. On entry, `ret_lock` is the lock at which the walk began. If the
+ * cursor's lock or an ancestor has been removed or is inaccessible to the reader, the cursor moves
+ * up to that lock, and the result is false. */
 static bool resume(const struct rendering *file, struct lock_view *ret_lock)
 {
     struct tree_cursor *cursor = &file->reader->tree;
@@ -80,18 +82,19 @@ static bool resume(const struct rendering *file, struct lock_view *ret_lock)
         if (exists && is_open(file, ret_lock))
             continue;
         if (!exists || depth < cursor->depth)
-            cursor->part = TREE_PART_HOLDERS; /* it gets no line of its own, or has had it */
+            /* Skip the "lock" line: the lock is gone, or was listed. */
+            cursor->part = TREE_PART_HOLDERS;
         cursor->depth = depth;
         return false;
     }
     return true;
 }
 
-/* Adds the next line of one lock. Returns false if that has no more. */
+/* Adds the next line for the current lock. Returns false if the lock has no more lines. */
 typedef bool next_of_lock(const struct rendering *file, bool is_shown, struct text *line);
 
-/* Adds the next line at or below the lock of `file`. If the work of one step is done before a line
- * is found, it adds nothing and lets the reader pause. Returns false at the end. */
+/* Adds the next line at or below the lock of `file`. If this step's budget of work runs out first,
+ * it adds nothing and makes the read end early. Returns false at the end. */
 static bool walk(struct rendering file, next_of_lock *next, struct text *line)
 {
     const uint64_t before = view__work(file.requests);
@@ -111,7 +114,7 @@ static bool walk(struct rendering file, next_of_lock *next, struct text *line)
     return true;
 }
 
-/* all-holders */
+/* The file .lockfs/all-holders */
 
 static bool next_holder(const struct rendering *file, bool is_shown, struct text *line)
 {
@@ -125,7 +128,7 @@ bool control__next_of_all_holders(const struct rendering *file, struct text *lin
     return walk(from_root, next_holder, line);
 }
 
-/* locks */
+/* The file .lockfs/locks */
 
 void control__show_index(const struct rendering *file, struct text *text)
 {
@@ -184,7 +187,8 @@ bool control__next_of_locks(const struct rendering *file, struct text *line)
     if (!lock_table_get_lock(requests->table, id, &top) || !is_reachable(&below, id) ||
         !walk(below, next_listed, line))
         return false;
-    /* An empty read would end the file. Other requests are served now, so what follows is newer. */
+    /* An empty read would mean end of file, so add an "index" line. It also shows that other
+     * requests are served at this point, and that the following lines are newer. */
     if (!line->len)
         control__show_index(file, line);
     return true;

@@ -1,7 +1,7 @@
 /*
- * `.lockfs/backup` (rule C14). The lock table changes between two reads, and is too large to be
- * rendered in one step. So the edge freezes a copy of it when a reader begins, and each READ waits
- * for the text of that copy.
+ * Serves `.lockfs/backup` (rule C14). The lock table changes between reads, and is too large to
+ * render in one step. The I/O layer therefore takes a frozen copy of it when a reader starts, and
+ * each READ waits for text from that copy.
  */
 #include <assert.h>
 #include <errno.h>

@@ -1,15 +1,21 @@
-/* What fs/node.c calls in control/. The rest is in requests/requests.h. */
+/*
+ * The functions of this folder that fs/node.c calls directly. Most of its other calls go through
+ * fs/requests/requests.h.
+ */
 #ifndef FS_CONTROL_ENTRY_POINTS_H
 #define FS_CONTROL_ENTRY_POINTS_H
 
 #include "fs/view/entry_points.h"
 
-/* Handles NODE_EVENT_MEMBER_ANSWER. */
+/* Stores the result of a command written to `.lockfs/members`, for its caller to read
+ * (NODE_EVENT_MEMBER_ANSWER). */
 void requests_member_answer(struct requests *requests, const struct node_event *event);
-/* Handles NODE_EVENT_BACKUP_ANSWER. */
+/* Answers a read of `.lockfs/backup` with the data from the I/O layer
+ * (NODE_EVENT_BACKUP_ANSWER). */
 void requests_backup_answer(struct requests *requests, const struct node_event *event);
 
-/* fs/node.h describes these. */
+/* These implement the node_*() functions of the same names: the metrics text, the reasons why the
+ * node cannot commit or grant, and the event for a claim that was closed at once. */
 size_t requests_write_metrics(const struct requests *requests, char *buffer);
 const char *requests_log_problem(const struct requests *requests);
 const char *requests_problem(const struct requests *requests);

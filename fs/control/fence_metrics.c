@@ -1,8 +1,11 @@
-/* The metrics of fencing (rule C30). Every node counts the kills and pauses of the whole cluster.
+/*
+ * The metrics about lock holders that fencing has paused or killed (rule C30). Every node counts
+ * them for the whole cluster.
  */
 #include "control.h"
 
-/* Everybody can read the metrics, so they name only what every user may see. */
+/* Formats the labels of a kill. Everybody can read the metrics, so the path and the processes come
+ * last, where they can be cut off unless every user may see the lock. */
 static void describe_kill(const struct requests *requests, const struct command *command,
                           struct recent_kill *kill)
 {

@@ -1,8 +1,10 @@
 /*
- * The attributes NAMES_XATTR_FENCES of a lock, from which `lockfs status` learns whom this node
- * would stop (rule C30). Each is a page of JSON objects, one on each line. Its name ends with a
- * letter for claims, lockfiles or open files, and with a position among those. Its last line names
- * the next page.
+ * Renders the extended attributes NAMES_XATTR_FENCES of a lock, from which `lockfs status` learns
+ * which processes this node would pause or kill (rule C30).
+ *
+ * Each attribute is a page with one JSON object per line. Its name ends with a letter (a for
+ * claims, b for lockfiles, c for open files) and a position in that list. The last line of a page
+ * names the next page.
  */
 #include "control.h"
 
@@ -14,7 +16,7 @@ struct page {
     struct text *text;
 };
 
-/* Adds the PID and the start time of each, all separated by commas. */
+/* Adds the PID and the start time of each process, all separated by commas. */
 static void add_processes(struct json *json, const struct process_id *ids, size_t count)
 {
     char buffer[2 * LIMIT_HOLDER_PROCESSES * (TEXT_NUMBER_BYTES + 1)];

@@ -1,4 +1,7 @@
-/* Whether this node and its cluster work, for `status`, `metrics` and /healthz. */
+/*
+ * Assesses the health of this node and its cluster, for `.lockfs/status`, `.lockfs/metrics` and
+ * /healthz.
+ */
 #include <string.h>
 
 #include "control.h"
@@ -105,7 +108,7 @@ const char *requests_log_problem(const struct requests *requests)
     const struct session *session = requests->session;
     if (requests->step->failed)
         return "This node has failed and is stopping.";
-    /* A removal comes first, because the daemon of a removed member drains, too. */
+    /* Check for a removal first, because the daemon of a removed member also drains. */
     if (requests->leaving)
         return "This node is being removed from the cluster.";
     if (requests->draining)

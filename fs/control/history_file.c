@@ -1,14 +1,18 @@
-/* `.lockfs/history`: the history of the lock table with a JSON object on each line (rule C26). */
+/*
+ * Renders `.lockfs/history`, the cluster's record of past events, with one JSON object per line
+ * (rule C26).
+ */
 #include <assert.h>
 
 #include "control.h"
 #include "fs/state/jobs/history.h"
 
-/* Each byte of an event takes at most five as text, and the keys take the rest. */
+/* The longest line for one event. Each stored byte takes at most five when escaped, and the rest is
+ * for the JSON keys. */
 enum { EVENT_LINE_BYTES = 5 * LIMIT_HISTORY_PAGE_BYTES + 1024 };
 static_assert(2 * (int)EVENT_LINE_BYTES <= (int)LIMIT_CONTROL_LINE_BYTES, "several lines fit");
 
-/* Events store these numbers as text. */
+/* Whether a field is a number in JSON, although the history stores it as text. */
 static bool is_number(enum history_key key)
 {
     return key == HISTORY_CODE || key == HISTORY_OVERTIME || key == HISTORY_BY_UID ||
@@ -80,7 +84,7 @@ void control__show_history_head(const struct rendering *file, struct text *lines
     control__end_json(&json, lines);
 }
 
-/* One read, while it walks over the history. */
+/* The context that history_walk() passes to take_event() during one read. */
 struct reading {
     const struct rendering *file;
     struct text *lines;
@@ -92,16 +96,16 @@ static bool take_event(void *context, const struct history_event *event)
     const struct rendering *file = reading->file;
     struct reader *reader = file->reader;
     reader->key = event->head.seq;
-    /* An event without a path is about the cluster. */
+    /* An event without a path concerns the whole cluster, and everybody may see it. */
     if (!event->texts[HISTORY_PATH].len ||
         control__may_see(file->requests, file->request, event->head.uid, event->head.lock))
         add_event(reading->lines, event);
     return --reader->steps && reading->lines->len + EVENT_LINE_BYTES <= reading->lines->size;
 }
 
-/* Adds the lines of one read. The position is the number of an event, which means the same after a
- * snapshot or a takeover. If the reader may see none of the events, a line of the kind "skipped" is
- * added, because an empty read would end the file. */
+/* Adds the lines for one read. The reader's position is an event's sequence number, which stays
+ * valid across snapshots and live restarts. If the reader may see none of the events, a line of the
+ * kind "skipped" is added, because an empty read would mean end of file. */
 bool control__next_of_history(const struct rendering *file, struct text *lines)
 {
     struct reader *reader = file->reader;

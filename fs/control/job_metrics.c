@@ -1,4 +1,7 @@
-/* The metrics of each job. They are too many for one piece, and so come line by line. */
+/*
+ * The per-job metrics, for the jobs that `lockfs run` records. There can be too many for one
+ * buffer, so they are rendered line by line.
+ */
 #include <assert.h>
 
 #include "control.h"
@@ -49,7 +52,8 @@ static const struct run *last_ended_run(const struct lock_table *table, const st
     return run;
 }
 
-/* Finds a value, in thousandths. Returns false if the job has none in this family. */
+/* Gets a job's value in a metric family, multiplied by 1000. Returns false if the job has no such
+ * value. */
 static bool find_value(const struct requests *requests, const struct job *job, enum family family,
                        uint64_t *ret_value)
 {
@@ -91,9 +95,9 @@ static bool find_value(const struct requests *requests, const struct job *job, e
     }
 }
 
-/* Everybody can read the metrics, so they name only the paths that every user may see. The id keeps
- * the other jobs apart, those whose paths are cut, and a user's job from root's of the same path.
- */
+/* Adds the label "path". Everybody can read the metrics, so it shows only paths that every user may
+ * see. The job's id is added to distinguish jobs whose paths are hidden or truncated, and a user's
+ * job from root's job with the same path. */
 static void add_path(const struct requests *requests, const struct job *job, struct text *labels)
 {
     static const struct node_request stranger = {.uid = UINT32_MAX, .gid = UINT32_MAX};

@@ -1,4 +1,7 @@
-/* `.lockfs/jobs`: a JSON object for each job, and behind it one for each of its runs. */
+/*
+ * Serves `.lockfs/jobs`, which has one line of JSON for each job that `lockfs run` has recorded,
+ * followed by one for each of its runs.
+ */
 #include <errno.h>
 #include <string.h>
 
@@ -13,8 +16,8 @@ static void add_period(struct json *json, int64_t begin_s, int64_t end_s)
     json_number(json, "period_end", (uint64_t)end_s);
 }
 
-/* The command of the last attempt that has succeeded. Without a label a run has the name of its
- * process, which may have any bytes; that is left out. */
+/* Returns the command of the last successful attempt. A run without a label has the name of its
+ * process instead, which may contain any bytes, so anything but plain text is omitted. */
 static const char *done_by(const struct lock_table *table, const struct job *job)
 {
     const struct run *run = lock_table_previous_run(table, job, NULL);
@@ -51,8 +54,8 @@ static void add_job(const struct requests *requests, const struct job *job, stru
     json_number(json, "id", job->id);
 }
 
-/* The identity is a digest of arguments, which could be guessed by it. So other users see it
- * only if the job is shared. */
+/* A run's "identity" is a hash of the command's arguments, from which they could be guessed. Other
+ * users therefore see it only if the job is shared. */
 void control__add_job_progress(const struct requests *requests, const struct node_request *request,
                                const struct job *job, struct text *line)
 {

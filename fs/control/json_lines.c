@@ -1,5 +1,8 @@
-/* What only programs read has a JSON object on each line: `jobs`, `history`, and the attributes
- * for jobs and fences. The objects are flat, and have only strings and unsigned integers. */
+/*
+ * Shared code for the output that only programs read: `jobs`, `history`, and the extended
+ * attributes for jobs and fences. Each line is a flat JSON object whose values are strings or
+ * unsigned integers.
+ */
 #include <assert.h>
 
 #include "control.h"

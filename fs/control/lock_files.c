@@ -1,5 +1,7 @@
-/* What `token`, `holders` and `waiters` show, and what a write to a control file of a lock does.
- * view__own_token() in view/lost_locks.c finds the token of a holder. */
+/*
+ * Serves the control files in each lock directory: reads of `token`, `holders` and `waiters`, and
+ * writes to `token` and to the lock's settings. A holder's own token comes from view__own_token().
+ */
 #include <errno.h>
 
 #include "control.h"
@@ -32,7 +34,7 @@ static bool next_visible_claim(const struct requests *requests, uint64_t lock, u
     return false;
 }
 
-/* A waiter is hidden if its request on this node was given up. */
+/* Finds the next waiter of a lock, skipping those whose request this node has already cancelled. */
 static bool next_visible_waiter(const struct requests *requests, uint64_t lock, uint64_t after,
                                 struct claim_view *ret_view)
 {
@@ -45,8 +47,8 @@ static bool next_visible_waiter(const struct requests *requests, uint64_t lock, 
     return false;
 }
 
-/* `token` for a reader without a claim: one token if the lock's limit is 1, else a line for each
- * claim. */
+/* Renders `token` for a reader without a claim: the holder's token if the lock's limit is 1, and
+ * otherwise one line per claim. */
 static bool add_bystander_token(const struct requests *requests, const struct lock_view *lock,
                                 uint64_t *key, struct text *line)
 {
@@ -77,7 +79,8 @@ static bool add_bystander_token(const struct requests *requests, const struct lo
     return true;
 }
 
-/* `holders` has claims, then lockfiles, then delays. */
+/* `holders` lists claims, then lockfiles, then delays. The high bits of the reader's key say which
+ * section it has reached. */
 #define LOCKFILE_KEY (UINT64_C(1) << 63)
 #define DELAY_KEY    (UINT64_C(3) << 62)
 
@@ -150,7 +153,8 @@ bool control__parse_ttl(const struct requests *requests, struct span text, uint6
            *ret_ms <= LIMIT_TTL_MS;
 }
 
-/* Reads a setting as it was written into its control file. 0 or a negative errno. */
+/* Parses the text that was written to a setting's control file into `command`. Returns 0 or a
+ * negative errno. */
 static int parse_setting(const struct requests *requests, enum control control,
                          const struct lock_view *lock, struct span text, struct command *command)
 {
@@ -160,7 +164,7 @@ static int parse_setting(const struct requests *requests, enum control control,
     case CONTROL_LIMIT:
         command->set.attributes = ATTRIBUTE_LIMIT;
         if (lock->id == LOCK_TABLE_ROOT)
-            return -EPERM; /* as a mutex, the root would stop everybody */
+            return -EPERM; /* a limit on the root would make all users block each other */
         if (text_equals(text, "unlimited"))
             return 0;
         if (!text_parse_number(text, &number) || !number || number > LIMIT_CLAIMS)
@@ -205,7 +209,8 @@ int control__write_setting(struct requests *requests, const struct node_request 
     return pending__submit(requests, request, &command, 0, false);
 }
 
-/* An owner can exempt a lock, but cannot have more processes stopped than root allows. */
+/* A lock's owner can exempt it from fencing, but can choose the mode `all` only if root has set
+ * that for the cluster. */
 int control__write_fence(struct requests *requests, const struct node_request *request,
                          const struct handle *handle)
 {
@@ -231,8 +236,8 @@ static int check_token(const struct requests *requests, const struct handle *han
         return -ESTALE;
     bool held = lock_table_get_claim(requests->table, inode->lock, token, &claim) &&
                 (claim.node != requests->step->config.id || view__has_claim(requests, &claim));
-    /* A handle or process with two claims uses the larger token, even after that claim has ended.
-     */
+    /* A handle or process with two claims keeps using the larger token even after that claim has
+     * ended, so accept such a token too. */
     return held || view__is_token_of_holder(requests, inode->lock, token) ? 0 : -ESTALE;
 }
 

@@ -1,4 +1,7 @@
-/* `.lockfs/metrics` and /metrics. job_metrics.c has the samples of jobs. */
+/*
+ * Renders the Prometheus metrics for `.lockfs/metrics` and the HTTP endpoint /metrics.
+ * job_metrics.c adds the per-job samples.
+ */
 #include <assert.h>
 
 #include "control.h"
@@ -146,7 +149,8 @@ static void add_edge_counters(const struct requests *requests, struct text *text
 
 enum voter_gauge { VOTER_ROUND_TRIP, VOTER_SILENCE, VOTER_LAG, VOTER_DATE };
 
-/* One sample for each other voter. A learner has its own `lockfs_serving` and index. */
+/* Adds one sample for each other voter. Learners are left out, because each reports its own
+ * `lockfs_serving` and applied index. */
 static void add_for_voters(const struct requests *requests, struct text *text,
                            enum voter_gauge gauge, const char *name, const char *help)
 {
@@ -284,7 +288,7 @@ static void add_locks(const struct requests *requests, struct text *text)
                 control__us_since(requests, waiter_ms));
 }
 
-/* What is in use, beside its limit. */
+/* Adds one sample of lockfs_used or, if `limit` is set, of lockfs_limit. */
 static void add_use(struct text *text, const char *labels, bool first, bool limit, uint64_t value)
 {
     const char *help = limit ? "Capacity, by kind." : "Amount in use, by kind.";
@@ -388,15 +392,15 @@ static void add_gauges(const struct requests *requests, struct text *text)
     add_peers(requests, text);
 }
 
-/* The metrics before those of the jobs. With long names and large counters they would nearly fill
- * LIMIT_CONTROL_LINE_BYTES, so a reader gets them in parts. */
+/* The sections that precede the per-job metrics. With long names and large counters they would
+ * together nearly fill LIMIT_CONTROL_LINE_BYTES, so they are rendered one at a time. */
 static void (*const parts[NODE_METRICS_PARTS])(const struct requests *, struct text *) = {
     add_counters, add_gauges, add_times, add_jobs};
 
 static void add_part(const struct requests *requests, uint64_t part, struct text *text)
 {
     parts[part](requests, text);
-    assert(text->len < text->size); /* or it was cut */
+    assert(text->len < text->size); /* a full buffer means that the text was truncated */
 }
 
 bool control__next_metric(const struct rendering *file, struct text *line)
@@ -414,6 +418,6 @@ size_t requests_write_metrics(const struct requests *requests, char *buffer)
     for (uint64_t part = 0; part < NODE_METRICS_PARTS; part++)
         add_part(requests, part, &text);
     while (control__next_job_metric(requests, &cursor, &text))
-        assert(text.len < text.size); /* or it was cut */
+        assert(text.len < text.size); /* a full buffer means that the text was truncated */
     return text.len;
 }

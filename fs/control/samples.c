@@ -1,4 +1,4 @@
-/* The text format of Prometheus. */
+/* Formats samples and labels in the Prometheus text format. */
 #include <string.h>
 
 #include "control.h"
@@ -26,8 +26,8 @@ void control__add_sample(struct text *text, const char *type, const char *name, 
     text_string(text, "\n");
 }
 
-/* Prometheus refuses a whole scrape for one byte that is no UTF-8. Such bytes, control characters
- * and backslashes are therefore given as a backslash and three octal digits. */
+/* Prometheus rejects a whole scrape if a single byte is invalid UTF-8. Such bytes, control
+ * characters and backslashes are therefore written as a backslash and three octal digits. */
 bool control__add_label_value(struct text *text, struct span value, size_t room)
 {
     const size_t end = text->len + room;

@@ -1,9 +1,12 @@
 /*
- * The table of fences, which tells the fencer whom to stop (rule C30): see step/fence.h.
+ * The table of fences. Each fence describes the holder of a lock to the fencer, which pauses that
+ * holder's process tree shortly before the lease runs out, and kills it if the lock is lost (rule
+ * C30, fs/step/fence.h).
  *
- * A fence counts the claims or lockfiles that use it. An unused one stays until the end of the
- * step, so that no job is resumed between the end of an fcntl claim and the grant that replaces it.
- * One whose job is to be killed stays until the fencer has reported that.
+ * Fences are reference-counted by the claims or lockfiles that use them. An unused fence stays
+ * until the end of the step, so that no holder is resumed between the end of an fcntl claim and the
+ * grant that replaces it. A fence whose processes must be killed stays until the fencer confirms
+ * the kill.
  */
 #include <assert.h>
 
@@ -11,7 +14,8 @@
 
 static const size_t in_unused = offsetof(struct fence_record, in_unused);
 
-/* The fence of a lockfile is found by its `handle` alone. */
+/* Returns the process that is part of a fence's lookup key. The fence of a lockfile has none, and
+ * is identified by its `handle` alone. */
 static struct process_id locker_of(const struct fence *fence)
 {
     if (fence->kind == FENCE_LOCKFILE)
@@ -208,7 +212,8 @@ void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause)
     struct lock_view lock;
     if (record->job >= JOB_BEING_KILLED)
         return;
-    /* The lock may have got another owner, who can have caused this. */
+    /* The lock's owner may have changed, and the new owner may have caused the loss. Only processes
+     * that this user may signal are killed. */
     if (lock_table_get_lock(fencing->table, record->fence.lock, &lock) && lock.uid)
         record->fence.users[FENCE_LOCK_OWNER_AT] = lock.uid;
     record->fence.cause = cause;

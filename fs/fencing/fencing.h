@@ -17,10 +17,11 @@
 
 struct fencing;
 
-/* What this node knows of the job behind a fence. fence_table.c asserts the transitions. */
+/* What this node knows about the process tree of a fence. fencing__set_job_state() asserts the
+ * transitions. */
 enum job_state {
     JOB_RUNS = 0,
-    /* The next three count only until the lease is renewed. */
+    /* The next three states are valid only until the lease is renewed. */
     JOB_BEING_PAUSED, /* the lease has run out, and the fencer has not reported yet */
     JOB_PAUSED,
     JOB_NOT_FOUND, /* the fencer has found no process that it may pause */
@@ -30,11 +31,12 @@ enum job_state {
 
 /* One row of the table. Other modules can read it through fencing_at(). */
 struct fence_record {
-    uint32_t uses; /* by claims or lockfiles */
+    uint32_t uses; /* the number of claims or lockfiles that use this fence */
     enum job_state job;
     struct fence fence;
-    int64_t heard_ms; /* session_heard_ms() when `job` was set */
-    /* In JOB_BEING_PAUSED: when this step of the wait for the report ends, and how many follow. */
+    int64_t heard_ms; /* the start of the node's lease at the latest change of state */
+    /* In JOB_BEING_PAUSED, the node waits for the fencer's report in several intervals. These are
+     * the end of the current interval and the number of intervals left. */
     uint64_t report_due_ms;
     uint32_t report_steps;
     struct chain by_key;
@@ -65,9 +67,11 @@ void fencing_init(struct fencing *fencing, struct step *step, const struct lock_
 void fencing_mirror(struct fencing *fencing, struct mirror *mirror);
 /* The number of entries in a cache of recently killed processes or recently dropped fences. */
 uint32_t fencing_recent_max(const struct node_limits *limits);
-/* See node_add_fence(). */
+/* Adopts the fence of a lockfile that the previous daemon has left behind. This implements
+ * node_add_fence(). */
 void fencing_inherit(struct fencing *fencing, const struct fence *fence);
-/* See node_add_killed(). */
+/* Remembers that the fencer has killed a process, so that its lockfiles are removed once it has
+ * exited. */
 void fencing_add_killed(struct fencing *fencing, struct process_id process);
 
 /* The table of fences */
@@ -75,24 +79,26 @@ void fencing_add_killed(struct fencing *fencing, struct process_id process);
 /* Returns a row, or NULL if `row` is 0 or after the last row that was ever used. A free row has a
  * `fence.id` of 0. The pointer is valid until the end of the step. */
 const struct fence_record *fencing_at(const struct fencing *fencing, uint32_t row);
-/* The row that the lockfile with this key uses; 0: none. */
+/* Returns the fence row of the lockfile with this key, or 0 if it has no fence. */
 uint32_t fencing_lockfile_row(const struct fencing *fencing, uint64_t key);
 /* Adds a reference to the fence with the kind, handle and locker of `wanted`, and creates it if
  * necessary. Returns its row, or 0 if the table is full of fences whose kill is still in flight. */
 uint32_t fencing_use(struct fencing *fencing, const struct fence *wanted);
-/* Ends a use, and clears `*row`, which may be 0 already. */
+/* Drops a reference to the fence in `*row`, and sets `*row` to 0. Does nothing if it is 0
+ * already. */
 void fencing_leave(struct fencing *fencing, uint32_t *row);
-/* Call this when a process has closed a descriptor, after its POSIX locks have left their fence. */
+/* Records in a handle's fences that their locks have survived a close(2) by `pid`. Call it after
+ * the POSIX locks of that process have dropped their fences. */
 void fencing_note_closer(struct fencing *fencing, uint64_t handle, uint32_t pid);
-/* Does nothing if the lease of the fence is no longer than that. */
+/* Shortens the lease of a fence to `lease_ms`. Does nothing if it is already that short. */
 void fencing_shorten(struct fencing *fencing, uint32_t row, uint32_t lease_ms, uint32_t margin_ms);
-/* Replaces the fence of a lockfile if a signature has named another holder. It does nothing while
- * the old job is being killed. */
+/* Replaces the fence of a lockfile if a newly written PID names another holder. Does nothing while
+ * the old holder is being killed. */
 void fencing_pass_on(struct fencing *fencing, uint32_t row, const struct fence *wanted);
-/* Drops the unused fences, and then publishes the lease, which may resume jobs. So each loss in the
- * lock table must have led to fencing_kill() before. */
+/* Drops the unused fences, and then publishes the lease to the fencer. That may resume paused
+ * holders, so fencing_kill() must already have been called for every lost lock. */
 void fencing_publish(struct fencing *fencing, int64_t heard_ms);
-/* Publishes all rows again, after a takeover. */
+/* Publishes all fences to the fencer again, after a live restart. */
 void fencing_republish(struct fencing *fencing);
 
 /* Pauses and kills */
@@ -104,13 +110,13 @@ uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row);
 /* Names the user who has broken a lockfile, before its holder is killed. The fencer spares
  * processes that this user may not signal. */
 void fencing_set_breaker(struct fencing *fencing, uint32_t row, uint32_t uid);
-/* Orders the fencer to kill the job, unless that is done already. */
+/* Orders the fencer to kill the fence's process tree, unless that was ordered before. */
 void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause);
 /* Takes a report of the fencer. Returns true if it is the first report of a kill, and a claim or a
  * lockfile still uses the fence in `report->row`. The caller must then deal with that lock. */
 bool fencing_take_report(struct fencing *fencing, const struct fence_report *report);
-/* Whether the fencer has recently killed one of the LIMIT_HOLDER_PROCESSES processes of a holder.
- */
+/* Whether the fencer has recently killed one of `holders`, an array of LIMIT_HOLDER_PROCESSES
+ * elements. */
 bool fencing_was_killed(const struct fencing *fencing, const struct process_id *holders);
 /* Whether the fencer may have killed a process without having reported it yet. */
 bool fencing_may_kill_be_unreported(const struct fencing *fencing);
@@ -125,7 +131,8 @@ bool fencing_tick(struct fencing *fencing);
 void fencing_propose_reports(struct fencing *fencing);
 /* Call this for each applied FENCED command. `error` is its result: 0 or a negative errno. */
 void fencing_report_applied(struct fencing *fencing, const struct command *command, int error);
-/* Whether a drain should still wait for kills to be logged. If so, the timer is armed. */
+/* Whether a graceful shutdown should keep waiting for kills to be logged. If so, this also arms the
+ * timer. */
 bool fencing_delays_drain(struct fencing *fencing);
 
 #endif

@@ -11,21 +11,22 @@
 enum fence_note_state {
     NOTE_FREE = 0,
     NOTE_PAUSED,
-    NOTE_DUE,    /* the job was killed or resumed, and the log does not have that yet */
-    NOTE_LOGGED, /* a kill is kept while there is room, since its report may be repeated */
+    NOTE_DUE,    /* the holder was killed or resumed, and that is not in the log yet */
+    NOTE_LOGGED, /* a logged kill is kept while there is room, to ignore duplicate reports */
 };
 
-/* What the fencer has reported of one pause or kill: see report_logging.c. */
+/* The fencer's report of one pause or kill, kept until it has been written to the replicated
+ * log. */
 struct fence_note {
     enum fence_note_state state;
     enum fence_outcome outcome;
     struct fence fence;
     struct process holder;
-    enum fence_spared why_spared; /* these two only for a kill */
+    enum fence_spared why_spared; /* for a kill: why the process `spared` was left running */
     struct process spared;
-    uint64_t first_ms; /* the times of the reports */
+    uint64_t first_ms; /* when the first and the latest report arrived */
     uint64_t last_ms;
-    uint64_t incarnation; /* of its latest command */
+    uint64_t incarnation; /* with `seq`, identifies the latest command that logs this note */
     uint64_t seq;
     struct chain by_fence;
     struct link in_list;
@@ -43,7 +44,7 @@ struct fence_notes {
     struct list logged;
     uint32_t paused_count;
     uint64_t dropped;
-    uint64_t retry_ms; /* nothing is proposed before */
+    uint64_t retry_ms; /* no note is proposed before this time */
 };
 
 /* The table of fences, and what the fencer has reported about them. */
@@ -51,12 +52,12 @@ struct fencing {
     struct step *step;
     const struct lock_table *table;
     struct session *session;
-    struct slab records; /* a slot is a row of NODE_ACTION_FENCE */
+    struct slab records; /* struct fence_record; the slot is the `row` in NODE_ACTION_FENCE */
     struct index by_key;
     struct list unused;
-    uint32_t killing; /* how many are in JOB_BEING_KILLED */
+    uint32_t killing; /* the number of fences in JOB_BEING_KILLED */
     uint64_t made;
-    int64_t published_ms; /* by the last NODE_ACTION_FENCE_LEASE */
+    int64_t published_ms; /* the heartbeat time in the last NODE_ACTION_FENCE_LEASE */
     struct recent_table killed_processes;
     struct fence_notes notes;
 };
@@ -67,11 +68,12 @@ static inline struct fence_record *fencing__at(const struct fencing *fencing, ui
     return slab_at(&fencing->records, row);
 }
 
-/* The row of the fence with the same kind, handle and locker; 0: there is none. */
+/* Returns the row of the fence with the same kind, handle and locker as `like`, or 0 if there is
+ * none. */
 uint32_t fencing__find(const struct fencing *fencing, const struct fence *like);
 /* Changes the state of a row's process tree, and asserts that the transition is allowed. */
 void fencing__set_job_state(struct fencing *fencing, uint32_t row, enum job_state state);
-/* Keeps a report for the history, also if its fence has left the table. */
+/* Queues a report of the fencer for the cluster's history, even if its fence no longer exists. */
 void fencing__note_report(struct fencing *fencing, const struct fence_report *report);
 
 #endif

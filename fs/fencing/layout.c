@@ -1,7 +1,8 @@
 /* Allocates the fencing module, and lists the parts of it that survive a live restart. */
 #include "fencing_internal.h"
 
-/* Each handle has a claim by creating and one by flock, and there are as many fcntl records. */
+/* Each handle may need a fence for an O_EXCL claim and one for a flock claim, and there are as many
+ * fcntl records as handles. */
 static uint32_t rows_max(const struct node_limits *limits)
 {
     return 3 * limits->handles + lockfile_holders_max(&limits->table);

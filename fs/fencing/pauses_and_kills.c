@@ -4,22 +4,27 @@
  */
 #include "fencing_internal.h"
 
-/* The deadline of a claim whose job is paused. It is never reached. Unlike UINT64_MAX, it keeps the
- * claim under review, so that the session does not lapse and a renewal is noticed. */
+/* The deadline of a claim whose holder is paused. It is never reached. Unlike UINT64_MAX, which
+ * means no deadline, it keeps the claim under review, so that the session does not lapse and a
+ * renewal is noticed. */
 #define WHILE_PAUSED_MS ((uint64_t)INT64_MAX)
 
-/* The node waits for the report of a pause in steps of this length, and counts the steps. So a
- * stall of the node itself, during which it cannot read the report, uses up only one of them. */
+/* The node waits for the fencer to confirm a pause in intervals of this length, and counts the
+ * intervals. If the node itself stalls and cannot read the report, that uses up only one of
+ * them. */
 enum { REPORT_STEP_MS = LIMIT_FENCE_REPORT_MS / 3 };
 
-/* The fencer examines each fence separately, so it gets one more step for each thousand of them. */
+/* Returns how many intervals to wait. The fencer handles each fence separately, so it gets one more
+ * for every thousand fences. */
 static uint32_t report_steps(const struct fencing *fencing)
 {
     return LIMIT_FENCE_REPORT_MS / REPORT_STEP_MS + fencing->records.used / 1000;
 }
 
-/* A report counts only for the lease on which it was based: a later one may have resumed the job.
- * The fencer is late if it could not run either, as when the machine has slept. */
+/* Returns when the grace period of a fence ends, or 0 if it has none. A reported pause is valid
+ * only for the lease on which it was based, since a later renewal may have resumed the holder. The
+ * wait for a report starts only now, because the fencer may not have been able to run either, for
+ * example while the machine slept. */
 uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row)
 {
     struct fence_record *record = fencing__at(fencing, row);
@@ -66,8 +71,9 @@ bool fencing_take_report(struct fencing *fencing, const struct fence_report *rep
     return is_killed && record->uses;
 }
 
-/* The end of a process may be seen before the fencer reports that it has killed it. The fencer also
- * kills by itself, but only when a lease is nearly over. */
+/* Whether a process that has exited may have been killed by the fencer, whose report can arrive
+ * later. That is possible if the node has ordered a kill, or if a lease is nearly over, when the
+ * fencer may kill on its own. */
 bool fencing_may_kill_be_unreported(const struct fencing *fencing)
 {
     const uint64_t lease_ms = session_shortest_lease_ms(fencing->session);

@@ -1,9 +1,10 @@
 /*
- * Brings the fencer's kills and pauses into the log, so that every node can tell of them (rule
- * C30).
+ * Writes the pauses and kills of lock holders to the replicated log, so that every node can show
+ * them in its history (rule C30).
  *
- * They mostly happen while no leader can be reached, so a note keeps each until its command has
- * been applied. If a snapshot hides that, the event is logged twice rather than never.
+ * The fencer mostly acts while no leader is reachable, so each of its reports is kept as a *note*
+ * until the note's command has been applied. If a snapshot hides whether that has happened, the
+ * event is logged twice rather than not at all.
  */
 #include <assert.h>
 #include <errno.h>
@@ -46,7 +47,8 @@ static void set_state(struct fence_notes *notes, uint32_t slot, enum fence_note_
     slab_give(&notes->slots, slot);
 }
 
-/* The note of the present pause of a job, or of its kill; 0: none. */
+/* Returns the slot of the note for the current pause or the kill of the fence `id`, or 0 if there
+ * is none. */
 static uint32_t find(const struct fence_notes *notes, uint64_t id)
 {
     uint32_t slot = index_first(&notes->by_fence, hash_number(id));
@@ -58,7 +60,7 @@ static uint32_t find(const struct fence_notes *notes, uint64_t id)
     return slot;
 }
 
-/* Returns 0 if the user has no share left. */
+/* Creates a note and returns its slot, or 0 if the user's quota is used up. */
 static uint32_t make(struct fencing *fencing, const struct fence *fence)
 {
     struct fence_notes *notes = &fencing->notes;
@@ -69,14 +71,14 @@ static uint32_t make(struct fencing *fencing, const struct fence *fence)
     if (notes->slots.used == notes->slots.capacity)
         set_state(notes, notes->logged.head, NOTE_FREE);
     const uint32_t slot = slab_take(&notes->slots);
-    assert(slot); /* only logged notes are outside the shares */
+    assert(slot); /* the quota leaves a slot that is free or holds a logged note */
     note_at(notes, slot)->fence = *fence;
     note_at(notes, slot)->first_ms = fencing->step->now_ms;
     index_add(&notes->by_fence, hash_number(fence->id), slot);
     return slot;
 }
 
-/* Writes "sh[7],sleep[8],+3". */
+/* Formats the report's processes for the note, for example as "sh[7],sleep[8],+3". */
 static void name_processes(struct fence_note *note, const struct fence_report *report)
 {
     enum { LAST_BYTES = LIMIT_COMM_BYTES + sizeof ",[4294967295],+4294967295" };
@@ -98,7 +100,8 @@ static void name_processes(struct fence_note *note, const struct fence_report *r
         note->holder = report->processes[0];
 }
 
-/* A holder that has locked its own lockfile is killed for the lock, and then for the lockfile. */
+/* Whether the fencer found nobody because it had already killed the holder. A process that has also
+ * locked its own lockfile has two fences, and is killed for the lock first. */
 static bool was_killed_before(const struct fencing *fencing, const struct fence_report *report)
 {
     return report->why_spared == SPARED_NOT_FOUND && report->fence.kind == FENCE_LOCKFILE &&
@@ -116,7 +119,7 @@ void fencing__note_report(struct fencing *fencing, const struct fence_report *re
     if (!slot || note_at(notes, slot)->outcome == FENCE_KILLED)
         return;
     if (!report->count && !spares && report->outcome != FENCE_RESUMED) {
-        set_state(notes, slot, NOTE_FREE); /* somebody else has ended the paused job */
+        set_state(notes, slot, NOTE_FREE); /* somebody else has killed the paused holder */
         return;
     }
     struct fence_note *note = note_at(notes, slot);
@@ -132,9 +135,10 @@ void fencing__note_report(struct fencing *fencing, const struct fence_report *re
     set_state(notes, slot, report->outcome == FENCE_PAUSED ? NOTE_PAUSED : NOTE_DUE);
 }
 
-/* Proposing */
+/* Proposing notes as FENCED commands */
 
-/* A fence has only the beginning of a long path, but the table may still know the rest. */
+/* Appends the full path for a fence whose path was truncated, if the lock table still knows it.
+ * Otherwise appends the truncated path and "...". */
 static void complete_path(const struct fencing *fencing, const struct fence *fence,
                           struct text *path)
 {
@@ -155,7 +159,8 @@ static void complete_path(const struct fencing *fencing, const struct fence *fen
     text_string(path, "...");
 }
 
-/* As in other events, the name of a claim in a lock is no part of the path. */
+/* Sets the path in a FENCED command. As in other events, the file name of a claim in a lock
+ * directory is given separately from the lock's path. */
 static void add_place(const struct fencing *fencing, const struct fence *fence, struct text *path,
                       struct command *command)
 {
@@ -203,8 +208,8 @@ static int propose(struct fencing *fencing, struct fence_note *note)
     return error;
 }
 
-/* A pause can last for any time, but not longer than its fence. The report of its end is lost if
- * the fence has left the table and the fencer has used its row again. */
+/* Drops the notes of pauses whose fence no longer exists. A pause has no time limit, and the report
+ * of its end is lost if the fencer has already reused the fence's row. */
 static void forget_old_pauses(struct fencing *fencing)
 {
     struct fence_notes *notes = &fencing->notes;
@@ -255,7 +260,8 @@ void fencing_report_applied(struct fencing *fencing, const struct command *comma
 {
     struct fence_notes *notes = &fencing->notes;
     uint32_t slot = notes->due.head;
-    /* What a learner may not report now, it never may. */
+    /* Keep the note for a retry after an error. The exception is EPERM: a learner that may not
+     * report this event now never will. */
     if (command->node != fencing->step->config.id || (error && error != -EPERM))
         return;
     for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {

@@ -1,11 +1,11 @@
 /*
- * Removing a lockfile of this node is an unlock, and so succeeds without a majority, and on full
- * disks (rule C21).
+ * Lets programs remove this node's lockfiles even without a quorum or on full disks, because such a
+ * removal is an unlock (rule C21).
  *
- * Its FILE_UNLINK is *pinned* to the name and the content that this node knows, so it does no harm
- * however late it is applied. If it is not applied in time, the caller is told of success, and the
- * removal is *deferred*: this node hides the name, and proposes the command until it is applied,
- * also in later sessions and after a restart.
+ * The FILE_UNLINK command is *pinned* to the name and the content that this node knows, so it
+ * cannot remove another holder's file, however late it is applied. If it is not applied in time,
+ * the caller gets success anyway and the removal is *deferred*: this node hides the name, and keeps
+ * proposing the command until it is applied, also in later sessions and after a restart.
  */
 #include <assert.h>
 #include <errno.h>
@@ -28,7 +28,7 @@ static uint32_t find(const struct requests *requests, uint64_t name_id)
     return slot;
 }
 
-/* The deferred removal of the name in a command; 0: none. */
+/* Returns the slot of the deferred removal for the name in `command`, or 0 if there is none. */
 static uint32_t find_name(const struct requests *requests, const struct command *command)
 {
     if (!requests->lockfiles->removals.used || !command->name.len)
@@ -40,7 +40,8 @@ bool lockfiles_is_removed(const struct requests *requests, uint64_t name_id)
 {
     const uint32_t slot = requests->lockfiles->removals.used ? find(requests, name_id) : 0;
     struct dentry_view name;
-    /* A name keeps its id when a rename gives it to another inode. */
+    /* Compare the inode too, because a name keeps its id when a rename gives it to another
+     * inode. */
     return slot && lock_table_get_dentry(requests->table, name_id, &name) &&
            name.inode == removal_at(requests, slot)->what.inode;
 }
@@ -81,7 +82,7 @@ void lockfiles_pin_unlink(struct requests *requests, struct command *command)
                                      : lock_table_content_hash(requests->table, id);
 }
 
-/* Records */
+/* The records of deferred removals */
 
 static bool remember(struct requests *requests, const struct node_removal *what)
 {
@@ -120,7 +121,7 @@ static void forget(struct requests *requests, uint32_t slot)
     forget_notes_if_done(requests);
 }
 
-/* Proposing */
+/* Proposing and retrying deferred removals */
 
 static void retry_later(struct requests *requests)
 {
@@ -129,10 +130,11 @@ static void retry_later(struct requests *requests)
             requests->step->now_ms + step_election_ms(requests->step);
 }
 
-/* No room is reserved for a removal (rule C10), so it waits if there is none. */
+/* Proposes the FILE_UNLINK of a deferred removal. No log space is reserved for it (rule C10), so it
+ * is retried later if there is none. */
 static void propose(struct requests *requests, uint32_t slot)
 {
-    assert(!removal_at(requests, slot)->seq); /* no command of it is under way */
+    assert(!removal_at(requests, slot)->seq); /* no command for this removal is in flight */
     const struct node_removal *what = &removal_at(requests, slot)->what;
     struct dentry_view name;
     if (!lock_table_get_dentry(requests->table, what->name_id, &name)) {
@@ -187,7 +189,8 @@ static void unlink_applied(struct requests *requests, const struct command *comm
     const uint32_t slot = find(requests, command->file.name_id);
     if (!slot || (error && removal_at(requests, slot)->seq != command->seq))
         return;
-    /* A directory waits for earlier removals, which may empty it. */
+    /* Retry if there was no space, or if a directory is not empty but earlier removals may still
+     * empty it. */
     if (lacks_room(error) ||
         (error == -ENOTEMPTY && slot != requests->lockfiles->removals_in_order.head)) {
         removal_at(requests, slot)->seq = 0;
@@ -205,14 +208,15 @@ void lockfiles_removals_applied(struct requests *requests, const struct command 
         unlink_applied(requests, command, error);
     if (command->type != COMMAND_FILE_CREATE || error)
         return;
-    /* The leader has refused the removal, but not the O_CREAT behind it. That caller takes the old
-     * file for its new one, so the file must stay. */
+    /* The leader has refused the removal, but accepted a later O_CREAT of the same name. That
+     * caller takes the old file for its new one, so the file must stay. */
     const uint32_t slot = find_name(requests, command);
     if (slot)
         forget(requests, slot);
 }
 
-/* The notes may be of another boot or cluster. Then they name no lockfile of this session. */
+/* Adopts the deferred removals that the previous daemon has recorded. Records from another boot or
+ * cluster match no lockfile of this session, and are ignored. */
 static void inherit(struct requests *requests)
 {
     const struct node_config *config = &requests->step->config;
@@ -237,7 +241,7 @@ void lockfiles_removals_tick(struct requests *requests)
     step_arm_timer(requests->step, lockfiles->removals_due_ms);
 }
 
-/* Deferring */
+/* Deciding whether to defer a removal */
 
 static bool is_emptied(const struct requests *requests, uint64_t directory)
 {
@@ -248,7 +252,8 @@ static bool is_emptied(const struct requests *requests, uint64_t directory)
     return true;
 }
 
-/* `seq` is that of the command if it is under way, or else 0. */
+/* Defers a pinned FILE_UNLINK, and returns whether that was possible. `seq` is the command's
+ * sequence number if it is in flight, and 0 otherwise. */
 static bool defer(struct requests *requests, const struct command *command, uint64_t seq)
 {
     if (command->type != COMMAND_FILE_UNLINK || !command->file.name_id)
@@ -284,7 +289,7 @@ bool lockfiles_defer_removal(struct requests *requests, const struct command *co
     return (error == -ETIMEDOUT || lacks_room(error)) && defer(requests, command, 0);
 }
 
-/* The inode whose content or name a command changes; 0: none. */
+/* Returns the id of the inode whose content or name a command changes, or 0 if there is none. */
 static uint64_t inode_changed_by(const struct requests *requests, const struct command *command)
 {
     const struct file_command *file = &command->file;

@@ -1,12 +1,15 @@
 /*
- * Decides which processes hold a lockfile (rule C21).
+ * Decides which processes hold a lockfile, that is, an ordinary file such as job.lock that locks by
+ * existing (rule C21).
  *
- * A lockfile is *signed* if its first word is the number of the writer or of a close relative.
- * Otherwise its holders are *presumed*: its maker, and perhaps the script that has called it.
+ * If the file's first word is the PID of the writer or of a closely related process, that process
+ * is the holder. Otherwise the holders are *presumed* to be the file's creator and, in some cases,
+ * the script that ran the creator.
  */
 #include "lockfiles_internal.h"
 
-/* The inode into which a request puts bytes or a name, and the name; 0: none. */
+/* Returns the id of the ordinary file that a request writes, or of the directory to which it adds a
+ * name, or 0. Sets `ret_name` to that name. */
 static uint64_t destination_of(const struct requests *requests, const struct node_request *request,
                                struct span *ret_name)
 {
@@ -29,7 +32,8 @@ static bool makes_lockfile(const struct requests *requests, const struct node_re
                                           requests->step->config.id, &makers);
 }
 
-/* The number with which a file will begin after the request. */
+/* Returns the number, presumably a PID, with which the file's content will begin after the
+ * request. */
 static uint32_t number_after(const struct requests *requests, const struct node_request *request)
 {
     char text[LIMIT_SIGNATURE_BYTES] = {0};
@@ -68,7 +72,8 @@ bool lockfiles_needs_lineage(const struct requests *requests, const struct node_
     return makes_lockfile(requests, request) || (*ret_number && *ret_number != holder.number);
 }
 
-/* Of several nested subshells, the innermost ones are named beside the script. */
+/* Lists the presumed holders: the creator, and the ancestors on whose behalf it acts. If too many
+ * subshells are nested, the innermost ones and the script are kept. */
 static void presume(const struct node_request *request, struct process_id *ret_processes)
 {
     const struct lineage *lineage = request->lineage;
@@ -83,8 +88,9 @@ static void presume(const struct node_request *request, struct process_id *ret_p
     }
 }
 
-/* A 1 counts only if it names a presumed holder: many data begin with a 1, and in a container that
- * process is an ancestor of nearly every writer. */
+/* Whether the number in the lockfile is accepted as its holder's PID. A 1 is accepted only if it
+ * names a presumed holder, because much data begins with a 1, and in a container PID 1 is an
+ * ancestor of nearly every writer. */
 static bool is_signature(const struct lineage *lineage, const struct process_id *presumed)
 {
     const struct relative *named = &lineage->named;
@@ -101,9 +107,9 @@ static bool is_signature(const struct lineage *lineage, const struct process_id 
     return false;
 }
 
-/* Returns the process that fencing stops in place of the one whose PID is written, or a PID of 0 if
- * it stops the latter. That PID is trusted only if it belongs to the writer, to its parent if the
- * writer is a subshell or signs by a link, or to a child of these. In a background job, for
+/* Returns the process that fencing stops instead of the one whose PID is in the lockfile, or a PID
+ * of 0 if that one can be trusted. It is trusted only if it is the writer, the writer's parent (if
+ * the writer is a subshell or uses link or symlink), or a child of these. In a background job, for
  * example, $$ is the PID of the main script, which is a bystander. */
 static struct process_id fenced_instead(const struct node_request *request)
 {
@@ -120,7 +126,8 @@ static struct process_id fenced_instead(const struct node_request *request)
     return worker;
 }
 
-/* Under `fence all`, the script of `mkdir DIR` stays fenced after `echo $$ | tee DIR/pid`. */
+/* Whether the process is already fenced as a presumed holder. With `fence all`, a script that has
+ * run `mkdir DIR` thus stays fenced after `echo $$ | tee DIR/pid`. */
 static bool is_fenced_already(const struct holder_view *holder, const struct process *process)
 {
     const struct process_id fenced[LIMIT_HOLDER_PROCESSES] = {holder->processes[0],
@@ -128,8 +135,9 @@ static bool is_fenced_already(const struct holder_view *holder, const struct pro
     return holder->fence_key && !holder->number && process_is_among(process, fenced);
 }
 
-/* A tool that locks for its script, such as mkdir(1), makes the lockfile and ends. One that goes on
- * to fill the directory or to choose its mtime, as cp(1) and tar(1) do, is making a copy. */
+/* Whether the request shows that the lockfile's creator is only copying it. A tool that locks for
+ * its script, such as mkdir(1), creates the lockfile and exits. cp(1) and tar(1) go on to fill the
+ * directory or to set its mtime. */
 static bool shows_copy(const struct requests *requests, const struct node_request *request)
 {
     const bool adds_name = node_makes_new_name(request) || request->op == NODE_OP_CREATE;

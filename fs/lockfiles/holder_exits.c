@@ -1,10 +1,12 @@
 /*
- * Watches the processes that hold or have lost the lockfiles of this node, and reports when the
- * last one of a lockfile has ended (rule C21). The same report confirms a revocation (rule C30).
- * If the holder ran in a container, the first process of that container is watched next.
+ * Watches the processes that hold or have lost this node's lockfiles. When the last process of a
+ * holder has exited, the node reports that with a HOLDER_ENDED command (rule C21). The same command
+ * confirms that the holder of a revoked lockfile has been killed (rule C30). If the holder ran in a
+ * container, the container's first process is watched next.
  *
- * The watches follow from the lock table, so they are neither mirrored nor saved. The processes
- * of a holder are watched one after another, beginning with the script, which usually ends last.
+ * The watches are derived from the lock table, so they are in neither checkpoints nor snapshots. A
+ * holder's processes are watched one after another, beginning with the script, which usually exits
+ * last.
  */
 #include <assert.h>
 
@@ -49,8 +51,9 @@ static void watch_next_process(struct requests *requests, const struct holder_vi
     step_emit(requests->step, &(struct node_action){.type = NODE_ACTION_WATCH, .watch = process});
 }
 
-/* Each watch costs the edge system calls, and that of a dead process leads to another step at once.
- * So the limit counts for a period, and not for a step (rule C28). */
+/* Limits the rate at which watches are started. Each costs the I/O layer system calls, and watching
+ * a dead process triggers another step at once. The limit therefore applies per period of time
+ * rather than per step (rule C28). */
 static bool has_steps_left(struct requests *requests)
 {
     struct holder_watches *watches = &requests->lockfiles->watches;
@@ -75,8 +78,10 @@ static void continue_due_watches(struct requests *requests)
     }
 }
 
-/* The lockfiles of an earlier boot are left to expire: their holders ended with their machine.
- * A daemon in another PID namespace than before cannot tell whether a container has ended. */
+/* Starts watching the holders that are new in the lock table. Lockfiles from an earlier boot are
+ * left to expire, since their holders died with the machine. Containers that were recorded by a
+ * daemon in another PID namespace are skipped, because this daemon cannot tell whether they have
+ * ended. */
 static void watch_new_holders(struct requests *requests)
 {
     struct holder_watches *watches = &requests->lockfiles->watches;
@@ -118,8 +123,9 @@ void lockfiles_holder_ended(struct requests *requests, const struct process *pro
     }
 }
 
-/* Whoever has inherited the descriptor of an unsigned lockfile is a presumed holder, too. A
- * descriptor of a predecessor (rule C22) counts as one. */
+/* Whether a lockfile without a PID is still open on this node. Whoever has inherited its descriptor
+ * is presumed to hold it too. A descriptor of an unlinked file with the same name and lock also
+ * counts (rule C22). */
 static bool is_kept_open(const struct requests *requests, const struct holder_view *holder)
 {
     char name[INODE_LOCK_NAME_BYTES];
@@ -154,7 +160,8 @@ static bool may_report(const struct requests *requests, const struct holder_view
                                                !fencing_may_kill_be_unreported(requests->fencing));
 }
 
-/* A watch stays listed until the table has dropped its holder, since a report may be refused. */
+/* Proposes HOLDER_ENDED for the finished watches. The command may be refused, so a watch stays in
+ * the list until the lock table has dropped its holder. */
 static void report_ends(struct requests *requests)
 {
     struct holder_watches *watches = &requests->lockfiles->watches;
@@ -192,8 +199,8 @@ void lockfiles_holders_tick(struct requests *requests)
         return;
     continue_due_watches(requests);
     watch_new_holders(requests);
-    /* Reports wait for deferred removals. A report may make a lockfile ordinary, and a later daemon
-     * continues only the removals of lockfiles. */
+    /* Report no exits while removals are deferred. A report may turn a lockfile into an ordinary
+     * file, and a later daemon continues only the removals of lockfiles. */
     if (!watches->ended.head || lockfiles_is_reporting_holders(requests) ||
         requests->lockfiles->removals.used || lockfiles__are_fences_behind(requests))
         return;

@@ -1,10 +1,11 @@
 /*
- * Keeps a fence for each fenced lockfile of this node, and has its job killed when the lockfile is
- * lost or broken (rule C30).
+ * Maintains a fence for each fenced lockfile of this node, so that the fencer can pause the
+ * lockfile's holder. The holder is killed when the lockfile is lost or broken (rule C30).
  *
- * The fences follow the lock table, which lists the keys of those that may have changed. Where that
- * list does not suffice, a *sweep* reviews all fences and all records, over several steps. A lease
- * resumes jobs, so it is published only when the changes that came before it have been reviewed.
+ * The fences are derived from the lock table, which lists the keys of those that may have changed.
+ * When that list is not enough, a *sweep* reviews all fences and all holder records, spread over
+ * several steps. Publishing a renewed lease resumes paused holders, so that is done only after all
+ * earlier changes have been reviewed.
  */
 #include "lockfiles_internal.h"
 
@@ -36,8 +37,9 @@ static struct fence fence_of(const struct requests *requests, const struct fence
     return fence;
 }
 
-/* Making a lockfile needs no lease, and a node without lockfiles may renew seldom. A new fence
- * would then pause its job at once, so it waits a moment for the renewal that is under way. */
+/* Whether to postpone a new fence. Creating a lockfile needs no lease, and a node without lockfiles
+ * may not have renewed its lease for a long time. A new fence would then pause its holder at once,
+ * so it waits briefly for the renewal in flight. */
 static bool awaits_renewal(struct requests *requests)
 {
     struct lockfile_fences *fences = &requests->lockfiles->fences;
@@ -58,7 +60,7 @@ static void kill_holder(struct requests *requests, uint32_t row, const struct fe
     fencing_kill(requests->fencing, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause);
 }
 
-/* `row` is 0 if the holder uses no fence yet. */
+/* Creates or updates the fence of a lockfile that is held. `row` is 0 if it has no fence yet. */
 static void keep_fence(struct requests *requests, uint32_t row, const struct fenced_holder *holder)
 {
     const bool must_end = holder->fence.is_broken || requests->lockfiles->fences.ends_all;
@@ -72,7 +74,8 @@ static void keep_fence(struct requests *requests, uint32_t row, const struct fen
         kill_holder(requests, row, holder, FENCE_DAEMON_STOPS);
 }
 
-/* A lost lockfile gets no new fence, since its program may have given it up long ago. */
+/* Brings the fence of one lockfile in line with the lock table. A lost lockfile gets no new fence,
+ * since its program may have stopped relying on it long ago. */
 static void review(struct requests *requests, uint64_t key)
 {
     struct fenced_holder holder = {.fence.key = key};
@@ -94,7 +97,7 @@ static void review(struct requests *requests, uint64_t key)
 
 /* Sweeps */
 
-/* Returns false at the end of the sweep. */
+/* Reviews the next fence or holder record. Returns false at the end of the sweep. */
 static bool sweep_one(struct requests *requests)
 {
     struct lockfile_fences *fences = &requests->lockfiles->fences;
@@ -103,7 +106,7 @@ static bool sweep_one(struct requests *requests)
         const struct fence *fence = &fencing_at(requests->fencing, ++fences->row)->fence;
         key = fence->id && fence->kind == FENCE_LOCKFILE ? fence->handle : 0;
     } else {
-        fences->is_new_member = false; /* all inherited fences are reviewed */
+        fences->is_new_member = false; /* all fences from the previous daemon are reviewed now */
         if (!lock_table_walk_fences(requests->table, &fences->cursor, &key))
             return false;
     }
@@ -112,7 +115,8 @@ static bool sweep_one(struct requests *requests)
     return true;
 }
 
-/* A sweep is finished before the next begins, so that no load can hold the lease back for long. */
+/* Continues the current sweep, or starts one if needed. A sweep always finishes before the next
+ * begins, so that no workload can delay the publication of the lease for long. */
 static void sweep(struct requests *requests)
 {
     struct lockfile_fences *fences = &requests->lockfiles->fences;
@@ -156,7 +160,8 @@ int64_t lockfiles_update_fences(struct requests *requests)
     struct lockfile_fences *fences = &requests->lockfiles->fences;
     const int64_t heard_ms = session_heard_ms(requests->session);
     const uint64_t changes = lock_table_fence_changes(requests->table);
-    /* Before the first session of this daemon, the table is that of an old part of the log. */
+    /* Before this daemon's first session, the lock table may reflect only an old part of the
+     * log. */
     if (!requests->step->config.has_fencer || (!heard_ms && !session_has_begun(requests->session)))
         return 0;
     check_postponed(requests);
@@ -171,11 +176,12 @@ int64_t lockfiles_update_fences(struct requests *requests)
         step_arm_timer(requests->step, requests->step->now_ms + 1);
     else
         fences->reviewed_ms = heard_ms;
-    /* A pause of the machine moves the lease back. */
+    /* The heartbeat time can be earlier than the reviewed one, because a pause of the machine moves
+     * it back. */
     return fences->reviewed_ms < heard_ms ? fences->reviewed_ms : heard_ms;
 }
 
-/* What the lock table does not know */
+/* Local events that affect fences but are not in the lock table */
 
 void lockfiles_note_signature(struct requests *requests, const struct command *command,
                               bool is_told)
@@ -202,7 +208,7 @@ void lockfiles_note_incarnation(struct requests *requests, bool is_new_member)
     requests->lockfiles->fences.is_new_member = is_new_member;
 }
 
-/* Stopping */
+/* Shutting down the daemon */
 
 static bool is_of_running_job(const struct requests *requests, uint32_t row)
 {
@@ -216,7 +222,8 @@ void lockfiles_kill_holders(struct requests *requests)
     if (requests->lockfiles->fences.ends_all || raft_is_only_voter(replica_raft(requests->replica)))
         return;
     requests->lockfiles->fences.ends_all = true;
-    /* The daemon may end with this step, so the fences that exist wait for no sweep. */
+    /* The daemon may exit after this step, so order the kills now instead of waiting for a
+     * sweep. */
     for (uint32_t row = 1; fencing_at(requests->fencing, row); row++)
         if (is_of_running_job(requests, row))
             fencing_kill(requests->fencing, row, FENCE_DAEMON_STOPS);

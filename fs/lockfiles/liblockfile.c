@@ -1,16 +1,17 @@
 /*
- * Keeps dotlockfile(1) and lockfile-create(1) from removing the lockfile of another process.
+ * Keeps dotlockfile(1) and lockfile-create(1) from removing another process's lockfile.
  *
- * These programs (liblockfile) take a lockfile for stale if it disappears while they examine it.
- * They then unlink the name, which may belong to the next holder by that time. If they do find the
- * lockfile, they open it first. So such a process may unlink only the inode that it has opened. It
- * is recognized by its temporary file, whose name begins with `.lk` and a process number.
+ * These programs use liblockfile, which considers a lockfile stale if it disappears while being
+ * examined. They then unlink the name, which may belong to the next holder by that time. If they do
+ * find the lockfile, they open it first. Such a process is therefore allowed to unlink only the
+ * inode that it has opened. It is recognized by its temporary file, whose name begins with `.lk`
+ * and a PID.
  */
 #include <string.h>
 
 #include "lockfiles_internal.h"
 
-/* Returns NULL if the process has no such temporary file. */
+/* Returns the record of a process that has a liblockfile temporary file, or NULL. */
 static struct dotlocker *find(struct requests *requests, const struct process *process)
 {
     return process->pid && recent_has(&requests->lockfiles->dotlockers,
@@ -61,5 +62,5 @@ void lockfiles_clean_up_for_liblockfile(struct requests *requests, const struct 
                               .inode = dotlocker->directory,
                               .name = {dotlocker->name, dotlocker->name_len},
                               .uid = refused->uid};
-    pending__propose(requests, &command, false); /* without room the file stays */
+    pending__propose(requests, &command, false); /* if this fails, the temporary file stays */
 }

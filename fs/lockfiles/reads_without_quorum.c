@@ -1,10 +1,11 @@
 /*
- * Without a majority, this node answers from its own lock table what a program asks before it
- * removes a lockfile of this node (promise B6).
+ * Lets programs remove this node's lockfiles without a quorum, by answering the reads that precede
+ * a removal from the local lock table (an exception to promise B6).
  *
- * No answer may tell a program that it holds what another machine may have. So the content and the
- * true attributes of a lockfile are shown only while it is protected and cannot have expired.
- * Otherwise the answers say no more than that the name is taken, which is enough for rm(1).
+ * No answer may make a program believe that it holds a lockfile which another node may have taken.
+ * The content and the true attributes are therefore shown only while the lockfile is protected
+ * against removal by other nodes and cannot have expired. Otherwise the answers say only that the
+ * name exists, which is enough for rm(1).
  */
 #include <errno.h>
 
@@ -12,7 +13,7 @@
 
 enum shown { SHOWN_NOTHING, SHOWN_NAME, SHOWN_ALL };
 
-/* The inode or lock that a request asks about; 0: none. */
+/* Returns the id of the inode or lock that a request asks about, or 0 if there is none. */
 static uint64_t subject_of(const struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *known = tree_inode(&requests->tree, request->inode);
@@ -40,7 +41,8 @@ static enum shown shown_of(const struct requests *requests, const struct own_loc
                : SHOWN_NAME;
 }
 
-/* A fenced holder that has signed is paused in time, so it need not be told by an error. */
+/* If a lockfile is both protected and fenced, its holder is paused before the lockfile can expire,
+ * and so need not be warned by an error. */
 uint32_t lockfiles_protected_fence(const struct requests *requests,
                                    const struct own_lockfile *lockfile)
 {
@@ -48,8 +50,9 @@ uint32_t lockfiles_protected_fence(const struct requests *requests,
     return lockfile->is_protected ? fencing_lockfile_row(requests->fencing, key) : 0;
 }
 
-/* Programs recognize their lockfile by its inode number, its mtime or its link count. The number of
- * a directory stays the same, or rm(1) would not descend into it. */
+/* Replies with a fake inode number, mtime and link count, because programs recognize their own
+ * lockfile by these. A directory always gets the same fake number, or rm(1) would not descend into
+ * it. */
 static void reply_masked(struct requests *requests, const struct node_request *request, uint64_t id)
 {
     struct node_reply reply = {.slot = request->slot, .type = NODE_REPLY_ATTR};
@@ -83,7 +86,8 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
     bool is_served;
     if (lockfiles_get_own(requests, id, &lockfile)) {
         const enum shown shown = shown_of(requests, &lockfile, id);
-        /* A name within a directory may identify the holder, so stat(2) does not confirm it. */
+        /* Only the lockfile itself gets masked attributes. A name inside a lockfile directory may
+         * identify the holder, so stat(2) must not confirm that it exists. */
         if (shown == SHOWN_NAME && op == NODE_OP_GETATTR && id == lockfile.inode) {
             reply_masked(requests, request, id);
             return false;
@@ -100,7 +104,8 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
     return is_served;
 }
 
-/* A program that has linked its lockfile recognizes it by stat(2) of both names. */
+/* Whether a file has several hard links. A program that locks with link(2) recognizes its lockfile
+ * by comparing stat(2) of both names. */
 static bool has_links(const struct requests *requests, uint64_t id)
 {
     struct node_attr attr = {.nlink = 0};
@@ -108,8 +113,8 @@ static bool has_links(const struct requests *requests, uint64_t id)
     return attr.type != NODE_DIRECTORY && attr.nlink > 1;
 }
 
-/* The lifetime of the lockfile whose removal may depend on a request that cannot be answered
- * locally; 0: there is none. */
+/* If the removal of a lockfile may depend on this request, which cannot be answered locally,
+ * returns how long that lockfile survives without a heartbeat. Otherwise returns 0. */
 static uint32_t lifetime_at_stake(struct requests *requests, const struct node_request *request)
 {
     const uint64_t id = subject_of(requests, request);
@@ -117,8 +122,8 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     struct own_lockfile lockfile;
     bool waits;
     if (lockfiles_get_own(requests, id, &lockfile)) {
-        /* Others may break an unprotected lockfile by its age, so its holder must learn at once
-         * that a renewal has failed. */
+        /* A touch waits only if the lockfile is protected. Others may break an unprotected one
+         * because of its age, so its holder must learn at once that the touch has failed. */
         waits = (op == NODE_OP_SETATTR && lockfile.is_protected) ||
                 (shown_of(requests, &lockfile, id) == SHOWN_NAME &&
                  (op == NODE_OP_READ || op == NODE_OP_READLINK ||
@@ -126,14 +131,15 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     } else if (op != NODE_OP_LOOKUP) {
         return 0;
     } else {
-        /* This may be the second lookup of a rename. */
+        /* If the thread has just looked up one of this node's lockfiles, this lookup may be for the
+         * new name in a rename of it. */
         waits = lockfiles_get_own(requests, view__last_looked_up(requests, request), &lockfile) &&
                 !is_on_path(requests, id);
     }
     if (!waits || lockfiles_is_removed(requests, lockfile.name_id))
         return 0;
-    /* A fenced holder runs until shortly before the end of the lifetime. A request that it makes
-     * just then may still wait for the full time. */
+    /* A fenced holder keeps running until shortly before its lockfile expires. Add time so that a
+     * request made at that moment may still wait for the full period. */
     return lockfile.lifetime_ms +
            (lockfiles_protected_fence(requests, &lockfile) ? LIMIT_LOCKFILE_WAIT_MS : 0);
 }
@@ -151,8 +157,8 @@ static bool touches_paused_lockfile(struct requests *requests, const struct node
            fencing_at(requests->fencing, row)->heard_ms == session_heard_ms(requests->session);
 }
 
-/* Many programs compare, touch or rename their lockfile before they remove it. If that failed in a
- * short cut, the lockfile would stay for ever. */
+/* Many programs compare, touch or rename their lockfile before they remove it. If that failed
+ * during a short network partition, the lockfile would stay forever. */
 bool lockfiles_keep_waiting(struct requests *requests, const struct node_request *request,
                             uint64_t waited_ms)
 {

@@ -1,16 +1,18 @@
 /*
- * Makes flock(2) of a lock's directory a claim (rule A7).
+ * Makes flock(2) of a lock directory acquire the cluster-wide lock (rule A7).
  *
- * The kernel grants flock of a directory by itself. So a caller that opens a lock in order to flock
- * it gets a regular file instead, the stand-in: the name NAMES_STAND_IN in that lock.
+ * The kernel grants flock of a directory by itself, without asking the daemon. A caller that opens
+ * a lock directory in order to flock it is therefore *redirected* to a regular file in that
+ * directory, named `flock`.
  *
- * The caller's OPENDIR is answered with ESTALE, after which the kernel walks the path once more.
- * For this thread only, the lock `job` is then a symbolic link to `job/flock`. Once the link is
- * read, `job` is the directory again, and `flock` exists in it even if it is free. The detour by a
- * link puts the directory back into the kernel's cache at once. Until then it would count as
- * removed for those who have it as working directory or bind mount.
+ * The caller's OPENDIR is answered with ESTALE, after which the kernel resolves the path once more.
+ * For this thread only, a lock such as `backup` then appears as a symbolic link to `backup/flock`.
+ * Once the link is read, `backup` is the directory again, and `flock` exists in it even if nobody
+ * holds it. The detour through a link puts the directory back into the kernel's cache at once.
+ * Until then it would count as removed for processes that use it as their working directory or
+ * through a bind mount.
  *
- * Nothing here can grant a lock. Where a swap goes wrong, open(2) fails.
+ * Nothing here can grant a lock. If a redirect goes wrong, open(2) fails.
  */
 #include <assert.h>
 #include <errno.h>
@@ -20,13 +22,14 @@
 
 static const struct span stand_in = {NAMES_STAND_IN, sizeof NAMES_STAND_IN - 1};
 
-/* A swap names its lock by the path, since the lock may be made again before the second walk. */
+/* A redirect identifies its lock by name rather than by id, because the lock may be recreated
+ * before the kernel resolves the path again. */
 static uint64_t name_hash(uint64_t parent, struct span name)
 {
     return hash_bytes(hash_number(parent), name.data, name.len);
 }
 
-/* Returns NULL unless the thread has a swap in this state. */
+/* Returns the thread's redirect if it is in this state, and NULL otherwise. */
 static struct swap *find_swap(struct requests *requests, uint32_t thread, enum swap_state state)
 {
     struct recent_table *swaps = &requests->operations->swaps;
@@ -40,7 +43,8 @@ static void note_deadline(struct operations_part *part, const struct swap *swap)
         part->swaps_due_ms = swap->until_ms;
 }
 
-/* A swap may take as long as a lookup can wait, unless its walk should be over. */
+/* Restarts the timeout of a redirect. Until the file has been found, the timeout includes the time
+ * that a lookup may have to wait. */
 static void renew(struct requests *requests, struct swap *swap)
 {
     swap->until_ms = requests->step->now_ms + LIMIT_SWAP_IDLE_MS +
@@ -75,7 +79,8 @@ static bool has_submount(struct requests *requests, uint64_t lock, struct span s
 int operations__open_to_flock(struct requests *requests, const struct node_request *request,
                               const struct lock_view *lock)
 {
-    /* A path such as "." or the top of a bind mount reaches the directory without a lookup. */
+    /* A second OPENDIR means that the redirect has failed. A path such as "." or the top of a bind
+     * mount reaches the directory without a lookup. */
     const bool has_failed = find_swap(requests, request->thread, SWAP_SHOWS_LINK) != NULL;
     recent_forget(&requests->operations->swaps, request->thread);
     if (has_failed || !has_stand_in(requests, lock))
@@ -148,7 +153,9 @@ void operations__follow_swap(struct requests *requests, const struct node_reques
         recent_forget(&requests->operations->swaps, request->thread);
 }
 
-/* The kernel refuses the stand-in without a further request if the path ends with a slash. */
+/* Drops a redirect that has timed out, and logs a notice if the file was found but never opened.
+ * That happens if the path ends with a slash, because the kernel then rejects a regular file
+ * without a further request. */
 static void give_up(struct requests *requests, const struct swap *swap)
 {
     const struct node_notice notice = {.type = NODE_NOTICE_DIRECTORY_LOCK,

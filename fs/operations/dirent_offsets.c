@@ -1,10 +1,11 @@
 /*
- * Translates between positions in directories, which have 64 bits, and the offsets that programs
- * get. Those have 31, or readdir(3) would fail in 32-bit programs without large-file support.
+ * Translates between 64-bit directory positions and the offsets that programs see. Offsets have
+ * only 31 bits, or readdir(3) would fail in 32-bit programs without large-file support.
  *
- * The upper bits of an id are its *era*. An offset has the kind, the lower bits, and whether the
- * era is above 0. One reply has entries of only one such era, and the handle remembers it. So a
- * listing goes on at the right place even if the entry before that place has been removed.
+ * A position consists of an entry's kind and id. The upper bits of the id are called its *era*. An
+ * offset contains the kind, the lower bits of the id, and a flag for a nonzero era. One reply has
+ * entries of at most one nonzero era, which the open directory's handle remembers. A listing can
+ * thus continue at the right place even if the preceding entry has been removed.
  */
 #include "operations.h"
 
@@ -17,7 +18,8 @@ static uint64_t id_in(uint64_t era, uint64_t offset)
     return era << ERA_SHIFT | offset % LATER_ERA;
 }
 
-/* After seekdir(3) the entry may be of any era. */
+/* Finds the era of an offset. It is normally that of the last reply, but after seekdir(3) it may be
+ * any. */
 static uint64_t find_era(const struct requests *requests, uint64_t directory, uint64_t offset,
                          uint64_t last_era)
 {
@@ -44,7 +46,8 @@ uint64_t operations__list_position(const struct requests *requests,
     return offset >> OFFSET_KIND_SHIFT << DIRENT_KIND_SHIFT | id_in(era, offset);
 }
 
-/* Returns how many of the entries fit into one reply. */
+/* Converts the entries' positions to offsets. Returns how many fit into one reply, which ends where
+ * the era changes. */
 static size_t shorten(struct node_dirent *dirents, size_t count, struct handle *handle)
 {
     uint64_t reply_era = 0;

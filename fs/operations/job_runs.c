@@ -1,4 +1,6 @@
-/* LOCKFS_IOC_BEGIN_RUN and LOCKFS_IOC_END_RUN. state/jobs/jobs.c decides whether a run may begin.
+/*
+ * Serves LOCKFS_IOC_BEGIN_RUN and LOCKFS_IOC_END_RUN, with which `lockfs run` records the runs of a
+ * job. fs/state/jobs/jobs.c decides whether a run may begin.
  */
 #include <assert.h>
 #include <errno.h>
@@ -7,7 +9,7 @@
 
 static bool read_begin(const struct lockfs_run *asked, struct run_begin *ret_begin)
 {
-    /* These have the same places in the command. */
+    /* These flags have the same bit positions in the ioctl and in the command. */
     const uint32_t copied = LOCKFS_RUN_BY_HAND | UINT32_MAX << LOCKFS_RUN_IDENTITY_SHIFT;
     static_assert(LOCKFS_RUN_BY_HAND == RUN_BY_HAND &&
                       LOCKFS_RUN_IDENTITY_SHIFT == RUN_IDENTITY_SHIFT,

@@ -1,4 +1,8 @@
-/* LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK, which take and end manual claims (rule C27). */
+/*
+ * Serves LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK, which acquire and release manual claims. These
+ * are the claims of `lockfs lock`, which need no process and survive the failure of their node
+ * (rule C27).
+ */
 #include <assert.h>
 #include <errno.h>
 
@@ -8,8 +12,9 @@ static_assert(sizeof((struct lockfs_manual *)0)->holder == LIMIT_HOLDER_BYTES + 
                   sizeof((struct lockfs_manual *)0)->reason == LIMIT_REASON_BYTES + 1,
               "lockfs.h");
 
-/* An empty file with the sticky bit exists only for its claims. A user who waits for it could as
- * well create it after them. */
+/* A manual claim requires write permission on the file. An empty file with the sticky bit is an
+ * exception, because it exists only as long as its claims. Permission to create files is then
+ * enough, since the user could just as well recreate it afterwards. */
 static bool may_keep(const struct requests *requests, const struct node_request *request,
                      const struct handle *handle, const struct lock_view *lock)
 {
@@ -38,9 +43,10 @@ static int check(const struct requests *requests, const struct node_request *req
     return handle->may_claim || view__may_claim(&lock, request) ? 0 : -EACCES;
 }
 
-/* Once its KEEP is proposed, a claim can end and pass to others regardless of this node's lease. So
- * the handle gives the claim up at once, even if the KEEP times out later. If the KEEP fails, the
- * UNLOCK ends the claim. */
+/* Takes the flock claim away from a handle when the KEEP command that turns it into a manual claim
+ * is proposed. From then on the claim can end and pass to others regardless of this node's lease,
+ * so the handle must not rely on it, even if the KEEP later times out. An UNLOCK follows, which
+ * ends the claim if the KEEP fails. */
 static void give_up_flock(struct requests *requests, const struct node_request *request,
                           struct handle *handle)
 {
@@ -57,9 +63,9 @@ static void give_up_flock(struct requests *requests, const struct node_request *
         &(struct lock_request){.kind = CLAIM_FLOCK, .how = NODE_FLOCK_UNLOCK, .end = UINT64_MAX});
 }
 
-/* A claim has reserved room in the log for one end (rule C10). So a GIVE_BACK may use the reserve
- * only if each FORCE or GIVE_BACK that is under way on this node is known to end a different claim.
- * Memory is reserved for only one such command. */
+/* Each claim has reserved log space for one release (rule C10). A GIVE_BACK may therefore use that
+ * reserve only if every FORCE or GIVE_BACK in flight on this node is known to end a different
+ * claim. Memory is reserved for only one such command. */
 static bool may_use_reserve(const struct requests *requests, uint64_t token)
 {
     uint32_t others = 0;

@@ -1,4 +1,7 @@
-/* LOCKFS_IOC_NESTING, which relates a request to the claims of the caller's ancestors. */
+/*
+ * Serves LOCKFS_IOC_NESTING, which relates a lock request to the claims of the caller's ancestors.
+ * It detects a process that would wait forever for a lock that its own ancestors hold.
+ */
 #include <errno.h>
 #include <string.h>
 
@@ -14,11 +17,11 @@ static bool is_kept_out(const struct requests *requests, const struct handle *ha
     uint32_t shared = 0;
     if (!lock_table_get_lock(requests->table, tree_at(&requests->tree, handle->inode)->lock, &lock))
         return false;
-    /* A handle counts only for its opener, and so only once. */
+    /* Visit handles only through their openers, so that none is counted twice. */
     for (size_t i = 0; i < count; i++) {
         const struct handle *held = NULL;
         while ((held = view__next_handle_of(requests, lock.id, &processes[i], USER_OPENER, held))) {
-            /* Without a limit, each file is a resource of its own. */
+            /* In a lock without a limit, only claims on the same file conflict. */
             if ((!lock.limit && held->inode != handle->inode) ||
                 !lock_table_find_token(requests->table, held->token, &claim))
                 continue;
@@ -28,7 +31,7 @@ static bool is_kept_out(const struct requests *requests, const struct handle *ha
     }
     if (flags & LOCKFS_NESTING_ALONE)
         return exclusive || shared;
-    /* All shared claims together take one place. */
+    /* All shared claims together count as one towards the limit. */
     return exclusive + (shared && !(flags & LOCKFS_NESTING_SHARED)) >=
            (lock.limit ? lock.limit : 1);
 }

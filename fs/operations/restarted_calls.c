@@ -1,20 +1,21 @@
 /*
- * Lets the lockfiles of one directory share commits (rule C34).
+ * Lets the creations and removals of lockfiles in one directory share commits (rule C34).
  *
- * The kernel locks a directory while a CREATE or UNLINK in it is unanswered. If those requests wait
- * for their commits, the callers of one node go one at a time. So in a busy directory the node
- * moves the wait to a request that holds no lock:
+ * The kernel locks a directory while a CREATE or UNLINK in it is unanswered. If those requests
+ * waited for their commits, the callers on one node would proceed one at a time. In a busy
+ * directory the node therefore makes the kernel restart the system call, and moves the wait to a
+ * request that holds no lock:
  *
- *   CREATE or UNLINK   The node only prepares the command, and answers ESTALE. The kernel unlocks
- *                      the directory, and restarts the system call (view/restart_records.c).
- *   GETATTR            The kernel checks the caller's right to search the directory. The node
- *                      proposes the command, and answers when it is applied. If the command has
- *                      failed, so does the GETATTR, and the system call returns that error.
- *   LOOKUP             The kernel has locked the directory again. The node shows the name to this
- *                      thread as it was before the command, so that the kernel goes on.
- *   CREATE or UNLINK   The node answers at once with success.
+ * 1. CREATE or UNLINK. The node only prepares the command, and replies with ESTALE. The kernel
+ *    unlocks the directory and restarts the system call (fs/view/restart_records.c).
+ * 2. GETATTR, with which the kernel checks the caller's permission to search the directory. The
+ *    node proposes the command, and replies when it is applied. If the command fails, so does the
+ *    GETATTR, and the system call returns that error.
+ * 3. LOOKUP, with the directory locked again. The node shows this thread the name as it was before
+ *    the command, so that the kernel continues.
+ * 4. CREATE or UNLINK. The node replies with success at once.
  *
- * A caller thus succeeds only after the commit, whatever the kernel does. If no GETATTR comes, the
+ * A call thus succeeds only after its commit, whatever the kernel does. If no GETATTR arrives, the
  * second CREATE or UNLINK is served like any other.
  */
 #include <errno.h>
@@ -27,8 +28,9 @@ static bool has_name(const struct restarted_call *call, const struct node_reques
            memcmp(request->name.data, call->name.bytes, call->name.len) == 0;
 }
 
-/* The command takes the slot of the GETATTR, so it times out and is interrupted as usual. A live
- * restart does not keep prepared commands. */
+/* Proposes the prepared command in the request slot of the GETATTR, so that timeouts and interrupts
+ * work as usual. Returns false if the command cannot be used, for example because a live restart
+ * has discarded it. */
 static bool propose(struct requests *requests, struct restarted_call *call,
                     const struct node_request *getattr)
 {
@@ -47,8 +49,8 @@ static bool propose(struct requests *requests, struct restarted_call *call,
     return true;
 }
 
-/* The kernel looks a name up twice if the first answer contradicts its cache. Further
- * lookups belong to later system calls, and get the truth. */
+/* The kernel looks a name up twice if the first answer contradicts its cache. Further lookups
+ * belong to later system calls, and see the current state. */
 enum { LOOKUPS_PER_CALL = 2 };
 
 static bool show_old_name(struct requests *requests, struct restarted_call *call,
@@ -59,7 +61,7 @@ static bool show_old_name(struct requests *requests, struct restarted_call *call
         return false;
     if (call->op == NODE_OP_CREATE) {
         view__reply_error(requests, lookup->slot, -ENOENT);
-        call->may_have_ended = false; /* a create goes on after this error */
+        call->may_have_ended = false; /* ENOENT does not end an open(2) with O_CREAT */
         return true;
     }
     const struct node_reply reply = {.slot = lookup->slot,
@@ -71,9 +73,10 @@ static bool show_old_name(struct requests *requests, struct restarted_call *call
     return true;
 }
 
-/* The node answers ESTALE if it cannot tell whether the UNLINK belongs to the restarted call. If it
- * does, the call fails, and cannot remove the next holder's file. If it belongs to a later call,
- * the kernel repeats that one, which is then served as usual. */
+/* Replies to the UNLINK that the kernel resends for a restarted call. The reply is ESTALE if the
+ * UNLINK might belong to a later system call instead, which is safe either way: the restarted call
+ * would fail without removing the next holder's file, and a later call would be retried by the
+ * kernel and served as usual. */
 static void finish_unlink(struct requests *requests, const struct restarted_call *call,
                           const struct node_request *request, bool is_in_directory)
 {
@@ -103,8 +106,9 @@ bool operations__has_created(const struct requests *requests, const struct node_
            view__prepared_command(requests, call)->type;
 }
 
-/* The caller needs a new commit if its lockfile has lost the name, or was made so long ago that it
- * may have expired. */
+/* Serves the second CREATE. The command is proposed again if the new lockfile has lost its name, or
+ * was created so long ago that it may have expired. Returns false if the request must be served as
+ * usual. */
 static bool finish_create(struct requests *requests, const struct restarted_call *call,
                           const struct node_request *request)
 {
@@ -123,8 +127,8 @@ static bool finish_create(struct requests *requests, const struct restarted_call
     return true;
 }
 
-/* Takes the first request of the thread that is no part of a walk along a path. That is normally
- * the second CREATE or UNLINK. Anything else shows that the kernel has given the call up. */
+/* Handles the thread's first request that is not part of path resolution. That is normally the
+ * second CREATE or UNLINK. Anything else shows that the kernel has abandoned the call. */
 static bool finish(struct requests *requests, const struct restarted_call *call,
                    const struct node_request *request, bool is_in_directory)
 {
@@ -156,10 +160,12 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
     if (call->state == RESTART_PREPARED && request->op == NODE_OP_GETATTR)
         return propose(requests, call, request);
     if (call->state == RESTART_DONE && request->op == NODE_OP_GETATTR) {
-        /* unlink(2) checks the rights after both lookups, but open(2) between them. */
+        /* unlink(2) checks permissions after its lookups, so no further lookup belongs to this
+         * call. open(2) checks them between its two lookups. */
         if (call->lookups && call->op == NODE_OP_UNLINK)
             call->lookups = LOOKUPS_PER_CALL;
-        /* The change is made, so a loss of the quorum must not fail the call any more. */
+        /* Reply from the saved attributes. The change is committed, so a loss of the quorum must no
+         * longer fail the call. */
         const struct node_reply reply = view__directory_for_call(call, request->slot);
         view__reply(requests, &reply);
         return true;
@@ -168,18 +174,21 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
         return false;
     if (call->state != RESTART_PREPARED)
         return show_old_name(requests, call, request);
-    /* No GETATTR has come, and the answer to this LOOKUP may end the call. */
+    /* The second attempt has sent no GETATTR, so nothing was proposed. Forget the call, because the
+     * answer to this LOOKUP may end it. */
     recent_forget(&requests->restarts.calls, request->thread);
     return false;
 }
 
-/* A call that has not come back may have failed in the kernel, or may still wait there. Its
- * new lockfile is removed, and a late CREATE starts afresh. A late UNLINK must never do that, so
- * its record stays until the process has ended. */
+/* Handles a call whose next request has not arrived in time. It may have failed in the kernel, or
+ * may still be waiting there. A newly created lockfile is removed, and a late CREATE starts from
+ * scratch. A late UNLINK must never start from scratch, since it could remove a second file, so its
+ * record stays until the process has exited. */
 static void on_overdue(struct requests *requests, struct restarted_call *call)
 {
     if (call->state == RESTART_PROPOSED) {
-        view__set_restart_state(requests, call, RESTART_PROPOSED); /* its request has a deadline */
+        /* Keep waiting: the GETATTR has its own deadline. */
+        view__set_restart_state(requests, call, RESTART_PROPOSED);
     } else if (call->state == RESTART_PREPARED ||
                (call->state == RESTART_OVERDUE && call->op == NODE_OP_CREATE)) {
         recent_forget(&requests->restarts.calls, call->recent.key);

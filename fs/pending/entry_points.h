@@ -1,15 +1,21 @@
-/* What fs/node.c calls in pending/. The rest is in requests/requests.h. */
+/*
+ * The functions of this folder that fs/node.c calls directly. Most of its other calls go through
+ * fs/requests/requests.h.
+ */
 #ifndef FS_PENDING_ENTRY_POINTS_H
 #define FS_PENDING_ENTRY_POINTS_H
 
 #include "fs/view/entry_points.h"
 
-/* Answers the pending grants that the lease covers now. */
+/* Replies to the granted requests that were waiting for a lease renewal, if the lease now covers
+ * their claims. */
 void requests_answer_granted(struct requests *requests);
-/* Tells the session the TTLs of all claims that are held or requested. */
+/* Passes the TTLs of all held and requested claims to the session, so that it renews the lease
+ * often enough. */
 void requests_note_ttls(struct requests *requests);
-/* Makes each handle whose lease and grace have run out lose its claims. Returns how many handles
- * still hold a claim. */
+/* Ends the claims whose lease has run out, unless their holder is paused or about to be. Also ends
+ * the claims that were taken away and have been withheld from others for long enough. Returns how
+ * many handles still hold a claim. */
 uint32_t requests_lose_uncovered(struct requests *requests);
 
 #endif

@@ -1,18 +1,22 @@
-/* Proposes the END_RUN of a job's run: when the run ends, and when its caller was never told that
- * it began (rule C25). */
+/*
+ * Proposes the END_RUN command for a run of a job (`lockfs run --once-per`). That happens when the
+ * run finishes, and also to undo a run whose caller never learned that it had begun (rule C25).
+ */
 #include <assert.h>
 
 #include "pending.h"
 
 void pending__set_run(struct requests *requests, struct handle *handle, uint64_t token)
 {
-    assert(!token || handle_is_open(handle)); /* only a close or a loss is sure to end a run */
+    /* Nothing would ever end the run of a closed handle. */
+    assert(!token || handle_is_open(handle));
     session_count_requests(requests->session, handle->account,
                            (token != 0) - (handle->run.token != 0));
     handle->run.token = token;
 }
 
-/* An end is not urgent, since it travels with the unlock that follows it. */
+/* The END_RUN is not proposed as urgent, because it is flushed together with the unlock that
+ * follows it. */
 void pending__propose_run_end(struct requests *requests, struct handle *handle,
                               struct run_outcome outcome)
 {

@@ -1,12 +1,13 @@
 /*
- * Records which processes were told the remaining lease of a handle, so that the next daemon
- * honours that lease after a restart (rule C5).
+ * When LOCKFS_IOC_LEASE reports a handle's remaining lease, that is a promise on which the process
+ * may rely. This file records such promises, so that the next daemon honours them after a restart
+ * (rule C5).
  *
- * An fcntl request moves the bytes that its owner holds to a claim of the request's handle. So the
- * promise is recorded for that handle too, before the request can be granted.
+ * An fcntl request moves bytes that its owner already holds to a claim of the request's handle. The
+ * promise is therefore recorded for that handle too, before the request can be granted.
  *
  * The record is written in the background. Only requests on a handle whose record is still missing
- * wait for it, so a disk that hangs does not disturb holders that have asked before.
+ * wait for it, so a hanging disk does not disturb holders that have asked before.
  */
 #include <errno.h>
 
@@ -18,8 +19,8 @@ static int check_written(const struct requests *requests, const struct handle *h
     return edge && handle->promise.number > edge->promises_written ? -ERESTART : 0;
 }
 
-/* Only the first process that asks is recorded by name. After a second one, the next daemon assumes
- * that some process relies on the lease. */
+/* Records a promise. Only the first process that asks is recorded by its PID. Once a second one has
+ * asked, the next daemon simply assumes that some process relies on the lease. */
 static void note(struct requests *requests, struct handle *handle, const struct process *asker,
                  uint64_t until_ms)
 {
@@ -54,7 +55,8 @@ static void note_for_requests_of(struct requests *requests, struct handle *holde
     }
 }
 
-/* This is true for exactly one of the records that an owner has through a handle. */
+/* Returns true for exactly one of the fcntl records that an owner has through a handle, so that a
+ * loop can visit each owner once. */
 static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
 {
     const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);

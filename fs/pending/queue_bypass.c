@@ -1,10 +1,15 @@
-/* Decides whether a request may bypass the queue of a file. Also finds out whether a request is
- * waiting, which decides how soon a command must reach the disk. */
+/*
+ * Decides whether a lock request may overtake the waiters for a file. That avoids a deadlock when
+ * the caller or one of its ancestors already holds a compatible claim.
+ *
+ * This file also predicts whether anybody is waiting for a command's outcome, which determines
+ * whether the command is urgent, that is, flushed to disk at once.
+ */
 #include "fs/base/range_tree.h"
 #include "pending.h"
 
-/* Whether all files in the lock of this file are one resource. They are unless the limit of the
- * lock is `unlimited`, which the table stores as 0. */
+/* Whether claims on different files in this file's lock directory compete with each other. They do
+ * unless the lock's limit is `unlimited`, which the table stores as 0. */
 static bool shares_resource(const struct requests *requests, const struct kernel_inode *file)
 {
     struct lock_view lock;
@@ -14,8 +19,8 @@ static bool shares_resource(const struct requests *requests, const struct kernel
 bool pending__may_bypass_queue(const struct requests *requests, const struct node_request *request)
 {
     const struct handle *handle = view__handle(requests, request->handle);
-    /* An exclusive request for a whole file conflicts with every claim, and F_SETLK never queues.
-     */
+    /* Only a shared or partial request can be compatible with a held claim. F_SETLK never queues,
+     * so it needs no bypass. */
     const bool may_fit =
         request->op == NODE_OP_FLOCK
             ? request->flock.how == NODE_FLOCK_SHARED
@@ -100,14 +105,14 @@ bool pending__will_queue(const struct requests *requests, const struct command *
         (command->claim.kind == CLAIM_FCNTL &&
          !lock_table_has_obstacle(requests->table, command->lock, command->name, &by)))
         return false;
-    /* A caller's own claims do not conflict with its request, and it may be giving one back. */
+    /* A caller's own claims do not conflict with its request, and it may be releasing one. */
     if (handle->commands || view__holds_in_table(requests, handle) ||
         (command->claim.kind == CLAIM_FCNTL &&
          view__holds_fcntl(requests, handle->inode, command->claim.owner)))
         return false;
-    /* The claim in the way may be hidden because its release is held back as not urgent. If nobody
-     * else waits, this request is granted as soon as that release is committed. So the request must
-     * be urgent, which takes the release to the disk with it. */
+    /* The conflicting claim may already be closed, with its release still buffered because it was
+     * not urgent. If nobody else waits, this request is granted as soon as that release is
+     * committed. So the request must be urgent, which flushes the release along with it. */
     return has_waiters(requests, file) ||
            !view__may_hide(requests, command->lock,
                            shares_resource(requests, file) ? whole_lock : command->name);

@@ -1,4 +1,7 @@
-/* Finds requests by command and by owner, and tells their kinds apart. */
+/*
+ * Looks up unanswered requests by the sequence number of their command or by their fcntl owner, and
+ * classifies them.
+ */
 
 #include <assert.h>
 

@@ -1,8 +1,9 @@
 /*
- * The states of a request, and what requests and commands reserve (rule C10).
+ * The state machine of a request, and the resources that requests and commands reserve so that a
+ * grant can always be recorded and released (rule C10).
  *
- * Every reservation belongs either to a command that is under way, or to the state of a request.
- * Only the functions in this file count them.
+ * Every reservation belongs either to a command in flight or to the state of a request. Only the
+ * functions in this file count them.
  */
 #include <assert.h>
 #include <errno.h>
@@ -38,14 +39,14 @@ static struct list *list_of(struct requests *requests, enum request_state state)
                                       : &requests->pending->retries;
 }
 
-/* Whatever is given back must have been counted. */
+/* Increments or decrements a counter, and asserts that it does not underflow. */
 static void add(uint32_t *counter, int change)
 {
     assert(change == 1 || (change == -1 && *counter));
     *counter += (uint32_t)change;
 }
 
-/* Reserves the record that an fcntl claim of the handle will need, or gives it back. */
+/* Reserves (1) or returns (-1) the record that an fcntl claim of the handle will need. */
 static void count_fcntl(struct requests *requests, const struct handle *handle, int change)
 {
     add(&requests->fcntl_requests, change);
@@ -96,7 +97,8 @@ struct handle *pending__count_command(struct requests *requests, const struct co
     const bool ends = type == COMMAND_RELEASE || type == COMMAND_CANCEL || type == COMMAND_UNLOCK;
     struct handle *handle =
         (claims || ends) && command->handle ? view__handle(requests, command->handle) : NULL;
-    /* A wait that is given up may be granted before its CANCEL is applied. */
+    /* A CANCEL keeps the reservation, because the cancelled waiter may be granted the lock before
+     * the CANCEL is applied. */
     const bool may_claim = claims || (type == COMMAND_CANCEL && handle);
 
     assert(handle || !claims); /* a handle lives until its last command is applied */
@@ -117,7 +119,8 @@ struct handle *pending__count_command(struct requests *requests, const struct co
     return handle;
 }
 
-/* Other nodes may apply an UNLINK, and see its claim gone, before this node does. */
+/* Remembers the latest UNLINK, because other nodes may apply it, and see its claim gone, before
+ * this node does. */
 static void note_unlink(struct requests *requests, const struct command *command)
 {
     if (command->type == COMMAND_UNLINK)

@@ -1,10 +1,11 @@
 /*
- * Ends strays: fcntl claims that were never told, and that no CANCEL ends.
+ * Releases leftover fcntl claims, which were granted to requests that have been cancelled, but
+ * which no CANCEL command ends.
  *
  * For example, request A is granted some bytes, and request B of the same owner finds them already
- * held. Then both are given up. A's CANCEL spares the claim because B has found it, and B's CANCEL
- * ends nothing because B was granted nothing. A conversion by B can have the same result. A stray
- * is kept while another request of the owner asks for some of its bytes.
+ * held. Then both are cancelled. A's CANCEL spares the claim because B has found it, and B's CANCEL
+ * ends nothing because B was granted nothing. The same can happen if B converts the claim. A
+ * leftover claim is kept while another request of the owner asks for some of its bytes.
  */
 #include <assert.h>
 
@@ -18,8 +19,8 @@ void pending__lose_untold(struct requests *requests, uint64_t token, bool clean)
         step_fail(requests->step, "no room in the log for a release");
 }
 
-/* A request that the owner of an fcntl claim has under way for bytes of it, or NULL. The claim may
- * have been granted to that request, or the request may find it already held. */
+/* Returns an unanswered request of the claim's owner that overlaps the claim, or NULL. The claim
+ * may have been granted to that request, or the request may find it already held. */
 static struct request *request_for(const struct requests *requests, uint32_t inode,
                                    const struct claim_view *claim)
 {
@@ -53,9 +54,9 @@ void pending__end_strays(struct requests *requests, uint32_t file, uint64_t owne
         }
         if (replica_is_restoring(requests->replica) &&
             view__knew_replaced(requests, handle, claim.owner, claim.token))
-            continue; /* see pending__keep_conversions() */
-        /* A release of this claim may be under way, which has used the room that was reserved for
-         * its end. So this command may not use the reserve. */
+            continue; /* the owner relies on these bytes; pending__keep_conversions() adopts them */
+        /* This command must not use the log space reserved for releases, because a release of the
+         * same claim may be in flight and have used it already. */
         struct command command = {.type = COMMAND_LOSE, .token = claim.token, .lose.clean = true};
         pending__propose(requests, &command, false);
     }

@@ -1,4 +1,8 @@
-/* Removes an ordinary name that was made for a caller who got an error (rule C19). */
+/*
+ * Undoes the creation of an ordinary file, directory or link whose caller got an error, typically a
+ * timeout. The command may have been applied anyway, and would leave behind a lockfile that nobody
+ * knows they hold (rule C19).
+ */
 #include "pending.h"
 
 static const size_t undo_links = offsetof(struct undo, links);
@@ -9,7 +13,8 @@ void pending__forget_undo(struct requests *requests, uint32_t slot)
     slab_give(&requests->pending->undos, slot);
 }
 
-/* If there is no room for the command, the name stays, as it would if this machine died. */
+/* Proposes a FILE_UNDO. If there is no room for it, the name stays, as it would if this machine
+ * died. */
 static void propose_undo(struct requests *requests, uint32_t slot)
 {
     const struct undo *undo = slab_at(&requests->pending->undos, slot);
@@ -19,7 +24,7 @@ static void propose_undo(struct requests *requests, uint32_t slot)
         pending__forget_undo(requests, slot);
 }
 
-/* Returns 0 if there is no room. */
+/* Records that a command must be undone. Returns the record's slot, or 0 if there is no room. */
 static uint32_t remember(struct requests *requests, uint64_t incarnation, uint64_t seq,
                          uint64_t linked)
 {

@@ -1,5 +1,6 @@
 /*
- * Gives events and proposals to the consensus core, and turns its actions into those of the node.
+ * Passes events and proposals to the Raft core, and translates the actions that it returns into
+ * node actions, such as disk writes and messages.
  */
 #include <assert.h>
 
@@ -88,7 +89,7 @@ static void persist_entries(struct replica *replica, const struct raft_action *a
     const struct codec_peer_message *message = replica->message;
     for (uint64_t index = first; index <= last; index++) {
         size_t at = (size_t)(index - message->message.append.prev_index - 1);
-        /* Only the last entry carries the number of the write, so that Raft is told when all of
+        /* Only the last entry carries the number of the write, so that Raft is notified when all of
          * them are durable. */
         const struct proposal theirs = {.data = message->data[at],
                                         .growth = LIMIT_SNAPSHOT_GROWTH_BYTES,
@@ -157,7 +158,7 @@ static void carry_out(struct replica *replica, const struct raft_actions *action
             replica->status.read_index = action->read_ready.index;
             break;
         case RAFT_ACTION_READ_FAILED:
-            break; /* handled with the change of role */
+            break; /* the session handles this when it sees the role change */
         }
     }
     replica_forget_entries(replica);

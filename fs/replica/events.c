@@ -1,5 +1,6 @@
 /*
- * Turns the node's events into those of the consensus core: recovery, messages, the disk, timers.
+ * Translates node events into Raft events: recovery from disk, messages from peers, completed
+ * writes and timers.
  */
 #include <string.h>
 
@@ -86,8 +87,8 @@ static void snapshot_durable(struct replica *replica, const struct node_event *e
     replica_step(replica, &raft_event);
 }
 
-/* A node that has not been sent the last entries yet would need a snapshot once they are deleted.
- * They may take several messages. */
+/* Sends all held-back entries before the log is compacted, because a node that lacks them
+ * afterwards would need a whole snapshot. This may take several messages. */
 static void send_to_all(struct replica *replica)
 {
     if (!replica_is_leader(replica))
@@ -125,7 +126,7 @@ void replica_take_event(struct replica *replica, const struct node_event *event)
         return;
     case NODE_EVENT_PERSISTED:
         if (event->persisted.write == 0)
-            return; /* only a part of write 1 is durable: see persist_entries() */
+            return; /* only some entries of Raft's first write are durable so far */
         out.type = RAFT_EVENT_PERSISTED;
         out.persisted.write = event->persisted.write;
         break;

@@ -1,5 +1,6 @@
 /*
- * The entries that are kept in memory, and the next committed command, from memory or from disk.
+ * Keeps recent log entries in memory, and returns committed commands in order. Entries that are not
+ * in memory are read back from disk.
  */
 #include <assert.h>
 #include <string.h>
@@ -71,8 +72,8 @@ void replica__keep_entry(struct replica *replica, uint64_t index, const struct r
     struct span data = proposal->data;
     if (index <= replica->pending_last)
         replica__drop_entries(replica, index);
-    /* Nobody checks the room for a new leader's no-op entry. Evicting makes room for it, because
-     * all entries from before the election are durable. */
+    /* A new leader's no-op entry is appended without a prior check for free memory. Eviction always
+     * frees enough for it, because all entries from before the election are durable. */
     if (!has_memory_for(replica, 1, data.len))
         leave_to_disk(replica);
     assert(index == replica->pending_last + 1);
@@ -85,13 +86,13 @@ void replica__keep_entry(struct replica *replica, uint64_t index, const struct r
                                       .growth = proposal->growth};
     replica->pending_growth += proposal->growth;
     bool fits = chunks_resize(&replica->pending_chunks, &pending->chunks, 0, data.len);
-    assert(fits); /* by session__request_room() or replica__make_room_for() */
+    assert(fits); /* the room was checked before the entry was accepted */
     chunks_write(&replica->pending_chunks, pending->chunks, 0, data);
 }
 
-/* A leader keeps its latest entries for the nodes that get them later (raft/thrifty_replication.c),
- * as long as they take little of the memory. Reading them back from the disk would cost more than
- * it saves. */
+/* A leader keeps its latest entries in memory as long as they take little space. Some nodes get
+ * entries late, in batches (raft/thrifty_replication.c), and reading those back from disk would
+ * cost more than the batching saves. */
 static bool keeps_for_others(const struct replica *replica)
 {
     return pending_count(replica) <= 2 * RAFT_APPEND_ENTRIES_MAX &&

@@ -1,4 +1,7 @@
-/* What the files of replica/ share. events.c calls actions.c, which calls log.c. */
+/*
+ * The private state of the replicated log, shared by the files of this folder. events.c calls
+ * actions.c, which calls log.c.
+ */
 #ifndef FS_REPLICA_INTERNAL_H
 #define FS_REPLICA_INTERNAL_H
 
@@ -11,14 +14,14 @@ struct pending_entry {
     uint32_t chunks;
     uint32_t len;
     enum raft_entry_type entry_type;
-    uint32_t growth; /* the most bytes that it can add to a snapshot */
+    uint32_t growth; /* upper bound on the bytes that the entry adds to a snapshot */
 };
 
 /* The data of a new entry. */
 struct proposal {
     struct span data;
-    uint32_t growth; /* the most bytes that it can add to a snapshot */
-    bool urgent;     /* somebody waits for it */
+    uint32_t growth; /* upper bound on the bytes that the entry adds to a snapshot */
+    bool urgent;     /* somebody waits for the entry, so write it at once */
     bool ends_message;
 };
 
@@ -29,10 +32,10 @@ struct replica {
 
     /* The entries in memory: those that are not applied or not durable yet, and the latest ones
      * that a leader keeps for sending. */
-    struct pending_entry *pending; /* a ring by index */
+    struct pending_entry *pending; /* a ring buffer, by log index */
     struct slab pending_chunks;
-    uint64_t pending_first;  /* index of the oldest that is kept */
-    uint64_t pending_last;   /* index of the newest */
+    uint64_t pending_first;  /* index of the oldest entry in memory */
+    uint64_t pending_last;   /* index of the newest entry */
     uint64_t pending_growth; /* sum of their `growth`, plus on_disk_growth */
     uint64_t on_disk_last;   /* entries up to this index are read back from disk */
     uint64_t on_disk_growth; /* `growth` of the entries evicted from memory */
@@ -43,18 +46,18 @@ struct replica {
     const struct node_event *replayed; /* the next entry, as read back from disk */
     uint64_t deferred_ms; /* when deferred entries must be written; 0 if there are none */
 
-    struct raft_member *members; /* in the snapshot; RAFT_MEMBERS_MAX */
+    struct raft_member *members; /* the recovered snapshot's members; RAFT_MEMBERS_MAX slots */
     size_t members_count;
     struct codec_peer_message *message;
     bool message_under_way; /* Raft is handling `message` now */
-    bool restoring;         /* until replica_restored() */
+    bool restoring;         /* a leader's snapshot is replacing the lock table */
 
     char recalled[LIMIT_COMMAND_BYTES];
     struct codec_storage storage;
 };
 
 /* log.c */
-/* Keeps the entry that is about to be persisted until it is applied and durable. */
+/* Copies a new entry into memory, where it stays until it is applied and durable. */
 void replica__keep_entry(struct replica *replica, uint64_t index, const struct raft_entry *entry,
                          const struct proposal *proposal);
 /* Discards the entries from index `first` on. */

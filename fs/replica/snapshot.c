@@ -1,6 +1,6 @@
 /*
- * Saves and restores a node's snapshot: the records of the lock table (state/saving/snapshot.c),
- * followed by the Raft configuration.
+ * Saves and restores a node's snapshot, which consists of the lock table's records
+ * (fs/state/saving/snapshot.c) followed by the Raft configuration.
  */
 #include <assert.h>
 

@@ -1,11 +1,14 @@
 /*
- * After a leader's snapshot has replaced the lock table, this node has not applied the entries that
- * the snapshot stands for. It finds in the new table the results of its own commands, and what
- * became of the claims that its callers hold or wait for (rule C6).
+ * Reconciles requests and open files with a snapshot from the leader (rule C6).
  *
- * Nothing here repairs a copy of the table. It does for the skipped entries what
- * requests_take_result() and requests_take_effect() would have done: it answers requests, and tells
- * callers of their losses.
+ * A snapshot replaces the lock table without this node applying the entries that it covers. The
+ * node must therefore work out from the new table what the results of its own commands were, and
+ * what became of the claims that its callers hold or wait for. It then does what
+ * requests_take_result() and requests_take_effect() would have done for the skipped entries: it
+ * answers requests, and notifies holders of losses. The table itself is not changed.
+ *
+ * A claim is *in doubt* if its lease has run out, so that it may have expired. An fcntl claim is
+ * *converted* when a later request of its owner takes over its bytes.
  */
 #include <assert.h>
 #include <errno.h>
@@ -31,7 +34,8 @@ static bool is_skipped(const struct requests *requests, uint64_t seq)
            lock_table_get_result(requests->table, requests->step->config.id, seq, &result);
 }
 
-/* Whether only commands of this node can have changed what the owner of an fcntl claim holds. */
+/* Whether the owner of an fcntl claim has lost nothing on the file since that claim was granted, so
+ * that any change must come from this node's own commands. */
 static bool has_kept(const struct requests *requests, const struct fcntl_record *record)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, record->inode);
@@ -39,8 +43,8 @@ static bool has_kept(const struct requests *requests, const struct fcntl_record 
                                inode->lock, TREE_NAME(&requests->tree, inode), record->token);
 }
 
-/* Whether a claim of the handle is gone, although its caller has neither converted it nor given it
- * back. */
+/* Whether a claim of the handle is gone, although its caller has neither converted nor released
+ * it. */
 static bool has_lost_claim(const struct requests *requests, const struct handle *handle)
 {
     EACH_FCNTL_RECORD (record, requests, handle) {
@@ -53,9 +57,10 @@ static bool has_lost_claim(const struct requests *requests, const struct handle 
             !is_skipped(requests, handle->flock.give_back_seq));
 }
 
-/* A claim in doubt may have expired before a command of this node locked the same bytes again. That
- * must not be taken for a conversion, so such losses are found before the results are taken.
- * Returns whether fcntl claims in doubt are left. */
+/* Marks claims as lost if their lease has run out (they are "in doubt") and the snapshot no longer
+ * has them. This must happen before command results are processed: if a later command of this node
+ * has locked the same bytes again, the expiry would otherwise look like a conversion. Returns
+ * whether any fcntl claims are still in doubt. */
 static bool lose_missing_in_doubt(struct requests *requests)
 {
     bool is_any_left = false;
@@ -69,7 +74,8 @@ static bool lose_missing_in_doubt(struct requests *requests)
     return is_any_left;
 }
 
-/* The claims of a session that has ended are lost, except those that were given back before. */
+/* All claims of an ended session are lost, except those that were released before its end. Drop the
+ * fences of flock claims that a skipped command released, so that their holders are not killed. */
 static void leave_fences_of_upgraded(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
@@ -93,8 +99,9 @@ static void lose_if_shrunk(struct requests *requests, uint64_t asking_handle, ui
     }
 }
 
-/* A skipped conversion may have moved some bytes of a claim in doubt to a new claim, which has
- * expired by itself. Its request is still unanswered, or the CANCEL of that is not applied here. */
+/* Finds claims in doubt that have lost some of their bytes. A skipped conversion may have moved
+ * those bytes to a new claim, which then expired. In that case the conversion's request is still
+ * unanswered, or its CANCEL is not applied on this node. */
 static void lose_shrunk_in_doubt(struct requests *requests)
 {
     struct command command;
@@ -111,7 +118,7 @@ static void lose_shrunk_in_doubt(struct requests *requests)
     }
 }
 
-/* Tells callers that a claim is lost if it is not in the table any more, or is revoked. */
+/* Notifies the holders of claims that are revoked or no longer in the table. */
 static void check_handles(struct requests *requests)
 {
     requests->pending->ender =
@@ -145,8 +152,8 @@ static void end(struct requests *requests, struct handle *handle, enum claim_kin
         pending__claim_ended(requests, handle, &effect);
 }
 
-/* Ends the told fcntl claims of an owner that overlap a range, have a token of at least `since`,
- * and are not in the table any more. */
+/* Drops an owner's reported fcntl claims that overlap a range, have a token of at least `since`,
+ * and are no longer in the table. */
 static void end_ranges(struct requests *requests, uint32_t inode, uint64_t owner, uint64_t first,
                        uint64_t last, uint64_t since, enum effect_cause cause)
 {
@@ -170,7 +177,8 @@ static void end_unlinked(struct requests *requests, uint64_t token)
     }
 }
 
-/* The claims that a command of this node has ended were given back, and are not lost. */
+/* Drops the claims that a skipped command of this node has ended. They count as released, not as
+ * lost. */
 static void end_by(struct requests *requests, const struct command *command,
                    const struct command_result *result)
 {
@@ -182,7 +190,7 @@ static void end_by(struct requests *requests, const struct command *command,
     requests->pending->ender_node = requests->step->config.id;
     if (request)
         requests->pending->ender = request->process;
-    /* If the command was refused, a later one may have ended the claim. */
+    /* Ignore a refused UNLINK. If its claim is gone, a later command has ended it. */
     if (command->type == COMMAND_UNLINK && !result->error)
         end_unlinked(requests, command->token);
     if (!handle || !(unlocks || command->type == COMMAND_ACQUIRE))
@@ -220,8 +228,8 @@ static void take_results(struct requests *requests, uint64_t last)
     }
 }
 
-/* The fcntl claims that a conversion has replaced are not lost: their owner has held the bytes all
- * the time. */
+/* Drops the fcntl claims that a conversion has replaced. They do not count as lost, because their
+ * owner has held the bytes throughout. */
 static void end_converted(struct requests *requests, const struct request *request,
                           const struct handle *handle, const struct claim_view *claim)
 {
@@ -230,8 +238,9 @@ static void end_converted(struct requests *requests, const struct request *reque
                    claim->since, CAUSE_CONVERTED);
 }
 
-/* Notes in `token` of each waiting request what the table has for it: a claim, or STILL_WAITS. One
- * handle may have very many requests, so they do not search the table one by one. */
+/* Sets `token` in each waiting request to the token of its claim in the table, or to STILL_WAITS if
+ * it is still queued. One pass over the table is used, because a handle may have too many requests
+ * to search for each. */
 static void match_waits(struct requests *requests, bool waiters)
 {
     struct claim_view view = {.position = 0};
@@ -266,7 +275,8 @@ static void check_wait(struct requests *requests, struct request *request)
     }
 }
 
-/* Returns the first request from `next` on that the revocation leaves pending. */
+/* Fails or retries the unanswered requests that were granted a revoked claim. Returns the first
+ * request from `next` on that is not affected, so that the caller can continue its iteration. */
 static uint32_t revoke_grants(struct requests *requests, uint64_t token, uint32_t next)
 {
     while (next && view__linked(requests, next)->token == token)
@@ -275,8 +285,7 @@ static uint32_t revoke_grants(struct requests *requests, uint64_t token, uint32_
     return next;
 }
 
-/* Requests that were granted a claim and are not answered yet: the claim may have ended or been
- * revoked. */
+/* Checks whether the claims of granted but unanswered requests have ended or been revoked. */
 static void check_pending(struct requests *requests)
 {
     struct claim_view view;
@@ -350,7 +359,8 @@ bool requests_reconcile(struct requests *requests)
         lose_shrunk_in_doubt(requests);
     pending__keep_conversions(requests);
     take_results(requests, session.seq);
-    pending__keep_conversions(requests); /* a node that drains has given up more waits just now */
+    /* Again, because a draining node has just cancelled more waiters. */
+    pending__keep_conversions(requests);
     check_waits(requests);
     check_handles(requests);
     return true;

@@ -1,7 +1,10 @@
-/* Takes the memory of `struct requests` and of each folder's part of it. */
+/*
+ * Allocates and initializes struct requests, including the part that each folder adds to it. All
+ * tables are sized from the node's limits.
+ */
 #include "requests_internal.h"
 
-/* A closed handle stays in use until its last command is applied. */
+/* There are extra slots because a closed handle stays in use until its last command is applied. */
 uint32_t requests_handle_slots(const struct node_limits *limits)
 {
     return limits->handles + limits->pending_entries;

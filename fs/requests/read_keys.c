@@ -1,16 +1,19 @@
 /*
- * On which keys (state/footprint.h) the answer to a read depends, and which keys this node asks the
- * leader for. A far node gets loans only for such keys (rule C12).
+ * Determines the keys on which the answer to a read depends, and the keys for which this node
+ * requests a read lease (rule C12). A *key* is a hash that stands for a name, a file or a
+ * directory's entries (fs/state/footprint.h). A distant node gets read leases only for particular
+ * keys, so that changes to anything else need not wait for it.
  *
- * The node asks for the keys of its latest reads. They age by its questions to the leader and not
- * by time, so after any pause one round trip brings back what the last commands have needed.
+ * The node requests the keys of its most recent reads. Keys age with each round trip to the leader
+ * rather than with time, so after an idle period a single round trip restores the lease for what
+ * programs used last.
  */
 #include <assert.h>
 
 #include "fs/state/footprint.h"
 #include "requests_internal.h"
 
-/* The keys of a read. Each function returns false if no keys cover what it is about. */
+/* Collecting the keys of a read. Each function returns false if no keys can cover its subject. */
 
 static bool add(struct read_keys *keys, uint32_t key)
 {
@@ -86,13 +89,14 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
         return add_lock_attributes(requests, keys, &lock);
     add(keys, lock_table_key_of(requests->table, lock.id));
     if (inode->parent) {
-        /* A handle on an ordinary file names its claims, for which no key stands. */
+        /* The claims on an ordinary file have no key, so a read of them cannot be covered. */
         return lock.release != RELEASE_NEVER &&
                add_claimed_name(requests, keys, lock.id, TREE_NAME(&requests->tree, inode));
     }
     if (request->op == NODE_OP_READDIR)
         return add_entries(keys, &lock);
-    /* `holders` and `waiters` show more of a claim than its key stands for. */
+    /* `holders` and `waiters` cannot be covered, because they show details of claims that no key
+     * tracks. */
     if (request->op != NODE_OP_LOOKUP)
         return control == CONTROL_TOKEN ? add_all_claims(keys, &lock)
                                         : !names_shows_claims(control);
@@ -116,7 +120,7 @@ bool requests__keys_of(const struct requests *requests, const struct target *tar
     return target->type == TARGET_IN_LOCK && add_in_lock(requests, ret_keys, &target->named);
 }
 
-/* The keys that are wanted */
+/* The keys to request from the leader */
 
 static void want(struct wanted_keys *wanted, uint32_t key)
 {
@@ -124,7 +128,7 @@ static void want(struct wanted_keys *wanted, uint32_t key)
     while (at < wanted->keys.count && wanted->keys.items[at] != key)
         at++;
     if (at == RAFT_KEYS_MAX)
-        at--; /* the key that was used least recently gives way */
+        at--; /* evict the least recently used key */
     else if (at == wanted->keys.count)
         wanted->keys.count++;
     for (; at; at--) {
@@ -163,8 +167,9 @@ static void want_listed_files(struct requests *requests, uint64_t directory, uin
     }
 }
 
-/* Wants the keys that follow in the listing, if the request is about a name in it. The kernel skips
- * the LOOKUP of a lock whose name it has cached. */
+/* If the request concerns an entry of the directory `listed`, requests the keys of the following
+ * entries and returns true. The request need not be a LOOKUP, which the kernel skips for a lock
+ * whose name it has cached. */
 static bool follow_listing(struct requests *requests, const struct node_request *request,
                            uint64_t directory, uint64_t listed)
 {
@@ -183,7 +188,8 @@ static bool follow_listing(struct requests *requests, const struct node_request 
     return true;
 }
 
-/* ls -l, find and their like visit each name in the order of the listing. */
+/* Prefetching works because ls -l, find and similar programs visit the names in the order of the
+ * listing. */
 void requests__want_keys_ahead(struct requests *requests, const struct node_request *request)
 {
     struct wanted_keys *wanted = &requests->reads->wanted;

@@ -1,9 +1,11 @@
 /*
- * The leader compares the rates of the members' clocks, on which leases depend (rule B1). Each
- * renewal carries the time on its node's clock. Messages take time, but the fastest renewal of one
- * minute takes about as long as the fastest of the next minute. So a change in the offset between
- * the two clocks, from one such renewal to the next, is drift. No member is excluded for drift. A
- * notice reports it when it exceeds half of what leases allow for.
+ * The leader measures how fast each member's clock runs, because leases are safe only while the
+ * drift is bounded (promise B1).
+ *
+ * Each renewal carries its sender's clock reading. Network delay varies, but the fastest renewal of
+ * one minute takes about as long as the fastest of the next. So any change in the clock offset
+ * between those two renewals is drift. The leader warns when it exceeds half of what leases allow
+ * for, but does not exclude the member.
  */
 #include "session_internal.h"
 
@@ -27,7 +29,7 @@ void session__compare_clocks(struct session *session, struct lessee *lessee, uin
     const struct clock_reading reading = {now_ms, (int64_t)(their_ms - now_ms)};
     if (their_ms > CLOCK_MS_MAX)
         return;
-    /* A message that took longer shows an earlier time. */
+    /* Keep the least delayed renewal, which is the one whose clock reading is furthest ahead. */
     if (!clock->count++ || reading.ahead_ms > clock->best.ahead_ms)
         clock->best = reading;
     if (clock->count == 1)

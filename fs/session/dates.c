@@ -1,10 +1,11 @@
 /*
- * The cluster's date is the median of the voters' wall clocks (rule C29). Each node finds it by
- * itself, from the dates in pings, so the leader's clock counts no more than that of another voter.
+ * Computes the cluster's date, which is the median of the voters' wall clocks (rule C29). Each node
+ * does this for itself from the dates in pings, so the leader's clock counts no more than any other
+ * voter's.
  */
 #include "session_internal.h"
 
-/* The dates of some members minus this machine's, in ascending order. */
+/* How far some members' wall clocks are ahead of this machine's, in ascending order. */
 struct offsets {
     size_t count;
     int64_t ms[RAFT_VOTERS_MAX + LIMIT_DATE_WITNESSES];
@@ -15,7 +16,7 @@ static bool is_error(int64_t offset_ms)
     return offset_ms > LIMIT_DATE_ERROR_MS || offset_ms < -LIMIT_DATE_ERROR_MS;
 }
 
-/* Returns false if the member has sent no date lately. */
+/* Returns false if the member has sent no wall-clock time recently. */
 static bool find_offset(const struct step *step, uint64_t id, int64_t *ret_ms)
 {
     const struct node_edge_peer *peer = step_edge_peer(step, id);
@@ -24,7 +25,7 @@ static bool find_offset(const struct step *step, uint64_t id, int64_t *ret_ms)
         return true;
     if (!peer || !peer->dated_ms || step->now_ms >= peer->dated_ms + LIMIT_SILENT_MS)
         return false;
-    /* Clocks that agree correct nothing, or stamps would vary with the delays of pings. */
+    /* Treat a small offset as 0. Otherwise timestamps would jitter with the latency of pings. */
     const int64_t ahead_ms = step_date_ahead_ms(step, peer);
     if (ahead_ms < -LIMIT_DATE_SLACK_MS || peer->date_ms - step->own_wall_ms > LIMIT_DATE_SLACK_MS)
         *ret_ms = ahead_ms;
@@ -39,13 +40,13 @@ static void add_offset(struct offsets *offsets, int64_t ms)
     offsets->ms[at] = ms;
 }
 
-/* The distance between the two in the middle; 0 if their number is odd. */
+/* The difference between the two middle offsets; 0 if the count is odd. */
 static int64_t middle_gap_ms(const struct offsets *offsets)
 {
     return offsets->ms[offsets->count / 2] - offsets->ms[(offsets->count - 1) / 2];
 }
 
-/* Of two in the middle, this takes the one that is nearer to this machine's date. */
+/* With an even count, this picks the middle offset that is closer to this machine's date. */
 static int64_t median_ms(const struct offsets *offsets)
 {
     const int64_t low_ms = offsets->ms[(offsets->count - 1) / 2];
@@ -53,8 +54,8 @@ static int64_t median_ms(const struct offsets *offsets)
     return low_ms + high_ms > 0 ? low_ms : high_ms;
 }
 
-/* A tie is broken by the spares, and by the last dates of silent members. Learners are not trusted
- * with that (rule C24). */
+/* Adds tiebreakers: the spares' dates, and the last known dates of unreachable members. Learners
+ * are not trusted, so they are left out (rule C24). */
 static void add_witnesses(const struct session *session, struct offsets *offsets)
 {
     const struct step *step = session->step;
@@ -73,8 +74,9 @@ static void add_witnesses(const struct session *session, struct offsets *offsets
     }
 }
 
-/* A node that is cut off goes by the last dates of the others, since its commands may still be
- * committed. These dates cannot prove its clock wrong: all clocks may have been set since. */
+/* A node that is cut off still needs a date, because its commands may be committed later, so it
+ * uses the last known dates of the others. Those cannot prove its own clock wrong, because all
+ * clocks may have been set since. */
 static enum date_verdict compare_last_dates(const struct session *session, struct offsets *offsets,
                                             size_t voters_count, int64_t *ret_offset_ms)
 {
@@ -97,8 +99,8 @@ static enum date_verdict compare_dates(const struct session *session, int64_t *r
         if (find_offset(session->step, voters[i], &ms))
             add_offset(&offsets, ms);
     }
-    /* A node that has just started waits for a majority. Later any other voter must do, since a
-     * node can work while it reaches only the leader. */
+    /* A node that has just started waits for the dates of a quorum. Later, one other voter has to
+     * be enough, because a node can work while it reaches only the leader. */
     const bool is_new = session->step->now_ms < session->dates.first_ms + LIMIT_SILENT_MS;
     const size_t others = offsets.count - session_is_voter(session, session->step->config.id);
     *ret_offset_ms = 0;
@@ -120,7 +122,7 @@ int64_t session_judge_date(struct session *session)
         return step->own_wall_ms;
     if (!dates->first_ms)
         dates->first_ms = step->now_ms;
-    /* The steps of one millisecond share a comparison. */
+    /* Reuse the result for all steps within the same millisecond. */
     if (dates->at_ms != step->now_ms || dates->own_wall_ms != step->own_wall_ms) {
         dates->at_ms = step->now_ms;
         dates->own_wall_ms = step->own_wall_ms;
@@ -143,8 +145,8 @@ int64_t session_date_error_s(const struct session *session, uint64_t id)
     return is_error(ms) ? ms / 1000 : 0;
 }
 
-/* The caller may have read the clock before it was set right, so `due_s` is checked too. A run may
- * be late, since it may have waited for its lock. */
+/* The caller may have computed `due_s` before a wrong clock was corrected, so a time in the future
+ * is refused too. A time in the past is fine, because the run may have waited for its lock. */
 bool session_date_allows(const struct session *session, const struct run_begin *begin)
 {
     if (!begin->period_end_s || !session->step->config.compares_dates)

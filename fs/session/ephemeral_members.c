@@ -1,17 +1,17 @@
 /*
- * When an ephemeral member leaves (rule C15): it asks for that when its daemon stops, and the
- * leader decides it when the member has been silent for the cluster's setting `away`. Both only
- * mark the record, and members.c then removes the member like any other.
+ * Ephemeral members leave the cluster automatically (rule C15). Such a member asks to leave when
+ * its daemon stops, and the leader expires it when it has been down for as long as the setting
+ * `away`. Both only mark the member's record, and members.c then removes it like any other member.
  *
  * A member stays while it has lockfiles, because they would survive a restart of its daemon under
  * the same id (rule C21).
  */
 #include "session_internal.h"
 
-/* A daemon that stops waits for so many election timeouts for its record to be marked. */
+/* A stopping daemon waits this many election timeouts for its request to leave to be applied. */
 enum { LEAVE_ELECTIONS = 4 };
-/* The leader checks for silent members once in so many election timeouts. The setting `away` is at
- * least ten timeouts. */
+/* The interval, in election timeouts, at which the leader looks for ephemeral members that are
+ * down. The setting `away` is at least ten timeouts. */
 enum { CHECK_ELECTIONS = 2 };
 
 bool session_ask_to_leave(struct session *session)
@@ -32,7 +32,8 @@ bool session_ask_to_leave(struct session *session)
     return session->step->now_ms < session->leave_end_ms && session_wait_for_log(session);
 }
 
-/* Members that have left get no answers, so only their claims and lockfiles need a record. */
+/* Drops the leader's session records of members that have left, unless they still have claims or
+ * lockfiles to expire. */
 static void forget_lessees(struct session *session)
 {
     struct leader *leader = &session->leader;
@@ -59,7 +60,7 @@ void session__expire_members(struct session *session)
         if (!record.ephemeral || !session__is_away(session, record.id) ||
             !lock_table_member_can_expire(session->table, record.id))
             continue;
-        /* The room that is reserved for releases does not cover these entries (rule C10). */
+        /* These entries must not use the log space that is reserved for releases (rule C10). */
         struct command command = {.type = COMMAND_EXPIRE_MEMBER, .member.id = record.id};
         if (!session__has_room(session, LIMIT_COMMAND_BYTES) || !session__log(session, &command))
             return;

@@ -1,10 +1,12 @@
 /*
- * The session's part in keyed loans (rule C12): a leader tells Raft the footprint of each entry,
- * and a borrower finds out whether its loan serves a read.
+ * Connects the session to Raft's keyed read leases, which let a distant node read some parts of the
+ * state without asking the leader (rule C12). The leader reports to Raft each entry's write set,
+ * the keys that the entry may change. The leaseholder checks whether its lease covers a read.
  *
- * The leader does not wait for a borrower to acknowledge that borrower's own commands (rule L11 of
- * raft/loans.c). In return the borrower reads nothing by its loan while one of its commands for
- * names is not applied, and nothing about claims while any of its commands is not.
+ * The leader commits a leaseholder's own commands without waiting for its acknowledgement (rule L11
+ * in raft/loans.c). In return, the leaseholder does not use the lease at all while it has an
+ * unapplied command that changes files, locks or their names, and does not use it to read claims
+ * while it has any unapplied command.
  */
 #include <assert.h>
 #include <string.h>
@@ -15,7 +17,8 @@
 static_assert((int)LIMIT_FOOTPRINT_KEYS <= (int)RAFT_FOOTPRINT_KEYS_MAX,
               "Raft takes any footprint");
 
-/* An INCARNATION has no number in a session, and its footprint is unbounded. */
+/* The sender does not track an INCARNATION command, which has no sequence number. It is excluded
+ * here because its write set is unbounded. */
 bool session__is_known_to_sender(const struct command *command, const struct footprint *footprint)
 {
     return command_is_for_names(command->type) ||

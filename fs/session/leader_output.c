@@ -1,5 +1,6 @@
 /*
- * What a leader emits: its own commands for the log, and its answers to the sessions of all nodes.
+ * Appends the leader's own commands, such as expiries, to the log, and sends its replies to the
+ * nodes' sessions.
  */
 #include <assert.h>
 
@@ -43,7 +44,7 @@ void session__add_to_batch(const struct session *session, struct timer_batch *ba
     batch->index = raft_get_last_index(replica_raft(session->replica));
 }
 
-/* A commit takes long if disks are full. */
+/* Poll less often while the voters' disks are full, because a commit may then take long. */
 uint64_t session__poll_ms(const struct session *session)
 {
     return session->step->now_ms +

@@ -1,9 +1,11 @@
 /*
- * A leader confirms renewals (rule C1) and answers linearizable reads (rule C12).
+ * The leader confirms lease renewals (rule C1) and answers requests for linearizable reads (rule
+ * C12).
  *
- * A renewal is confirmed when all entries that the log held at its arrival are applied (for full
- * disks, see is_applied_for_renewal()), and a majority has answered a heartbeat that was sent after
- * its arrival.
+ * A renewal is confirmed when two conditions hold. All entries that were in the log when it arrived
+ * are applied, so no expiry can contradict it (is_applied_for_renewal() has an exception for full
+ * disks). And a quorum has answered a heartbeat that was sent after it arrived, so this node was
+ * still the leader. A Raft read is used to wait for that heartbeat.
  */
 #include "session_internal.h"
 
@@ -26,10 +28,10 @@ bool session_knows_read_index(const struct session *session, uint64_t *ret_index
            raft_knows_read_index(replica_raft(session->replica), session->step->now_ms, ret_index);
 }
 
-/* Answers a read at once, and lends the lease for further reads. Returns false if the leader has no
- * lease. A member that is to leave gets no loan, since its removal would stop all commits until the
- * loan ends. Neither does a member whose disk may be full: a borrower gets early commits, and all
- * reads would wait for its disk. */
+/* Answers a read at once under the leader lease, and grants a read lease for further reads. Returns
+ * false if the leader has no lease. A leaving member gets no read lease, because its removal would
+ * block all commits until the lease expired. Neither does a member whose disk may be full: a
+ * leaseholder may commit ahead of the leader, and all reads would then wait for its disk. */
 static bool answer_by_lease(struct session *session, const struct lessee *lessee,
                             const struct session_message *read)
 {
@@ -50,8 +52,9 @@ static bool answer_by_lease(struct session *session, const struct lessee *lessee
     return true;
 }
 
-/* No caller waits for the renewal of a quiet learner without claims. So the next regular heartbeats
- * confirm that renewal. A round of its own would cost four times the bytes of the renewal. */
+/* Starts the Raft read that confirms a renewal. For an idle learner without claims nobody waits, so
+ * the read is postponed until the next regular heartbeat. An extra heartbeat round would cost four
+ * times as many bytes as the renewal. */
 static uint64_t read_for_renewal(struct session *session, const struct lessee *lessee)
 {
     const struct raft *raft = replica_raft(session->replica);
@@ -68,7 +71,7 @@ void session__begin_shared_read(struct session *session)
     const uint64_t read = session_read(session, true);
     session->leader.shared_read_ms = 0;
     if (!read)
-        return;                              /* the term is over, and its renewals are dropped */
+        return;                              /* no longer the leader, so the renewals are dropped */
     session->leader.may_have_answers = true; /* a single voter confirms the read at once */
     for (uint32_t i = 0; i < session->leader.lessees_count; i++) {
         struct lessee *lessee = &session->leader.lessees[i];
@@ -111,7 +114,7 @@ void session__take_read(struct session *session, const struct session_message *m
     if (answer_by_lease(session, lessee, message))
         return;
     if (lessee->reads_count == SESSION_READS_KEPT)
-        return; /* the node repeats its request */
+        return; /* drop the request; the node will retry */
     uint32_t at = lessee->reads_count++;
     lessee->reads[at].number = message->number;
     lessee->reads[at].read = session_read(session, false);

@@ -1,5 +1,6 @@
 /*
- * The leader's records of the sessions of all nodes. They are valid for one term.
+ * Finds and creates the leader's in-memory records of the nodes' sessions (struct lessee). The
+ * records are valid for one term.
  */
 #include "session_internal.h"
 

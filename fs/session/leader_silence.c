@@ -1,17 +1,20 @@
 /*
- * A leader counts the silence of sessions only while it has a majority, and hands its count on to
- * later leaders through the log. Rule C1 says why that is safe.
+ * Tracks each session's heartbeat age: the time for which leaders have not heard from it. Time
+ * counts only while the leader has a quorum. The leader logs the age, so that its successors
+ * continue the count instead of starting again. Rule C1 in README.md explains why that is safe.
  *
- * A *period* of counting begins with the term, and after each stall. What a session has carried
- * over from earlier periods is dropped as soon as it is heard or is granted a claim.
+ * The leader measures in periods. One begins with its term, and another whenever the leader itself
+ * was stalled. At the start of a period, nodes get a grace period in which to renew. The age
+ * carried over from earlier periods is dropped as soon as the session sends a message or is granted
+ * a claim.
  */
 #include "session_internal.h"
 
-/* A leader with other members runs at each heartbeat. It has stalled after so many election
- * timeouts without a step. */
+/* A leader with other members runs a step at least once per heartbeat. It counts as stalled after
+ * this many election timeouts without one. */
 enum { STALL_ELECTIONS = 2 };
 
-/* The latest moment at or after which a majority has answered. */
+/* Returns the latest time since which a quorum of the voters has answered this leader. */
 static uint64_t majority_heard_ms(const struct session *session)
 {
     const struct raft *raft = replica_raft(session->replica);
@@ -40,13 +43,15 @@ bool session__has_counted_to(struct session *session, uint64_t due_ms)
         return false;
     if (majority_heard_ms(session) >= due_ms)
         return true;
-    /* A waiter is not to wait for the next heartbeats. */
+    /* Ask the quorum now, so that a waiter for the lock need not wait for the next regular
+     * heartbeat. */
     if (replica_status(session->replica)->read_ready >= session->leader.read)
         session->leader.shared_read_ms = session->step->now_ms;
     return false;
 }
 
-/* Since when nothing has happened in this period from which any time of the session counts. */
+/* Returns when the session's heartbeat age last started to count in this period: at its last
+ * message, grant or start, or at the start of the period. */
 static uint64_t quiet_from_ms(const struct session *session, const struct lessee *lessee)
 {
     const uint64_t granted_ms =
@@ -55,7 +60,8 @@ static uint64_t quiet_from_ms(const struct session *session, const struct lessee
                   latest(lessee->before_ms, session->leader.period_ms));
 }
 
-/* One millisecond is taken off because the start time was rounded down. */
+/* Returns the heartbeat age at `at_ms`, less one millisecond because the start time was rounded
+ * down. */
 static uint32_t silence_at(const struct session *session, const struct lessee *lessee,
                            uint64_t at_ms)
 {
@@ -154,8 +160,8 @@ uint64_t session__hand_silence_on(struct session *session, struct lessee *lessee
         return UINT64_MAX;
     if (now_ms < due_ms)
         return due_ms;
-    /* The entry must not use the reserve (rule C10). If full disks kept it from being committed, it
-     * would also keep the session from renewing. */
+    /* Log the age only while the disks have room. The entry must not use the space reserved for
+     * releases (rule C10), and the session cannot renew while the entry is uncommitted. */
     if (lessee->silence.index <= replica_applied(session->replica) &&
         session__has_room(session, LIMIT_COMMAND_BYTES) && !session__voters_lack_room(session) &&
         log_silence(session, lessee, silence_at(session, lessee, majority_heard_ms(session))))

@@ -1,7 +1,12 @@
 /*
- * The leader's timers for delays (rule C11), the quarantine, manual claims and orphans. Leases
- * expire in leader_expiry.c. A new leader restarts each delay in full. An expiry is a command, so
- * all nodes apply it at the same place in the log.
+ * The lock table has no clock, so the leader runs its timers and logs a command when one expires.
+ * All nodes then apply the expiry at the same place in the log. Leases are handled in
+ * leader_expiry.c, and this file times the rest:
+ * - Lock delays, which keep a lock closed for a while after its holder failed (rule C11). A new
+ *   leader restarts each delay in full.
+ * - The quarantine, during which a cluster that was restored from a backup grants no locks.
+ * - Manual claims, which `lockfs lock` takes and which no session holds.
+ * - Orphans, which are removed files that may still be open.
  */
 #include <assert.h>
 #include <string.h>
@@ -17,7 +22,7 @@ static void wake_at(struct session *session, uint64_t at_ms)
         session->leader.timers_ms = at_ms;
 }
 
-/* Every lock and every file can have a delay: see struct lock_table. */
+/* The number of timer blocks needed if every lock and every file has a delay. */
 static size_t blocks_max(const struct node_limits *limits)
 {
     return (limits->table.locks + limits->table.claims + 2 * limits->table.waiters) / BLOCK_DELAYS +
@@ -111,7 +116,8 @@ static void end_due_delays(struct session *session)
 
 /* The quarantine of a restored cluster (rule C14) */
 
-/* Progress is logged, so that a restart or a new leader does not begin the whole hour again. */
+/* Counts down the quarantine. The remaining time is logged periodically, so that a restart or a new
+ * leader does not start the whole hour again. */
 static void count_quarantine(struct session *session)
 {
     struct leader *leader = &session->leader;
@@ -138,7 +144,7 @@ void session__manual_times_changed(struct session *session)
     wake_at(session, session->step->now_ms);
 }
 
-/* The next check follows when the entry is applied. */
+/* Logs elapsed time for the manual claims. Applying the entry triggers the next check. */
 static void log_passed_time(struct session *session, uint64_t passed_ms)
 {
     struct manual_timer *timer = &session->leader.manual;
@@ -155,7 +161,8 @@ static void log_passed_time(struct session *session, uint64_t passed_ms)
     }
 }
 
-/* A change of the leader adds at most one step to a claim, so short claims get short steps. */
+/* Returns the interval at which elapsed time is logged. A leader change can prolong a claim by up
+ * to one interval, so short claims get short intervals. */
 static uint64_t step_for(const struct session *session, uint64_t left_ms)
 {
     const uint64_t election_ms = step_election_ms(session->step);
@@ -219,7 +226,7 @@ static void end_old_orphans(struct session *session)
     if (oldest && oldest < command.orphans.before_id &&
         session__has_room(session, LIMIT_COMMAND_BYTES) && session__log(session, &command) &&
         counts.orphans > lock_table_batch(session->table)) {
-        leader->orphans_ms = session->step->now_ms + RETRY_MS; /* for the next batch */
+        leader->orphans_ms = session->step->now_ms + RETRY_MS; /* more orphans remain */
         return;
     }
     memmove(leader->orphan_checks, leader->orphan_checks + 1,

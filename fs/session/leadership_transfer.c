@@ -1,15 +1,16 @@
 /*
- * A leader transfers leadership, so that the cluster need not wait for an election. That happens at
- * the end of a drain (rule C13), and when the leader's disk has no room for new work but another
- * voter's has.
+ * Decides when and to whom the leader transfers leadership, which spares the cluster an election
+ * timeout. It does so when its daemon is about to stop (rule C13), and when its disk has no room
+ * for new work but another voter's has.
  *
- * Each node reports in its renewals whether it has room. It needs twice the room at which a leader
- * hands over, so leadership does not bounce between nodes. If no voter has room, the leader stays.
+ * Each node reports in its renewals whether it has room. The threshold for that is twice the free
+ * space at which a leader hands over, so leadership does not bounce between nodes. If no voter has
+ * room, the leader stays.
  */
 #include "session_internal.h"
 
-/* Whether `a` comes before `b` in the order in which leadership is offered: those that do not stop
- * first, then those with room, then those that work, then by id. */
+/* Whether voter `a` is a better successor than `b`. The criteria, in order: it is not stopping, it
+ * has disk space, it is healthy, it has the lower id. */
 static bool comes_before(const struct session *session, uint64_t a, uint64_t b)
 {
     const bool a_has_room = session__reported_room(session, a);

@@ -1,10 +1,13 @@
 /*
- * This node's lease (rules C1 and C2).
+ * Computes how long this node may rely on its claims (rules C1 and C2).
  *
- * The lease counts from the *sending* of the latest renewal that the leader has confirmed, and each
- * transmission is a renewal of its own. A claim that the lease no longer covers is lost or in
- * doubt. So each step checks the clock first (check_leases() in fs/node.c), before it answers any
- * caller.
+ * The lease counts from the moment when the node sent the latest renewal that the leader has
+ * confirmed. It lasts for the TTL, shortened by the allowed clock drift. The leader counts the full
+ * TTL from the renewal's arrival, so the node's lease always ends first. Each transmission is a
+ * separate renewal with its own number.
+ *
+ * A claim that the lease no longer covers may have been granted to somebody else. So each step
+ * checks the clock before it answers any caller (check_leases() in fs/node.c).
  */
 #include <string.h>
 
@@ -104,7 +107,8 @@ void session_forget_ttls(struct session *session)
     session_forget_held(session);
 }
 
-/* A shorter TTL counts from the next renewal on, as it does for the leader. */
+/* When the cluster's TTL is lowered, the old value applies until the next renewal, as it does on
+ * the leader. */
 uint32_t session__own_ttl_ms(const struct session *session)
 {
     uint32_t ttl_ms = session_ttl_ms(session);

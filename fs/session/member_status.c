@@ -1,6 +1,6 @@
 /*
- * What this node knows of the members: which of them vote, are connected, stop, are away or have
- * left.
+ * Queries about the members as this node sees them: which of them vote, are connected, have been
+ * down for long, or have left.
  */
 #include "session_internal.h"
 

@@ -1,7 +1,8 @@
 /*
- * How a leader manages the members of the cluster. The lock table has a record of each member. This
- * file changes the Raft configuration, one member at a time, until it matches the records. votes.c
- * decides which change is next.
+ * The leader's management of members. The lock table has a record of each member, which says what
+ * its role should be. This file changes the Raft configuration, one member at a time, until it
+ * matches the records, and votes.c decides which change is next. A spare is a member that may vote
+ * but currently does not.
  */
 #include "members.h"
 
@@ -9,24 +10,25 @@
 
 #include "session_internal.h"
 
-/* Between two steps of one change, such as the votes of two new members. */
+/* The pause between consecutive changes, such as the promotions of two new members. */
 enum { STEP_MS = 10 };
 
-/* Election timeouts within which a new leader gets the incarnations of members that have started.
- */
+/* A new leader allows this many election timeouts for restarted members to begin their sessions. */
 enum { RESTART_ELECTIONS = 4 };
 
-/* The input for votes.c */
+/* Describing the members for the decision in votes.c */
 
-/* A silent member's claims are not waited for, since their holders learn of the loss. The holder of
- * a lockfile would not, so it keeps the time in which its machine may come back (rule C21). */
+/* Whether a leaving member has released all that its removal waits for. If it is down, its claims
+ * are not waited for, because their holders are notified of the loss. A lockfile's holder would not
+ * be, so lockfiles keep the usual time in which the machine may come back (rule C21). */
 static bool is_drained(const struct session *session, uint64_t id)
 {
     const struct held_counts held = lock_table_held_by(session->table, id);
     return !(step_silent_ms(session->step, id) ? held.lockfiles : held.all);
 }
 
-/* Whether a member is to leave, and what it holds is not waited for any longer. */
+/* Whether a member is marked as leaving, and its removal no longer has to wait, for example for its
+ * claims to end. */
 static bool leaves_now(const struct session *session, const struct member_view *record)
 {
     return record->leaves && !session__is_learning_of_leave(session, record->id) &&
@@ -34,8 +36,8 @@ static bool leaves_now(const struct session *session, const struct member_view *
             !raft_get_member(replica_raft(session->replica), record->id));
 }
 
-/* After a restart of the whole cluster, every record shows `stops` until the member's new
- * incarnation is applied. So a member that answers a new leader may have started again. */
+/* After the whole cluster restarts, each member's record still says `stops` until its new session
+ * begins. So a member that answers a new leader may in fact be running again. */
 static bool may_have_restarted(const struct session *session, uint64_t id)
 {
     const uint64_t doubt_ms = RESTART_ELECTIONS * (uint64_t)step_election_ms(session->step);
@@ -53,7 +55,7 @@ static enum member_wanted wanted_by(const struct session *session, const struct 
         return session__is_down(session, record->id) ? MEMBER_IS_DOWN : MEMBER_UNKNOWN;
     const bool awaits_vote = lock_table_get_member(session->table, record->replaces, &replaced) &&
                              !leaves_now(session, &replaced);
-    /* Where zones are used, that of a new member must be known before it gets a vote. */
+    /* If zones are in use, a new member must report its zone before it can be promoted. */
     const bool awaits_zone = session->step->config.zone[0] && !record->name[0];
     if (record->learner || awaits_vote)
         return MEMBER_LEARNS;
@@ -64,14 +66,15 @@ static enum member_wanted wanted_by(const struct session *session, const struct 
     return awaits_zone ? MEMBER_LEARNS : MEMBER_STAYS;
 }
 
-/* A spare whose disk takes no entries would count against the majority. */
+/* A spare with a full or hanging disk is not ready, because as a voter it could not help to form a
+ * quorum. */
 static bool is_ready(const struct session *session, const struct raft_member *member)
 {
     return raft_has_caught_up(replica_raft(session->replica), member->id) &&
            (member->voter || session_disk_health(session, member->id) == DISK_WORKS);
 }
 
-/* A member gets its name after its first start, which therefore does not count. */
+/* A member without a name is starting for the first time, which does not make it unstable. */
 void session__note_unstable(struct session *session, uint64_t id)
 {
     struct lessee *lessee = session_leads(session) ? session__lessee_of(session, id) : NULL;
@@ -92,7 +95,7 @@ static bool is_unstable(const struct session *session, uint64_t id)
     return lessee && now_ms < lessee->stable_ms;
 }
 
-/* The members of the latest configuration, and those that have a record only. */
+/* Lists the members of the latest Raft configuration, and those that only have a record. */
 static size_t list_members(const struct session *session, struct member *ret_members)
 {
     const struct raft *raft = replica_raft(session->replica);
@@ -123,9 +126,9 @@ static size_t list_members(const struct session *session, struct member *ret_mem
     return count;
 }
 
-/* Logs the record of each member with which the cluster began, and the new address of this node.
- * The highest id comes first: a node that joins gets the next one. Returns false if there was
- * nothing to log. */
+/* Logs the missing records of the cluster's founding members, and this node's address if it has
+ * changed. The highest id is logged first, because a joining node gets the id after the highest one
+ * recorded. Returns false if there was nothing to log. */
 static bool log_records(struct session *session, const struct member *members, size_t count)
 {
     bool logged = false;
@@ -197,7 +200,8 @@ static bool log_format(struct session *session, const struct member *members, si
 void session_change_members(struct session *session, const struct command *command)
 {
     struct command numbered = *command;
-    /* Without a leader, requests that are repeated would pile up. */
+    /* Drop the command unless the lease is valid. Otherwise retries would pile up while there is no
+     * leader. */
     if (session_has_begun(session) && session_is_covered(session))
         session_propose(session, &numbered, false, true);
 }
@@ -263,8 +267,8 @@ static bool advance(struct session *session, const struct member *members, size_
     return true;
 }
 
-/* Whether a change would be due if the members with this role had all caught up: the voters, or
- * the Raft learners that stay. The voters alone may need a change for the sake of zones. */
+/* Whether a change would be due if all members with this role had caught up (for non-voters, only
+ * those that stay). Even among voters alone, a change may be needed to balance the zones. */
 static bool changes_once_caught_up(const struct member *members, size_t count,
                                    enum member_role role)
 {
@@ -282,8 +286,9 @@ static bool changes_once_caught_up(const struct member *members, size_t count,
     return members_next_change(assumed, assumed_count, &change);
 }
 
-/* Whether a change may become possible when members answer again or catch up, a learner may
- * become quiet, or one of an even number of voters may go down. */
+/* Whether the leader must keep checking the members periodically. That is the case if a change may
+ * become possible when members answer again or catch up, if a learner may become idle, or if the
+ * number of voters is even and one may go down. */
 static bool is_unsettled(const struct session *session, const struct member *members, size_t count)
 {
     bool unsettled = session->step->now_ms < session->leader.members_known_ms;
@@ -293,7 +298,8 @@ static bool is_unsettled(const struct session *session, const struct member *mem
     return unsettled || count % 2 == 0 || changes_once_caught_up(members, count, MEMBER_VOTER);
 }
 
-/* Whether a vote could move, now or when a voter has left, if all spares had caught up. */
+/* Whether a spare might be promoted once all spares have caught up, either now or after a leaving
+ * voter is gone. */
 static bool vote_could_move(const struct session *session, const struct member *members,
                             size_t count)
 {
@@ -304,7 +310,8 @@ static bool vote_could_move(const struct session *session, const struct member *
     return changes_once_caught_up(members, count, MEMBER_NONVOTER);
 }
 
-/* A quiet learner answers too seldom to count as ready, so one that a change needs is not quiet. */
+/* Decides which non-voters are "quiet", and so get fewer messages. A quiet member answers too
+ * rarely to count as ready, so one that a change needs must not be quiet. */
 static void choose_quiet(struct session *session, const struct member *members, size_t count)
 {
     const bool seeks = vote_could_move(session, members, count);
@@ -312,8 +319,9 @@ static void choose_quiet(struct session *session, const struct member *members, 
     for (size_t i = 0; i < count; i++) {
         if (members[i].role != MEMBER_NONVOTER)
             continue;
-        /* A member that stops is waiting for the commit of its demotion. One that is down would
-         * seem to recover for a while if it became quiet. */
+        /* Decide which non-voters must not be treated as quiet. A member that is stopping waits for
+         * the commit of its demotion. One that is down would seem to recover for a while if it
+         * became quiet. */
         const bool is_needed = (seeks && members[i].wanted == MEMBER_STAYS) ||
                                members[i].wanted == MEMBER_STOPS ||
                                members[i].wanted == MEMBER_IS_DOWN ||

@@ -1,7 +1,7 @@
 /*
- * Decides which learners are quiet (raft/quiet.c): those whose callers neither send requests nor
- * wait for a lock. A quiet learner may hold claims. Entries that concern its claims are sent to it
- * at once.
+ * Decides which learners are quiet, which means that Raft sends them entries and heartbeats less
+ * often (raft/quiet.c). A learner is quiet while its callers neither send requests nor wait for a
+ * lock. It may still hold claims, and entries that concern those are sent to it at once.
  */
 #include "session_internal.h"
 
@@ -16,9 +16,9 @@ static bool is_active(const struct session *session, const struct lessee *lessee
     return session->step->now_ms < lessee->active_until_ms;
 }
 
-/* Callers come in bursts, so a learner is not quiet for an election timeout after a request. The
- * time is also noted for the node's session in the lock table. That is an older session while a
- * restarted daemon's INCARNATION is not applied yet. */
+/* Requests come in bursts, so a learner stays active for an election timeout after each one. The
+ * time is also recorded for the session that the lock table has for the node, which is an older one
+ * until a restarted daemon's new session has begun. */
 void session__note_active(struct session *session, struct lessee *lessee)
 {
     if (!is_active(session, lessee))
@@ -30,7 +30,7 @@ void session__note_active(struct session *session, struct lessee *lessee)
 }
 
 /* Whether a node's session has sent this leader a renewal, has no waiters, and has sent no request
- * lately. */
+ * recently. */
 static bool is_idle(const struct session *session, uint64_t id)
 {
     struct session_view view;

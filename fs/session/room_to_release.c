@@ -1,5 +1,8 @@
-/* Decides whether new work fits in memory, in the log on disk and in a snapshot, without using the
- * room that is reserved for releases (rule C10). */
+/*
+ * Decides whether a command fits in memory, in the log on disk and in a snapshot. Some space is
+ * reserved for releases, and other commands ("new work") may not use it, so that locks can be
+ * released even on a full disk (rule C10).
+ */
 #include <errno.h>
 
 #include "session_internal.h"
@@ -24,7 +27,7 @@ bool session__has_room_to_lead(const struct session *session)
     return session__has_room(session, 2 * (uint64_t)LIMIT_HANDOVER_BYTES);
 }
 
-/* New work is charged the largest size, so that a full log refuses all of it alike. */
+/* Assumes the largest command size, so that a full log refuses small and large commands alike. */
 static bool log_takes_new_work(const struct session *session)
 {
     return session->step->log_room >= LIMIT_COMMAND_BYTES + LIMIT_RECORD_OVERHEAD_BYTES +
@@ -36,8 +39,9 @@ static bool snapshot_takes(const struct session *session, uint64_t growth)
     return session->step->snapshot_room >= replica_snapshot_bytes(session->replica) + growth;
 }
 
-/* A follower accepts all entries of a message or none. Twice the size of their data also covers the
- * headers of their records, and the room that the follower keeps free. */
+/* Whether the log has room for the largest APPEND, since a follower accepts either all entries of a
+ * message or none. Doubling the payload size allows for the record headers and for the space that
+ * the follower keeps free. */
 static bool log_takes_any_message(const struct session *session)
 {
     return session->step->log_room >= 2 * (uint64_t)RAFT_APPEND_BYTES_MAX;

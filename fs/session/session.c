@@ -1,6 +1,7 @@
 /*
- * This node's session: how it begins, when it sends renewals, how it survives a change of leader,
- * and how it ends (rules C1 and C5).
+ * The life cycle of this node's session: starting it, scheduling lease renewals, resending after a
+ * leader change, and ending it (rules C1 and C5). A session is identified by its incarnation, and
+ * starts when an INCARNATION command that names the node's previous session is applied.
  */
 #include <assert.h>
 #include <errno.h>
@@ -75,7 +76,8 @@ static uint64_t renewal_due_ms(const struct session *session)
         return 0;
     if (own->shortest_ms && own->shortest_ms < ttl_ms)
         ttl_ms = own->shortest_ms;
-    /* The TTL of a lockfile's directory may be lowered at any time, but its grace remains. */
+    /* The TTL of a lockfile's directory may be lowered at any time, so renew often enough for the
+     * grace period that every lockfile has. */
     if (ttl_ms > LIMIT_LOCKFILE_GRACE_MS &&
         lock_table_held_by(session->table, session->step->config.id).lockfiles)
         ttl_ms = LIMIT_LOCKFILE_GRACE_MS;
@@ -91,7 +93,7 @@ bool session_renewal_is_due(const struct session *session)
            session__is_due(session, renewal_due_ms(session));
 }
 
-/* Beginning */
+/* Starting and ending a session */
 
 /* Returns the n-th incarnation of this run of the daemon, counted from 0. */
 static uint64_t incarnation_at(const struct session *session, uint64_t n)
@@ -154,7 +156,7 @@ void session_incarnation_applied(struct session *session, const struct command_r
     struct own_session *own = &session->own;
     struct session_view view = {0};
     if (own->begun)
-        return; /* a duplicate */
+        return; /* the INCARNATION was logged twice */
     if (result->error) {
         lock_table_get_session(session->table, session->step->config.id, &view);
         bool fenced = own->predecessor && view.incarnation != own->predecessor;
@@ -163,7 +165,8 @@ void session_incarnation_applied(struct session *session, const struct command_r
         else if (result->error == -ENOSPC)
             step_fail(session->step, "the cluster has no room for another node");
         else if (result->error != -EAGAIN)
-            propose_incarnation(session); /* for another predecessor, or its next batch of claims */
+            /* It named the wrong previous session, or that session has more claims to end. */
+            propose_incarnation(session);
         return; /* EAGAIN is retried later: claims of earlier incarnations must expire first */
     }
     own->begun = true;
@@ -181,7 +184,7 @@ void session_incarnation_applied(struct session *session, const struct command_r
 
 void session_end(struct session *session)
 {
-    session->own.begun = false; /* the next INCARNATION ends this one in the table */
+    session->own.begun = false; /* the lock table ends the session at the next INCARNATION */
 }
 
 void session_next(struct session *session)
@@ -239,13 +242,14 @@ void session_take_result(struct session *session, const struct command *command,
         session__compare(session, command);
     if (command->type == COMMAND_SET_TTL && !result->error)
         ttl_changed(session);
-    /* Waiters on this lock now bound the renewal interval. */
+    /* This node may have waiters on the lock, so renew often enough for its new TTL. */
     if (command->type == COMMAND_SET_LOCK && !result->error &&
         (command->set.attributes & ATTRIBUTE_TTL))
         session_note_ttl(session, command->set.ttl_ms);
     if (own)
         session_command_applied(session, own);
-    /* The answer to a renewal shows whether the leader refuses all new work. */
+    /* After ENOSPC, renew the lease soon, because the reply shows whether the leader is refusing
+     * all new work. */
     if (own && command->type == COMMAND_REFUSED && command->refused.error == -ENOSPC)
         session_renew_soon(session);
     if (command->type != COMMAND_INCARNATION || command->node != session->step->config.id)
@@ -267,7 +271,7 @@ bool session_has_ended(const struct session *session, const struct command *comm
     return view.ended && view.incarnation == session->incarnation;
 }
 
-/* A change of leader */
+/* Leader changes and resending */
 
 void session_leader_found(struct session *session)
 {

@@ -1,16 +1,19 @@
 /*
- * The members compare their states. Equal logs lead to equal lock tables, unless there is a mistake
- * in lockfs, or a machine has lost a bit. From time to time the leader logs a COMPARE. Each node
- * takes the digest of its table at that entry, and logs it, so all nodes learn all digests. A node
- * whose table is not that of the majority discards it, and gets a snapshot from the leader. If no
- * digest has a majority, no node discards anything (rule C16). The digests of learners are judged,
- * but count for no majority (rule C24).
+ * Detects and repairs a corrupt lock table (rule C16). Equal logs produce equal tables, unless
+ * lockfs has a bug or a machine flips a bit.
+ *
+ * The leader periodically logs a COMPARE command. Each node computes a digest of its table at that
+ * entry and logs it, so all nodes see all digests. A node that disagrees with the majority discards
+ * its table and gets a snapshot from the leader. If no digest has a majority, nobody discards
+ * anything. The digests of learners are checked, but do not count towards the majority because
+ * learners are not trusted (rule C24).
  */
 #include "session_internal.h"
 
-/* Divisors of the period between comparisons. A new leader compares SOON, because it may not lead
- * for a whole period. After a difference it compares AT_ONCE: the node that discards its state
- * needs a snapshot with a later entry, and an idle cluster would log no other. */
+/* The usual interval between state comparisons is divided by one of these. A new leader uses SOON,
+ * because it may not stay leader for a whole interval. AT_ONCE is used after a mismatch: the node
+ * that discards its state needs a snapshot with a later entry, and an idle cluster would not log
+ * one otherwise. */
 enum { SOON = 60, AT_ONCE = 3600 };
 
 static size_t count_trusted(const struct session *session)
@@ -59,7 +62,8 @@ static void report_difference(struct session *session, uint64_t node)
         session->leader.compare_ms = due_ms;
 }
 
-/* Returns false if no digest is that of more than half of the trusted members. */
+/* Finds the digest that more than half of the trusted members have reported. Returns false if there
+ * is none. */
 static bool find_majority(const struct comparison *comparison, size_t members, uint64_t *ret_digest)
 {
     for (size_t i = 0; i < comparison->count; i++) {
@@ -113,7 +117,8 @@ static void judge(struct session *session)
         comparison->reports[i].differs = true;
         report_difference(session, comparison->reports[i].node);
     }
-    /* A wrong node discards its state at once, perhaps before its own digest is applied. */
+    /* If this node disagrees with the majority, it discards its table at once, even if its own
+     * digest is not in the log yet. */
     if (comparison->has_digest && comparison->digest != digest &&
         comparison->state == STATE_SOUND) {
         comparison->state = STATE_WRONG;

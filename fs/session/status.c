@@ -1,5 +1,6 @@
 /*
- * What other files ask about this node's session, and whether the cluster has stalled.
+ * Accessors for this node's session, and the flag that records that the cluster has stopped
+ * responding.
  */
 #include "session_internal.h"
 
@@ -69,7 +70,8 @@ struct settings_view session_settings(const struct session *session)
             .election_ms = step_election_ms(session->step),
             .heartbeat_ms = step_heartbeat_ms(session->step),
             .max_drift_permille = step_max_drift_permille(session->step),
-            /* Only a restored cluster has that directory already. It keeps its setting. */
+            /* If the default directory exists before there are settings, the cluster was restored
+             * from a backup, and keeps its fencing setting. */
             .fence = settings.default_directory_created ? settings.fence : config->fence,
         };
     if (!settings.away_ms)

@@ -1,15 +1,16 @@
 /*
- * What a node that stops waits for: its releases must reach the log (rule C13), and a spare must
- * take its vote (rule C23).
+ * Decides how long a stopping node waits before it exits. Its releases should reach the log (rule
+ * C13) and, if it is a voter, a spare should take over its vote (rule C23).
  */
 #include "session_internal.h"
 
-/* An election takes up to two timeouts, and a second try as much. */
+/* How many election timeouts to wait for a leader. An election takes up to two, and so does a
+ * second attempt. */
 enum { LEADERLESS_ELECTIONS = 4 };
 
-/* How many election timeouts a node that stops waits: for its record to show that, and for its
- * demotion. A leader suspends changes of members for one timeout before it moves a vote, and so
- * does its successor. */
+/* How many election timeouts a stopping node waits for its member record to show the stop, and for
+ * its demotion. The latter allows for the leader, and then its successor, each pausing membership
+ * changes for one timeout. */
 enum { STOP_KNOWN_ELECTIONS = 2, VOTE_MOVED_ELECTIONS = 12 };
 
 bool session_wait_for_log(struct session *session)

@@ -1,7 +1,8 @@
 /*
- * Which members are stuck (rule C23). A member may send pings and yet store nothing, for example
- * because large packets do not reach it. Only the leader can see that, so its pings name such
- * members. Voters and spares repeat the list, since a stuck member may not get the leader's pings.
+ * Detects stuck members, which may send pings but store none of the entries that they lack, for
+ * example because large packets do not reach them (rule C23). Only the leader can see this, so it
+ * lists them in its pings. Voters and spares forward the list, because a stuck member may not get
+ * the leader's pings.
  */
 #include <assert.h>
 
@@ -37,7 +38,8 @@ bool session_member_works(const struct session *session, uint64_t id)
            !session_is_stuck(session, id);
 }
 
-/* A list that did not come from the leader is not repeated, or it could circulate for ever. */
+/* Only a list that came directly from the leader is forwarded. Otherwise it could circulate
+ * forever. */
 static bool is_first_hand(const struct session *session, uint64_t now_ms)
 {
     return now_ms < session->stuck.judged_ms + LIMIT_SILENT_MS;
@@ -60,7 +62,8 @@ void session_note_stuck(struct session *session, uint64_t from, const struct stu
     session->stuck.until_ms = now_ms + timeout_ms(session);
 }
 
-/* A new leader counts anew, so it keeps the verdict of the last one until the member catches up. */
+/* A new leader's measurement starts from zero. Until that can give a result, it keeps its
+ * predecessor's verdict unless the member catches up. */
 static bool stores_nothing(const struct session *session, uint64_t id)
 {
     const struct raft *raft = replica_raft(session->replica);

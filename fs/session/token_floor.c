@@ -1,11 +1,12 @@
 /*
- * Which tokens a new leader skips, because the entries that granted them were lost with the end of
- * the only voter's log. No token may be granted twice (promise B2).
+ * No fencing token may be granted twice (promise B2). If the only voter has lost the end of its
+ * log, the lost entries may have granted tokens, so it skips past them when it becomes leader
+ * again.
  */
 #include "session_internal.h"
 
-/* Each grant in the lost end of the only voter's log went to the request of a lost entry, or to one
- * that is still waiting. */
+/* Returns an upper bound on the tokens granted so far, or 0 if nothing was lost. Each lost grant
+ * went either to the request in a lost entry or to a request that is still waiting. */
 static uint64_t floor_by_lost_tail(const struct raft *raft, const struct lock_table_counts *counts)
 {
     const uint64_t lost = raft_count_lost_entries(raft);

@@ -1,10 +1,11 @@
 /*
- * What a node accepts from a learner, whose daemon may be modified (rule C24). The edge has
- * authenticated the sender of each message. state/trust.c decides what commands may change.
+ * Limits the messages that a node accepts from learners, which may run a malicious daemon (rule
+ * C24). The I/O layer has already authenticated each sender. fs/state/trust.c limits what their
+ * commands may change.
  */
 #include "session_internal.h"
 
-/* The edge knows a learner by its key, also before its record is applied here. */
+/* The I/O layer recognizes a learner by its key, even before its member record is applied here. */
 bool session_trusts(const struct session *session, uint64_t id)
 {
     const struct node_edge_peer *peer = step_edge_peer(session->step, id);
@@ -48,7 +49,8 @@ static bool is_starting(const struct session *session, uint64_t id)
     return false;
 }
 
-/* An honest node keeps to LIMIT_WINDOW, but may have applied more than its leader. */
+/* An honest node has at most LIMIT_WINDOW commands in flight. Allow twice that, because it may have
+ * applied more than the leader has. */
 bool session__is_in_window(const struct session *session, const struct session_message *message)
 {
     struct session_view view = {.seq = 0};
@@ -58,8 +60,9 @@ bool session__is_in_window(const struct session *session, const struct session_m
     return message->number - view.seq <= 2 * (uint64_t)LIMIT_WINDOW;
 }
 
-/* A learner can flag any command as a release, and each refusal takes room, too. So it may use only
- * the reserve for its own claims and waiters, and half of the room for incarnations. */
+/* A learner can flag any command as a release, and even a refusal takes log space. So it may use
+ * only the space reserved for its own claims and waiters, plus half of the space reserved for
+ * starting sessions. */
 bool session__spares_reserve(const struct session *session, uint64_t id, size_t len)
 {
     struct session_view view = {.waiters_count = 0};

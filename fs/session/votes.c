@@ -1,10 +1,13 @@
 /*
- * Which members vote (rules C15 and C23): the next change of the configuration, from a list of the
- * members as they are now.
+ * Decides which members vote, by choosing the next configuration change from the current list of
+ * members (rules C15 and C23). A spare is a member that may vote but currently does not. A member
+ * is ready if it answers and has caught up, and unstable if it has recently gone down or come back.
+ * Voters are spread over zones, so that the cluster survives the loss of any one zone if there are
+ * enough zones.
  *
- * The number of voters is made odd: one more would make the majority larger, and no further failure
- * would be survived. So a vote moves in two changes with an even number in between, from which any
- * leader finds the second one.
+ * The number of voters is kept odd, because one more would enlarge the quorum without tolerating
+ * another failure. Moving a vote takes two changes. The number is even in between, from which any
+ * leader can tell that the second change is due.
  */
 #include "members.h"
 
@@ -20,9 +23,9 @@ struct census {
     size_t voters;
     size_t ready;    /* voters that are ready */
     size_t stay;     /* voters that are not to leave the cluster */
-    size_t yielding; /* voters that stop or are down */
+    size_t yielding; /* voters that are stopping or down */
     size_t well;     /* voters that are ready and MEMBER_STAYS */
-    size_t spares;   /* learners that could be promoted now */
+    size_t spares;   /* spares that could be promoted now */
     /* `keeping` has the voters that keep their votes. `present` adds the spares that are ready.
      * `expected` also has the members that may be back soon. */
     struct zones keeping;
@@ -78,7 +81,8 @@ static size_t voters_beside(const struct census *census, const struct member *me
     return at < census->keeping.count ? census->keeping.members[at] : 0;
 }
 
-/* The largest odd number of these members that survives the loss of any zone, or 0. */
+/* Returns the largest odd number of voters that can be chosen from these members so that a quorum
+ * survives the loss of any zone; 0 if there is none. */
 static size_t most_that_survive(const struct zones *zones)
 {
     for (size_t voters = RAFT_VOTERS_MAX; voters > 1; voters -= 2) {
@@ -91,9 +95,9 @@ static size_t most_that_survive(const struct zones *zones)
     return 0;
 }
 
-/* The most voters that the zones allow. Members that are expected back count if the present ones do
- * not suffice. Otherwise the reboot of a zone's only machine would cause promotions that its return
- * would undo. */
+/* Returns the largest number of voters that the zones allow. Members that are expected back count
+ * if the present ones do not suffice. Otherwise the reboot of a zone's only node would cause
+ * promotions that its return would undo. */
 static size_t voters_max(const struct census *census)
 {
     size_t most = most_that_survive(&census->present);
@@ -125,21 +129,25 @@ static struct census take_census(const struct member *members, size_t count)
     return census;
 }
 
-/* Whether a majority of the other voters is ready. */
+/* Whether the remaining voters would have a quorum of ready members without this one. */
 static bool is_dispensable(const struct census *census, const struct member *voter)
 {
     return census->ready - voter->ready > (census->voters - 1) / 2;
 }
 
-/* The first member of each kind, or NULL. */
+/* The best candidate for each kind of change, or NULL. */
 struct choice {
-    const struct member *unused;   /* it is to leave, and no majority counts on it */
-    const struct member *leaving;  /* a living voter that is to leave, and may */
-    const struct member *added;    /* it has only a record */
-    const struct member *spare;    /* from the zone with the fewest voters; a successor first */
-    const struct member *yielding; /* a voter; a silent one first, and the leader last */
-    const struct member *silent;   /* any voter that is not ready */
-    const struct member *crowded;  /* a follower from the zone with the most voters */
+    const struct member *unused;  /* a leaving member that no quorum needs */
+    const struct member *leaving; /* a live voter that is leaving, and safe to remove */
+    const struct member *added;   /* has a record, but is not in the configuration yet */
+    /* The spare to promote: from the zone with the fewest voters, preferably one that replaces a
+     * member. */
+    const struct member *spare;
+    /* A voter that is stopping or down: preferably an unresponsive one, and the leader only as a
+     * last resort. */
+    const struct member *yielding;
+    const struct member *silent;  /* any voter that is not ready */
+    const struct member *crowded; /* a follower from the zone with the most voters */
 };
 
 static bool is_better_spare(const struct census *census, const struct member *member,
@@ -188,11 +196,11 @@ static struct choice choose(const struct census *census, const struct member *me
     return choice;
 }
 
-/* Which change is next */
+/* Choosing the next change */
 
-/* Votes move for the sake of zones only while every voter is ready and stays. No such
- * move begins while the best spare is unstable, since it might have to be undone. One that has
- * begun, and has left an even number of voters, is finished. */
+/* Whether votes may move to balance the zones, which requires that every voter is ready and stays.
+ * No move begins while the best spare is unstable, because it might have to be undone. A move that
+ * is half done, as an even number of voters shows, is finished anyway. */
 static bool is_calm(const struct census *census, const struct choice *choice)
 {
     const bool spare_is_unstable = choice->spare && choice->spare->unstable;
@@ -205,13 +213,14 @@ static bool would_spread(const struct census *census, const struct choice *choic
            voters_beside(census, choice->crowded) >= voters_beside(census, choice->spare) + 2;
 }
 
-/* Returns the voter that loses its vote for the sake of zones, or NULL. */
+/* Returns the voter to demote in order to balance the zones, or NULL. */
 static const struct member *crowded_out(const struct census *census, const struct choice *choice)
 {
     if (!is_calm(census, choice) || !choice->crowded)
         return NULL;
     const size_t beside = voters_beside(census, choice->crowded);
-    /* The cluster does not shrink for a reboot, after which it would grow again. */
+    /* Count the members that are expected back, so that the set of voters does not shrink and grow
+     * again for a reboot. */
     const size_t most =
         most_that_survive(&census->present) ? most_that_survive(&census->expected) : 0;
     bool is_uneven = false;
@@ -223,10 +232,10 @@ static const struct member *crowded_out(const struct census *census, const struc
     return are_too_many || ends_move || makes_room ? choice->crowded : NULL;
 }
 
-/* Returns the voter to demote because a voter stops or is down, or NULL. A silent voter is demoted
- * before a spare is promoted, because it would count against the larger majority. A voter that
- * still answers is demoted after the promotion if RAFT_VOTERS_MAX allows, so that the cluster
- * tolerates as many failures meanwhile. */
+/* Returns the voter to demote because a voter is stopping or down, or NULL. An unresponsive voter
+ * is demoted before a spare is promoted, because it could not contribute to the larger quorum. A
+ * voter that still answers is demoted after the promotion if RAFT_VOTERS_MAX allows, so that the
+ * cluster tolerates just as many failures meanwhile. */
 static const struct member *giving_way(const struct census *census, const struct choice *choice)
 {
     const struct member *voter = choice->yielding;
@@ -258,7 +267,8 @@ bool members_next_change(const struct member *members, size_t count, struct raft
     const bool promotes = takes_another_voter(&census, &choice);
     const struct member *demoted =
         choice.yielding ? giving_way(&census, &choice) : crowded_out(&census, &choice);
-    /* Voters that leave are removed in the order in which other voters lose their votes. */
+    /* Removals follow the same order as demotions: a dead voter goes before a spare is promoted,
+     * and a live one afterwards. */
     if (choice.unused)
         *ret_change = (struct raft_change){RAFT_CHANGE_REMOVE, choice.unused->id};
     else if (choice.added)

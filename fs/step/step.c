@@ -1,3 +1,7 @@
+/*
+ * Services that all parts of the node use during a step: fatal errors, facts about peers, and the
+ * node's single timer.
+ */
 #include "step.h"
 
 static void fail(struct step *step, const char *reason, bool fenced)
@@ -46,8 +50,8 @@ const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id
     return NULL;
 }
 
-/* The peer's date is carried forward by the clock of leases, so a step of this machine's wall clock
- * shows at once. */
+/* The peer's last reported time is extrapolated with the monotonic clock, so a jump of this
+ * machine's wall clock shows at once. */
 int64_t step_date_ahead_ms(const struct step *step, const struct node_edge_peer *peer)
 {
     return peer->date_ms + (int64_t)(step->now_ms - peer->dated_ms) - step->own_wall_ms;
@@ -67,8 +71,8 @@ uint64_t step_silent_ms(const struct step *step, uint64_t id)
                : 0;
 }
 
-/* A timer that fires too early costs one step, which is cheaper than setting it for each request.
- */
+/* The deadline only ever moves earlier. A timer that fires needlessly costs one step, which is
+ * cheaper than resetting it for each request. */
 void step_arm_timer(struct step *step, uint64_t at_ms)
 {
     if (!at_ms || (step->timer_at_ms && step->timer_at_ms <= at_ms))

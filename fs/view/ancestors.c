@@ -1,4 +1,4 @@
-/* The process that makes a request, and its ancestors. */
+/* Finds a process among the caller of a request and that caller's ancestors. */
 #include "view.h"
 
 const struct process *view__ancestor(const struct node_request *request, size_t generation)

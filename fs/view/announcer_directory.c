@@ -1,9 +1,15 @@
-/* Serves `.lockfs/announcer`, where each file that is being announced has a name (rule C32). */
+/*
+ * Serves the hidden directory `.lockfs/announcer` (rule C32).
+ *
+ * The kernel sends inotify(7) events only for its own system calls. So a file that was removed or
+ * renamed in another way briefly gets a second name here, on which a process called the announcer
+ * repeats the operation. Nothing in this directory changes the lock table.
+ */
 #include <errno.h>
 
 #include "view.h"
 
-/* No inode has the slot 0. */
+/* The directory's inode number. It cannot collide with another, because no inode has the slot 0. */
 #define DIRECTORY_NUMBER tree_number(0, CONTROL_LOCKFS)
 
 enum { DIRECTORY_ATTR_VALID_MS = 3600 * 1000 };
@@ -22,15 +28,16 @@ static struct node_reply directory_reply(const struct requests *requests, uint32
                                         .nlink = 2}};
 }
 
-/* The inode number in a name; 0: there is none. */
+/* Parses the inode number in a name such as "r42". Returns 0 if the name has none. */
 static uint64_t number_in(struct span name)
 {
     uint64_t number;
     return text_parse_number((struct span){name.data + 1, name.len - 1}, &number) ? number : 0;
 }
 
-/* The kernel takes the attributes for those of the real file, so they are true where it has any.
- * With another size it would drop pages that are mapped. */
+/* Replies with an entry for the announced file. The kernel applies these attributes to the real
+ * inode, so they must be accurate if the file still exists. A different size would make the kernel
+ * drop mapped pages. */
 static int reply_file(struct requests *requests, uint32_t slot, struct watchable *file,
                       enum announcement_kind kind)
 {
@@ -40,7 +47,7 @@ static int reply_file(struct requests *requests, uint32_t slot, struct watchable
                                         .type = file->type,
                                         .size = file->size};
     if (kind == ANNOUNCE_REMOVAL)
-        reply.attr.nlink = 1; /* which the unlink takes away */
+        reply.attr.nlink = 1; /* the announcer's unlink will reduce this to 0 */
     if (kind == ANNOUNCE_DIRECTORY)
         reply.attr.nlink = 0;
     if (file->number & TREE_ORDINARY)
@@ -62,7 +69,8 @@ static int look_up(struct requests *requests, const struct node_request *request
     return -ENOENT;
 }
 
-/* Serves the request at whose success the kernel sends the event of `kind`. */
+/* Serves the announcer's unlink, link or rename. Its success makes the kernel send the inotify
+ * event, which completes the announcement. */
 static int confirm(struct requests *requests, const struct node_request *request,
                    enum announcement_kind kind)
 {

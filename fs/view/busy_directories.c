@@ -1,9 +1,9 @@
 /*
- * Finds the directories in which callers queue up to create or remove lockfiles (rule C34).
+ * Detects busy directories, in which callers queue up to create or remove lockfiles (rule C34).
  *
- * The daemon cannot see who waits for the kernel's lock on a directory. It takes a directory for
- * busy when different threads change different lockfiles there in close succession. Mutual
- * exclusion does not depend on this guess.
+ * The kernel locks a directory during each such call, and the daemon cannot see who is waiting for
+ * that lock. It therefore considers a directory busy when different threads change different
+ * lockfiles there in quick succession. Mutual exclusion does not depend on this guess.
  */
 #include "view.h"
 

@@ -1,15 +1,17 @@
 /*
- * Finds the ordinary files that a request would change, move or remove (rule C20).
+ * Finds the ordinary files that a request would change, move or remove, so that a process which has
+ * lost its lock on one of them can be refused (rule C20).
  *
- * SQLite opens and removes its journal by name, and locks only the database. So a change of the
- * journal counts as one of the database.
+ * SQLite locks only the database, but opens and removes its journal by name. A change to the
+ * journal therefore counts as a change to the database.
  */
 #include <assert.h>
 #include <string.h>
 
 #include "view.h"
 
-/* The database whose journal would have this name in a directory; 0: none. */
+/* If `name` looks like the journal of a SQLite database in `directory`, returns the database's
+ * inode id. Otherwise returns 0. */
 static uint64_t database_of_name(const struct lock_table *table, uint64_t directory,
                                  struct span name)
 {

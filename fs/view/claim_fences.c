@@ -1,5 +1,8 @@
-/* Decides which claims have a fence, and describes their holders to the fencer (rule C30). A claim
- * has its fence from the moment at which it is told until its caller asks to give it back. */
+/*
+ * Decides which claims are fenced, and describes their holders to the fencer, the process that
+ * pauses or kills a holder whose lease runs out (rule C30). A claim has a fence from the moment its
+ * grant is reported until the caller asks to release it.
+ */
 #include "view.h"
 
 static uint64_t ino_of(const struct requests *requests, const struct handle *handle,

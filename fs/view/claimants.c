@@ -1,10 +1,12 @@
 /*
- * Finds the handles through which a process holds a claim in a lock or has lost one, and the token
- * that the process has there. Such a process is called a claimant. A handle counts for the process
- * that has opened it, and for the last one that has locked it, since `flock 9` locks for its shell.
+ * Indexes open files (handles) by process. A *claimant* is a process that holds or has lost a claim
+ * in a lock, and its record leads to its handles and its fencing token there.
  *
- * Code that changes the claims of a handle calls view__handle_changed() afterwards. That keeps the
- * records and indexes of this file up to date.
+ * A handle is listed both for the process that opened it and for the last one that locked it,
+ * because `flock 9` locks a descriptor on behalf of its shell.
+ *
+ * Code that changes the claims of a handle must call view__handle_changed() afterwards, to keep
+ * these indexes up to date.
  */
 #include <assert.h>
 
@@ -15,7 +17,7 @@ static uint64_t lock_of(const struct requests *requests, const struct handle *ha
     return tree_at(&requests->tree, handle->inode)->lock;
 }
 
-/* Claimants */
+/* The records of claimants */
 
 static struct claimant *claimant_at(const struct requests *requests, uint32_t slot)
 {
@@ -27,7 +29,8 @@ static uint64_t process_hash(uint64_t lock, uint32_t pid, uint64_t start)
     return hash_number(hash_number(lock) ^ pid ^ start << 32);
 }
 
-/* Returns 0 if there is no such claimant. That slot reads as a record without handles. */
+/* Returns the claimant's slot, or 0 if there is none. Slot 0 can safely be read, as a record
+ * without handles. */
 static uint32_t find_claimant(const struct requests *requests, uint64_t lock,
                               const struct process *process)
 {
@@ -46,7 +49,7 @@ static uint32_t make_claimant(struct requests *requests, uint64_t lock,
                               const struct process *process)
 {
     const uint32_t slot = slab_take(&requests->claimants);
-    assert(slot); /* there are enough for the processes of all handles */
+    assert(slot); /* the slab has room for the processes of all handles */
     *claimant_at(requests, slot) =
         (struct claimant){.lock = lock, .pid = process->pid, .start = process->start};
     index_add(&requests->claimants_by_process, process_hash(lock, process->pid, process->start),
@@ -64,8 +67,8 @@ static void set_released(struct requests *requests, uint32_t slot, uint64_t toke
         index_add(&requests->claimants_by_released, hash_number(token), slot);
 }
 
-/* Moves a handle within one list of a claimant, which is in the order of the tokens. A new token is
- * the largest, unless two grants were pending and the older one was told last. */
+/* Moves a handle to its new place in a claimant's list, which is sorted by token. The search starts
+ * at the tail, because a new token is the largest unless two grants were reported out of order. */
 static void reorder(struct requests *requests, struct list *list, enum handle_user user,
                     uint32_t slot, uint64_t old_token, uint64_t token)
 {
@@ -80,7 +83,7 @@ static void reorder(struct requests *requests, struct list *list, enum handle_us
 }
 
 /* Updates the record of a handle's opener or locker. `released` is the token that the process has
- * just given back through the handle, or 0. */
+ * just released through the handle, or 0. */
 static void update_claimant(struct requests *requests, const struct handle *handle,
                             enum handle_user user, struct handle_role before,
                             struct handle_role after, uint64_t released)
@@ -141,7 +144,7 @@ bool view__is_token_of_holder(const struct requests *requests, uint64_t lock, ui
                ->lock == lock;
 }
 
-/* Handles */
+/* Keeping the indexes up to date when a handle changes */
 
 void view__handle_set_locker(struct requests *requests, struct handle *handle,
                              const struct process *process)
@@ -166,7 +169,7 @@ void view__handle_changed(struct requests *requests, struct handle *handle)
     const struct handle_role before = handle->listed;
     const struct handle_role after = {handle->token, holds, handle_is_lost(handle)};
     assert(holds || (!handle->create.fence && !handle->flock.fence));
-    assert(!before.lost || after.lost || !after.token); /* only a close ends a loss */
+    assert(!before.lost || after.lost || !after.token); /* a handle stays lost until closed */
     update_claimant(requests, handle, USER_OPENER, before, after, released);
     update_claimant(requests, handle, USER_LOCKER, before, after, released);
     handle->listed = after;

@@ -1,11 +1,11 @@
 /*
- * Remembers claims by creating that were ended by close(2) (rule A3).
+ * Remembers which processes have released an O_EXCL claim by closing its file (rule A3).
  *
- * Programs that were written for a local disk close their lockfile and then unlink it. In lockfs
- * the close has released the lock, and the name may belong to the next holder by the time of the
- * unlink. So the node remembers which process has closed a claim on which name, and an unlink by
- * that process or by its descendants ends no claim. The same holds after it has closed a lost claim
- * of any kind.
+ * Programs written for a local disk close their lockfile and then unlink it. In a lock directory
+ * the close has already released the lock, so by the time of the unlink the name may belong to the
+ * next holder. The node therefore remembers who closed a claim on which name, and an unlink by that
+ * process or its descendants ends no claim. The same applies after a process has closed a lost
+ * claim of any kind.
  */
 #include "view.h"
 

@@ -1,4 +1,7 @@
-/* What fs/node.c calls in view/. The rest is in requests/requests.h. */
+/*
+ * The functions of this folder that fs/node.c calls directly. Most of its other calls go through
+ * fs/requests/requests.h.
+ */
 #ifndef FS_VIEW_ENTRY_POINTS_H
 #define FS_VIEW_ENTRY_POINTS_H
 
@@ -8,7 +11,8 @@ struct requests;
 
 /* Charges resources to this user's quota from now on. 0 stands for root and the node itself. */
 void requests_serve_for(struct requests *requests, uint32_t account);
-/* Handles NODE_EVENT_REFUSED. */
+/* Counts and logs that a request of `process` exceeded the quota of `account`
+ * (NODE_EVENT_REFUSED). */
 void requests_refused(struct requests *requests, enum node_resource what, uint32_t account,
                       uint32_t used, const struct process *process);
 

@@ -1,4 +1,4 @@
-/* The ring of events, and how an event is written as a line of JSON. */
+/* Formats events as lines of JSON, and stores them in the ring buffer behind `.lockfs/events`. */
 #include "event_ring.h"
 
 #include <assert.h>
@@ -20,17 +20,18 @@ void event_ring_mirror(struct event_ring *events, struct mirror *mirror)
     MIRROR_VALUE(mirror, "events", events, last_ms);
 }
 
-/* Unix seconds, with three decimal places. */
+/* Adds the event's time as Unix seconds with three decimal places. */
 static void add_time(struct json *json, uint64_t ms)
 {
     char seconds[TEXT_NUMBER_BYTES + 5];
     char *point = text_put_number(seconds, ms / 1000);
     *text_put_number(point, 1000 + ms % 1000) = '\0';
-    *point = '.'; /* overwrites the leading 1 that kept the zeros */
+    *point = '.'; /* overwrite the 1 of the 1000 that was added for zero padding */
     json_literal(json, "time", seconds);
 }
 
-/* The name of a process is missing if only its pid is known. */
+/* Adds the processes that are involved in the event. The name of a process is omitted if only its
+ * PID is known. */
 static void add_actors(struct json *json, const struct event *event)
 {
     if (event->actor.process) {
@@ -48,7 +49,8 @@ static void add_actors(struct json *json, const struct event *event)
     }
 }
 
-/* The longest line fits into LIMIT_CONTROL_LINE_BYTES. Returns its length. */
+/* Formats an event into `line`, and returns its length. Every event fits into
+ * LIMIT_CONTROL_LINE_BYTES. */
 static size_t write_event(char *line, const struct event *event)
 {
     static const char *const kinds[] = {
@@ -111,7 +113,8 @@ void event_ring_add(struct event_ring *events, const struct event *event)
 
     if (events->lines->reached < events->end + len)
         events->lines->reached = events->end + len;
-    __atomic_signal_fence(__ATOMIC_SEQ_CST); /* the process may die at any byte */
+    /* Store `reached` first, because the process may die during the copy. */
+    __atomic_signal_fence(__ATOMIC_SEQ_CST);
     size_t from = at(events->end);
     size_t run = LIMIT_EVENTS_BYTES - from < len ? LIMIT_EVENTS_BYTES - from : len;
     memcpy(events->lines->ring + from, events->line, run);
@@ -161,6 +164,6 @@ size_t event_ring_read_rest(const struct event_ring *events, uint64_t *position,
     bool inside = *position > events->begin && *position < events->end &&
                   events->lines->ring[at(*position - 1)] != '\n';
     const uint64_t end = inside ? end_of_line(events, *position) : *position;
-    /* The length is checked because an earlier server may have left a damaged ring. */
+    /* Check the length, because the worker before a live restart may have left a damaged ring. */
     return end - *position <= LIMIT_CONTROL_LINE_BYTES ? copy(events, position, end, buffer) : 0;
 }

@@ -1,4 +1,7 @@
-/* The st_ino of replaced files and control files: see base/inode_numbers.h. */
+/*
+ * Computes the st_ino of control files, and of files whose name now belongs to another claim.
+ * fs/base/inode_numbers.h assigns a range of numbers to each.
+ */
 #include "view.h"
 
 uint64_t view__replaced_ino(const struct requests *requests, const struct kernel_inode *file)

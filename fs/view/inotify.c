@@ -1,13 +1,17 @@
 /*
- * Decides which removals are announced to inotify(7) (rule C32).
+ * Decides which removals must be announced to inotify(7) watchers (rule C32). The kernel knows
+ * nothing of changes by other nodes, so a process called the announcer repeats them on this
+ * machine.
  *
- * The kernel does not say which files are watched. But a watch begins with a lookup, and keeps the
- * kernel from forgetting the inode. So each inode that the kernel has found has a record until it
- * is forgotten. When such a file loses a name, its record waits for LIMIT_ANNOUNCE_DELAY_MS. If the
- * name is busy, the kernel looks it up again in that time and forgets an inode that nobody watches.
+ * The kernel does not say which files are watched. However, a watch begins with a lookup and keeps
+ * the kernel from forgetting the inode, so each inode has a record here from its lookup until it is
+ * forgotten. When such a file loses a name, the announcement is delayed by LIMIT_ANNOUNCE_DELAY_MS.
+ * If the name is heavily used, the kernel looks it up again in that time and forgets the old inode,
+ * unless somebody watches it.
  *
- * An announcement is repeated until the announcer's request shows that the kernel has acted on it.
- * So it does no harm if the announcer or the server dies, or if a message between them is lost.
+ * An announcement is repeated until a request from the announcer shows that the kernel has acted on
+ * it. So no harm is done if the announcer or the daemon's worker dies, or if a message between them
+ * is lost.
  */
 #include <assert.h>
 
@@ -23,7 +27,7 @@ void view__announcements_layout(struct announcements *all, struct arena *arena,
     index_layout(&all->by_number, arena, &all->files, offsetof(struct watchable, by_number));
 }
 
-/* Records */
+/* The records of inodes that may be watched */
 
 static struct watchable *file_at(const struct requests *requests, uint32_t slot)
 {
@@ -42,7 +46,8 @@ static struct list *list_of(struct announcements *all, enum watchable_state stat
     return state == WATCHABLE_DUE ? &all->due : state == WATCHABLE_SENT ? &all->sent : NULL;
 }
 
-/* All records of a list wait equally long, so each list is in the order of `due_ms`. */
+/* Moves a record to the list of its new state. All records in a list have the same delay, so
+ * appending keeps it sorted by `due_ms`. */
 static void set_state(struct requests *requests, uint32_t slot, enum watchable_state state)
 {
     struct announcements *all = &requests->announcements;
@@ -64,7 +69,8 @@ static void set_state(struct requests *requests, uint32_t slot, enum watchable_s
                    (state == WATCHABLE_DUE ? LIMIT_ANNOUNCE_DELAY_MS : LIMIT_ANNOUNCE_AGAIN_MS);
 }
 
-/* Returns the record of an inode that the kernel has just been given; NULL if it can have none. */
+/* Finds or creates the record of an inode that the kernel has just looked up. Returns NULL if there
+ * is no room or no announcer. */
 static struct watchable *note_found(struct requests *requests, uint64_t number)
 {
     struct announcements *all = &requests->announcements;
@@ -108,7 +114,8 @@ void view__note_forgotten(struct requests *requests, uint64_t number, uint64_t c
 {
     struct announcements *all = &requests->announcements;
     if (tree_is_control(number))
-        number = tree_number(tree_slot(number), CONTROL_NONE); /* it counts with its lock */
+        /* References to a control file are counted in its lock's inode. */
+        number = tree_number(tree_slot(number), CONTROL_NONE);
     const uint32_t slot = find(requests, number);
     if (!slot)
         return;
@@ -122,9 +129,10 @@ void view__note_forgotten(struct requests *requests, uint64_t number, uint64_t c
     slab_give(&all->files, slot);
 }
 
-/* What may have to be announced */
+/* Recording changes that may have to be announced */
 
-/* `change` is announced if the file still has a name when the record is due. */
+/* Schedules a check of the record. If the file still has a name by then, `change` is announced, and
+ * otherwise its removal. */
 static void note_change(struct requests *requests, uint32_t slot, enum announcement_kind change)
 {
     if (!slot)
@@ -170,7 +178,8 @@ void view__note_name_gone(struct requests *requests, enum name_change change, ui
     }
 }
 
-/* Some kernels hold IN_DELETE_SELF back while the file is open under its old name. */
+/* Repeats the announcement after a close, because some kernels hold IN_DELETE_SELF back while the
+ * file is open under its old name. */
 void view__note_closed(struct requests *requests, uint64_t number)
 {
     const uint32_t slot = find(requests, number);
@@ -183,7 +192,7 @@ void view__check_all_watchable(struct requests *requests)
     requests->announcements.unchecked = requests->announcements.files.touched;
 }
 
-/* Does for one record what the commands would have done that a snapshot has skipped. */
+/* Checks whether the commands that a snapshot has skipped moved or removed this record's file. */
 static void check_after_snapshot(struct requests *requests, uint32_t slot)
 {
     const struct watchable *file = file_at(requests, slot);
@@ -196,7 +205,7 @@ static void check_after_snapshot(struct requests *requests, uint32_t slot)
     note_change(requests, slot, has_moved ? ANNOUNCE_MOVE : ANNOUNCE_NOTHING);
 }
 
-/* Announcing */
+/* Sending announcements */
 
 static bool is_removed(const struct requests *requests, uint64_t number)
 {
@@ -208,7 +217,7 @@ static bool is_removed(const struct requests *requests, uint64_t number)
                !ordinary.links;
     const struct kernel_inode *inode = tree_inode(&requests->tree, number);
     if (!inode || !inode->lookups)
-        return false; /* the reply for which the record was made has failed */
+        return false; /* the lookup that created this record has failed */
     if (!inode->is_file)
         return !lock_table_get_lock(requests->table, inode->lock, &lock);
     return !view__find_file(requests, inode->parent, &file) ||
@@ -229,7 +238,8 @@ static void announce(struct requests *requests, uint32_t slot)
     if (!kind) {
         set_state(requests, slot, WATCHABLE_IDLE);
     } else if (requests->step->now_ms < file->cached_until_ms) {
-        /* The kernel still finds the name, and the announcement would take it out of the cache. */
+        /* Postpone the announcement while the kernel may cache the name, because it would evict the
+         * name from the cache. */
         set_state(requests, slot, WATCHABLE_DUE);
     } else {
         struct node_action action = {.type = NODE_ACTION_ANNOUNCE, .announcement = {{(char)kind}}};
@@ -275,7 +285,8 @@ void view__announcements_tick(struct requests *requests)
         step_arm_timer(requests->step, next_announcement_ms(requests));
 }
 
-/* A file that has changed since it was sent makes room for other announcements. */
+/* If the file has changed again since its announcement was sent, that announcement is rescheduled,
+ * which frees its place for others. */
 struct watchable *view__find_announced(struct requests *requests, uint64_t number,
                                        enum announcement_kind kind)
 {

@@ -1,14 +1,15 @@
 /*
- * Keeps a process from acting on a lock that it has lost, even if it uses a path or another
- * descriptor than the one that held the lock (rule C20).
+ * Keeps a process from acting on a lock that it has lost, even if it uses a path or a different
+ * descriptor (rule C20).
  *
- * While a descriptor that has lost its lock is open, the process that opened or locked it and its
- * descendants can neither lock nor change the file. For an ordinary file this includes whichever
- * file has its path by now, because the next holder may have replaced it. Nothing is remembered
- * after the close.
+ * While a descriptor that has lost its lock stays open, the process that opened or locked it and
+ * that process's descendants can neither lock nor change the file. For an ordinary file this
+ * includes whichever file now has its path, because the next holder may have replaced it. Closing
+ * the descriptor lifts the restriction.
  *
- * If the opener has ended, the daemon cannot know which process has inherited the descriptor. Then
- * a process of that user must hold the lock itself to remove or move the file, or to read `token`.
+ * If the opener has exited, the daemon cannot know which process has inherited the descriptor. Any
+ * process of the same user must then hold the lock itself in order to remove or move the file, or
+ * to read the control file `token`.
  */
 #include <errno.h>
 
@@ -23,11 +24,12 @@ static size_t generations_to_user(const struct node_request *request, const stru
     return to_opener < to_locker ? to_opener : to_locker;
 }
 
-/* Stands in for the number of generations if the caller is no descendant of the opener, but has the
- * same user. It may have inherited the descriptor from a process that has ended. */
+/* A special number of generations, for a caller that is not a descendant of the opener but has the
+ * same user. It may have inherited the descriptor from a process that has exited. */
 static const size_t maybe_heir = SIZE_MAX - 1;
 
-/* Asks the mount to check whether the opener of a handle has ended. Either may be NULL. */
+/* Asks the I/O layer to check whether the handle's opener has exited. Does nothing if either
+ * argument is NULL. */
 static void add_opener(struct node_needs *needs, const struct handle *handle)
 {
     if (!needs || !handle || !handle->opener.pid)
@@ -65,8 +67,9 @@ static uint32_t next_lost_on(const struct requests *requests, uint32_t name, uin
     return slot;
 }
 
-/* How many generations lie between the caller and the nearest process that has lost a lock on a
- * file; or maybe_heir; SIZE_MAX: there is none. */
+/* Returns the number of generations between the caller and the nearest ancestor that has lost a
+ * lock on the file. Returns maybe_heir if only another process of its user has, and SIZE_MAX if
+ * none has. */
 static size_t nearest_loser(const struct requests *requests, const struct node_request *request,
                             uint64_t lock, struct span name, struct node_needs *needs)
 {
@@ -76,7 +79,7 @@ static size_t nearest_loser(const struct requests *requests, const struct node_r
     const uint32_t inode = tree_find_name(&requests->tree, lock, name);
     for (uint32_t slot = 0; inode && (slot = next_lost_on(requests, inode, slot));) {
         const struct handle *handle = view__handle_at(requests, slot);
-        if (!handle->create.was_granted) /* see view__acts_on_lost_claim() */
+        if (!handle->create.was_granted) /* view__acts_on_lost_claim() deals with O_EXCL claims */
             consider(&nearest, request, handle, needs);
     }
     const uint64_t path = view__path_hash(requests, lock, name);
@@ -160,11 +163,11 @@ uint64_t view__holder_of_moved(const struct requests *requests, const struct nod
     return holder ? holder->number : 0;
 }
 
-/* Tokens */
+/* What the control file `token` shows to a holder or former holder */
 
-/* Whether the caller may have inherited a descriptor that has lost a lock with the limit 1. With
- * any other limit, a bystander reads a list from `token`, which no program mistakes for its own
- * token. */
+/* Whether the caller may have inherited a descriptor that has lost its claim on this lock. Only
+ * locks with a limit of 1 matter. With any other limit, a process without a claim reads a list from
+ * `token`, which no program mistakes for its own token. */
 static bool may_be_heir(const struct requests *requests, const struct node_request *request,
                         uint64_t lock, struct node_needs *needs)
 {
@@ -179,7 +182,7 @@ static bool may_be_heir(const struct requests *requests, const struct node_reque
             handle->account != request->account)
             continue;
         add_opener(needs, handle);
-        /* Processes outside the daemon's PID namespace cannot be told apart. */
+        /* Processes outside the daemon's PID namespace cannot be distinguished. */
         may |= handle->opener.pid ? request->opener_ended : !request->process.pid;
     }
     return may;
@@ -204,7 +207,8 @@ void view__list_openers(const struct requests *requests, const struct node_reque
         const uint64_t lock = tree_inode(&requests->tree, request->inode)->lock;
         struct claim_view claim;
         may_be_heir(requests, request, lock, needs);
-        /* A lock that is still held may be lost before the read is answered. */
+        /* Also check the opener of a claim that is still held, because it may be lost before the
+         * read is answered. */
         if (!needs->openers_count && lock_table_prev_claim(requests->table, lock, 0, &claim) &&
             claim.node == requests->step->config.id)
             add_opener(needs, view__handle(requests, claim.handle));

@@ -1,19 +1,21 @@
 /*
- * Makes the kernel send every rename of an ordinary file to the lock table (rule C19).
+ * Makes the kernel pass every rename of an ordinary file on to the lock table (rule C19).
  *
  * For rename(2) the kernel looks up the old name and then the new one. If both have the same inode
- * number, it takes them for two links to one file, and reports success without a request. But
- * another node may have renamed the file between the two lookups, and then both callers would
+ * number, it takes them for two links to one file, and reports success without sending a request.
+ * But another node may have renamed the file between the two lookups, and then both callers would
  * believe that they have moved it.
  *
- * So a thread that finds one file under two names in a row gets two different numbers for it. The
- * numbers differ in the bit TREE_ALIAS, which programs never see. The kernel sends nothing else for
- * the thread between the two lookups of a rename, so any other request ends the row.
+ * A thread that finds one file under two names in consecutive lookups therefore gets two different
+ * inode numbers. They differ in the bit TREE_ALIAS, which programs never see. The kernel sends
+ * nothing else for the thread between the two lookups of a rename, so any other request ends the
+ * sequence.
  */
 #include "view.h"
 
-/* Threads outside the daemon's pid namespace cannot be told apart. They share one row for each
- * file, and only a rename of that file on this node ends the row. */
+/* Returns the key for a thread's sequence of lookups. Threads outside the daemon's PID namespace
+ * cannot be distinguished, so they share one sequence per file, which only a rename of that file on
+ * this node ends. */
 static uint64_t key_of(const struct node_request *request, uint64_t id)
 {
     return request->thread ? request->thread : id | TREE_ORDINARY;

@@ -1,6 +1,9 @@
 /*
- * Decides which system calls the kernel is made to restart, and follows them by the replies that
- * their threads get. operations/restarted_calls.c explains why, and serves the second attempt.
+ * Decides which system calls the kernel is made to restart, and tracks their progress.
+ *
+ * The kernel locks a directory while a CREATE or UNLINK in it is unanswered. In a busy directory
+ * the node therefore replies with ESTALE, and waits for the commit during the second attempt's
+ * GETATTR, which holds no lock. fs/operations/restarted_calls.c serves that second attempt.
  */
 #include <assert.h>
 #include <errno.h>
@@ -22,21 +25,23 @@ void view__set_restart_state(struct requests *requests, struct restarted_call *c
     assert(transitions[call->state] & 1u << state);
     call->state = state;
     call->due_ms = requests->step->now_ms + LIMIT_RESTART_MS;
-    recent_put(&requests->restarts.calls, call->recent.key); /* keeps them in the order of due_ms */
+    recent_put(&requests->restarts.calls, call->recent.key); /* keeps the calls sorted by due_ms */
     if (state >= RESTART_DONE)
         step_emit(requests->step,
                   &(struct node_action){.type = NODE_ACTION_WATCH, .watch = call->process});
 }
 
-/* Only the removal of this node's own lockfile names the inode that it may remove. */
+/* Whether the request creates a lockfile, or removes one that belongs to this node. Only such a
+ * removal has a `name_id`, which ties it to one particular file. */
 static bool changes_lockfile(const struct node_request *request, const struct command *command)
 {
     return request->op == NODE_OP_CREATE ? command_may_make_lockfile(command)
                                          : request->op == NODE_OP_UNLINK && command->file.name_id;
 }
 
-/* The kernel restarts a call only once. A node without a lease for reading, such as a far one,
- * might need further round trips for the second walk along the path. */
+/* The kernel restarts a call only once. A restart also requires that the node can serve reads
+ * locally. A distant node without a read lease might need extra round trips to resolve the path
+ * again. */
 static bool can_restart(const struct requests *requests, const struct node_request *request)
 {
     const struct restarts *restarts = &requests->restarts;
@@ -59,8 +64,8 @@ bool view__restart_if_busy(struct requests *requests, const struct node_request 
 {
     if (!request->thread || !request->process.pid || !changes_lockfile(request, command))
         return false;
-    /* The mtime of a subdirectory is always exact. So each check of a caller's rights there waits
-     * for the commits in flight, and a restart would gain nothing. */
+    /* Do not restart calls in a subdirectory. Its mtime is always exact, so every permission check
+     * there waits for the commits in flight, and a restart would gain nothing. */
     if (request->inode & TREE_ORDINARY)
         return false;
     view__note_directory_use(requests, request->thread, command);
@@ -87,15 +92,16 @@ bool view__restart_if_busy(struct requests *requests, const struct node_request 
     return true;
 }
 
-/* The kernel checks the caller's rights again, so it gets the directory as it was. A chmod can then
- * fail a committed call only if the kernel learns the new mode from another thread at that moment.
- */
+/* The kernel checks the caller's permissions again, so it gets the directory's attributes from the
+ * first attempt. A chmod can then fail a committed call only if the kernel learns the new mode from
+ * another thread at that very moment. */
 struct node_reply view__directory_for_call(const struct restarted_call *call, uint32_t slot)
 {
     return (struct node_reply){.slot = slot, .type = NODE_REPLY_ATTR, .attr = call->directory_attr};
 }
 
-/* The kernel passes the error of any request on to the caller, which ends the call. */
+/* Updates a restarted call from a reply to its thread. Any error may end the system call, because
+ * the kernel passes it on to the caller. */
 static void follow_call(struct requests *requests, struct restarted_call *call,
                         const struct request *request, struct node_reply *reply)
 {
@@ -124,7 +130,8 @@ void view__adapt_reply(struct requests *requests, struct node_reply *reply)
     else if (!node_op_walks_path(request->op) && reply->type != NODE_REPLY_ATTR)
         recent_forget(&restarts->threads, request->thread);
     request->thread = 0;
-    /* The kernel asks for the attributes in a second attempt only if it has not cached them. */
+    /* Keep the kernel from caching a busy directory's attributes, or a second attempt would send no
+     * GETATTR. */
     if (reply->attr_valid_ms && view__is_busy_directory(requests, reply->attr.ino))
         reply->attr_valid_ms = 0;
 }

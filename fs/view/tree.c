@@ -1,4 +1,7 @@
-/* The inodes that the kernel knows. */
+/*
+ * The reference-counted table of the inodes that the kernel knows: lock directories, the names in
+ * them, and their files.
+ */
 #include "tree.h"
 
 #include <assert.h>
@@ -61,7 +64,8 @@ static bool is_taken(const struct tree *tree, uint64_t ino)
     return slot != 0;
 }
 
-/* Only the first attempt can be predicted, so no user can make the search long. */
+/* Chooses an unused st_ino for a name by hashing it. After a collision the hash includes a secret,
+ * so no user can force a long search. */
 static uint32_t choose_ino(const struct tree *tree, uint64_t lock, struct span name)
 {
     uint64_t hash = hash_number(hash_bytes(hash_number(lock), name.data, name.len));
@@ -76,7 +80,8 @@ uint32_t tree_ino_of_name(const struct tree *tree, uint64_t lock, struct span na
     return slot ? tree_at(tree, slot)->ino : choose_ino(tree, lock, name);
 }
 
-/* An inode with a long name counts as several. */
+/* Returns how much an inode is charged to its user's quota. One with a long name counts as
+ * several. */
 static uint32_t cost(size_t name_len)
 {
     return 1 + (uint32_t)(name_len / (CHUNKS_OF_INODE * CHUNK_DATA_BYTES));

@@ -1,8 +1,13 @@
-/* Which claims of the lock table callers of this node see (rule C7). */
+/*
+ * Decides which claims in the lock table the programs on this node see (rule C7). A claim of this
+ * node is *hidden* before its grant is reported to the caller, and from the moment the caller
+ * releases or loses it. So a program that closes a lock finds it free at once, even before the
+ * release is committed.
+ */
 #include "fs/state/locks/overdue.h"
 #include "view.h"
 
-/* Among more claims than this, a hidden one is assumed and not searched for. */
+/* may_find() examines at most this many claims. If there are more, it assumes a match. */
 enum { SEARCHED_CLAIMS = 32 };
 
 bool view__is_hidden(const struct requests *requests, const struct claim_view *claim)
@@ -12,7 +17,8 @@ bool view__is_hidden(const struct requests *requests, const struct claim_view *c
            !view__has_claim(requests, claim);
 }
 
-/* Whether `counts` may accept a claim on the name; if `name` is empty, any claim in the lock. */
+/* Whether a claim on the name, or anywhere in the lock if `name` is empty, may satisfy the
+ * predicate `counts`. */
 static bool may_find(const struct requests *requests, uint64_t lock, struct span name,
                      bool (*counts)(const struct requests *, const struct claim_view *))
 {
@@ -29,16 +35,16 @@ static bool may_find(const struct requests *requests, uint64_t lock, struct span
 
 bool view__may_hide(const struct requests *requests, uint64_t lock, struct span name)
 {
-    /* The session compares the number of claims in the table with the number of told claims. That
-     * proves nothing while a snapshot is being restored, when callers may have claims that the
-     * table lacks. */
+    /* Shortcut: nothing is hidden if the session has as many claims in the table as it has reported
+     * to callers. That does not hold while a snapshot is being restored, when callers may have
+     * claims that the table lacks. */
     if (!session_claims_hidden(requests->session) && !replica_is_restoring(requests->replica))
         return false;
     return may_find(requests, lock, name, view__is_hidden);
 }
 
-/* Whether a claim of this session is hidden, or a command under way may end or weaken it. The
- * caller of such a command may have its answer already (rules C7 and C8). */
+/* Whether a claim of this session is hidden, or a command in flight may release or downgrade it.
+ * The caller of such a command may already have received its reply (rules C7 and C8). */
 static bool is_changing(const struct requests *requests, const struct claim_view *claim)
 {
     if (!view__has_claim(requests, claim))
@@ -63,8 +69,8 @@ bool view__may_give_back(const struct requests *requests, uint64_t lock, struct 
 bool view__is_taken(const struct requests *requests, uint64_t lock, struct span name,
                     enum claim_mode mode)
 {
-    /* Only a command can decide if this node's lock table may be out of date, or may still have
-     * claims that its callers have released. */
+    /* The local lock table is not conclusive if it may be out of date, or may still contain claims
+     * that this node's callers have released. In those cases a command must go through the log. */
     return view__is_fresh(requests) && lock_table_is_taken(requests->table, lock, name, mode) &&
            !view__may_hide(requests, lock, (struct span){0});
 }
