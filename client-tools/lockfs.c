@@ -1,4 +1,7 @@
-/* lockfs: the tool. Except for init, join and doctor, it works through the mount alone. */
+/*
+ * main() of the `lockfs` tool: finds the subcommand and runs it, or prints the help. Except for
+ * init, join, restore, recover and doctor, the subcommands work through the mount alone.
+ */
 #include <ctype.h>
 #include <getopt.h>
 #include <stdio.h>
@@ -101,8 +104,8 @@ static int print_version(void)
     return finish_output();
 }
 
-/* The fewest letters that must be added, dropped, replaced or swapped with a neighbour to turn `a`
- * into `b`. Any number above `limit` is returned as `limit` + 1. */
+/* Returns the edit distance between `a` and `b`: the fewest insertions, deletions, replacements and
+ * swaps of adjacent letters. A distance above `limit` is returned as `limit` + 1. */
 static int count_typos(const char *a, const char *b, int limit)
 {
     while (*a != '\0' && tolower((unsigned char)*a) == *b)
@@ -122,7 +125,7 @@ static int count_typos(const char *a, const char *b, int limit)
 static const char *suggest_command(const char *word)
 {
     const size_t length = strlen(word);
-    int fewest = length <= 4 ? 2 : 3; /* this many typos are too many */
+    int fewest = length <= 4 ? 2 : 3; /* a suggestion must have fewer typos than this */
     const char *best = NULL;
 
     for (const struct subcommand *each = commands; each->name != NULL; each++) {
@@ -178,7 +181,8 @@ static int version_main(int argc, char *argv[])
     return refuse_usage(argv[0], "too many arguments");
 }
 
-/* These cannot work without ioctls, and `run` would take their failure for an outage. */
+/* Whether a subcommand cannot work without ioctls. This is checked in advance, because `run` would
+ * mistake failing ioctls for an outage. */
 static bool needs_ioctls(const struct subcommand *command)
 {
     return command->main == run_main || command->main == lock_main ||
@@ -201,14 +205,14 @@ int main(int argc, char *argv[])
         return usage_error("lockfs");
     snprintf(name, sizeof name, "lockfs %s", command->name);
     argv[1] = name; /* getopt_long() prefixes its messages with this */
-    /* These two work on any kernel. */
+    /* `help` and `version` work on any kernel, so skip the check. */
     if (command->main == help_main || command->main == version_main)
         return command->main(argc - 1, argv + 1);
     const char *obstacle =
         kernel_obstacle(KERNEL_FOR_TOOL | (needs_ioctls(command) ? KERNEL_FOR_IOCTLS : 0));
     if (obstacle != NULL)
         return print_fatal(EXIT_SYSTEM, "%s", obstacle);
-    /* These three have deadlines of their own. */
+    /* Start the watchdog for a hung daemon, except in subcommands that have their own deadlines. */
     if (command->main != run_main && command->main != lock_main && command->main != doctor_main)
         expect_answers();
     return command->main(argc - 1, argv + 1);

@@ -1,19 +1,19 @@
-/* The subcommands, which lockfs.c lists. */
+/* The entry points and option tables of the subcommands of `lockfs`, for the table in lockfs.c. */
 #ifndef SUBCOMMANDS_H
 #define SUBCOMMANDS_H
 
 #include "client-tools/base/syntax.h"
 
-/* `argv[0]` is "lockfs NAME". Returns the exit code. */
+/* The entry point of a subcommand. `argv[0]` is "lockfs NAME". Returns the exit code. */
 typedef int subcommand_main(int argc, char *argv[]);
 
 struct subcommand {
     const char *name;
     subcommand_main *main;
     const struct syntax *syntax;
-    const char *summary;  /* NULL for an older name, which is not listed */
-    const char *heading;  /* the line of the help above this row, if it begins a group */
-    const char *synonyms; /* words that users may try instead, separated by blanks */
+    const char *summary;  /* one line for the help; NULL for a hidden, older name */
+    const char *heading;  /* printed above this row in the help, to begin a group */
+    const char *synonyms; /* space-separated words for which this command is suggested */
 };
 
 subcommand_main run_main, lock_main, unlock_main, wait_main, ls_main, status_main, top_main,
@@ -25,7 +25,7 @@ extern const struct syntax run_syntax, lock_syntax, unlock_syntax, wait_syntax, 
     break_syntax, create_syntax, set_syntax, init_syntax, join_syntax, member_syntax, doctor_syntax,
     backup_syntax, restore_syntax, recover_syntax;
 
-/* `lockfs --complete`. `subcommands` ends with a row of zeros. */
+/* Implements `lockfs --complete` for shell completion. `subcommands` ends with a zeroed row. */
 int complete_main(const struct subcommand *subcommands, int count, char *words[]);
 
 #endif

@@ -1,4 +1,4 @@
-/* The time fields of a crontab. See crontab.h. */
+/* Parses the five time fields of a crontab line, and finds the times that match them. */
 #include "crontab.h"
 
 #include <stdarg.h>
@@ -15,7 +15,7 @@ static const struct field {
     const char *title;
     int first;
     int last;
-    const char *names; /* of the numbers from `first` on */
+    const char *names; /* three-letter names for the values, starting at `first` */
 } fields[CRONTAB_FIELDS] = {
     [CRONTAB_MINUTE] = {"minute", 0, 59, ""},
     [CRONTAB_HOUR] = {"hour", 0, 23, ""},
@@ -31,7 +31,7 @@ static const struct {
              {"@weekly", "0 0 * * 0"},  {"@monthly", "0 0 1 * *"}, {"@yearly", "0 0 1 1 *"},
              {"@annually", "0 0 1 1 *"}};
 
-/* Matching */
+/* Matching times against an expression */
 
 static bool has(const struct crontab *crontab, enum crontab_field field, int number)
 {
@@ -92,7 +92,7 @@ static time_t longest_between_dates(const struct crontab *crontab)
     return longest_s;
 }
 
-/* Returns 0 if no date matches. */
+/* Returns the longest interval between two matching times in seconds, or 0 if no date matches. */
 static time_t longest_gap(const struct crontab *crontab)
 {
     const time_t between_dates_s = longest_between_dates(crontab);
@@ -113,7 +113,7 @@ static time_t longest_gap(const struct crontab *crontab)
 
 struct parser {
     const char *at;
-    const struct field *field; /* NULL: a problem is one of the whole text */
+    const struct field *field; /* the field being parsed, for error messages; may be NULL */
     char *problem;
     size_t size;
 };
@@ -142,7 +142,8 @@ static bool take_sign(struct parser *parser, char sign)
     return is_there;
 }
 
-/* Takes all up to the next separator. Returns -1 unless that is a number or one of `names`. */
+/* Consumes the text up to the next separator. Returns its value, or -1 if it is neither a number
+ * nor one of `names`. */
 static int take_number(struct parser *parser, const char *names)
 {
     const char *word = parser->at;
@@ -175,7 +176,8 @@ static bool take_value(struct parser *parser, int *ret_value)
                   field->names[0] != '\0' ? " or a name such as " : "", field->names);
 }
 
-/* Takes a star, a value or a range, with its step. */
+/* Parses '*', a value or a range, with an optional step, and sets the matching bits in
+ * `*values`. */
 static bool take_range(struct parser *parser, uint64_t *values)
 {
     const char *range = parser->at;
@@ -241,7 +243,7 @@ static bool take_fields(struct parser *parser, struct crontab *crontab)
     }
     uint64_t *weekdays = &crontab->values[CRONTAB_WEEKDAY];
     *weekdays = (*weekdays | *weekdays >> 7) & 0x7f;
-    /* cron looks only at the first character, and so also takes a star with a step for a star. */
+    /* cron checks only the first character, so a '*' with a step also counts as a wildcard here. */
     crontab->takes_either_day = !has_star[CRONTAB_DAY] && !has_star[CRONTAB_WEEKDAY];
     crontab->has_fixed_time = !has_star[CRONTAB_MINUTE] && !has_star[CRONTAB_HOUR];
     return true;

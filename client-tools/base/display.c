@@ -1,4 +1,4 @@
-/* Texts, times and the end of a run, for people. See display.h. */
+/* Formats strings, times and the outcome of a job's run for human readers. */
 #include "display.h"
 
 #include <inttypes.h>
@@ -68,7 +68,8 @@ bool run_is_ok(const struct fields *run)
            !fields_has(run, "overtime", "1");
 }
 
-/* Without "SIG", or NULL. Only glibc from 2.32 on has sigabbrev_np(3). */
+/* Returns a signal's name without "SIG", or NULL. sigabbrev_np(3) would require glibc 2.32 or
+ * later. */
 static const char *name_of_signal(uint64_t number)
 {
 #define NAMED(name) [SIG##name] = #name

@@ -1,4 +1,4 @@
-/* How the tool writes texts, times and the end of a run. Pure, except for the time zone. */
+/* Formats strings, times and the outcome of a job's run for human readers. */
 #ifndef DISPLAY_H
 #define DISPLAY_H
 
@@ -6,11 +6,11 @@
 
 #include "fields.h"
 
-/* Prints a text, with \ooo for backslashes and for whatever could command a terminal. Returns the
- * number of characters; if `out` is NULL it only counts them. */
+/* Prints `text`, with backslashes and terminal control characters escaped as \ooo. Returns the
+ * number of characters printed. If `out` is NULL, only counts them. */
 size_t display_text(FILE *out, const char *text);
 
-/* A few words of ASCII. */
+/* A short ASCII string that can be returned by value. */
 struct words {
     char text[48];
 };
@@ -20,15 +20,17 @@ struct words {
 #define DISPLAY_MINUTE "%Y-%m-%d %H:%M %Z"
 #define DISPLAY_SECOND "%Y-%m-%d %H:%M:%S %Z"
 
-/* Unix milliseconds as local time. */
+/* Formats a Unix time in milliseconds as local time, using a strftime(3) format. */
 struct words display_time(const char *format, int64_t ms);
-/* A duration in its two largest units, such as "3m05s". A negative one counts as zero. */
+/* Formats a duration in its two largest units, such as "3m05s". A negative duration counts as
+ * zero. */
 struct words display_duration(int64_t ms);
-/* The same for a time that is known only in whole seconds. */
+/* Like display_duration(), for a duration that is only known in whole seconds. */
 struct words display_seconds(uint64_t seconds);
-/* The outcome of a run by its keys `end`, `code` and `overtime`, such as "ok" or "exit 3". */
+/* Describes the outcome of a run, such as "ok" or "exit 3", from its fields `end`, `code` and
+ * `overtime`. */
 struct words display_end(const struct fields *run);
-/* Whether display_end() returns "ok". */
+/* Whether the run exited with status 0 within its time limit. */
 bool run_is_ok(const struct fields *run);
 
 #endif

@@ -1,4 +1,4 @@
-/* The fields of lines. See fields.h. */
+/* Looks up and decodes the fields of a line from a control file. */
 #include "fields.h"
 
 #include <stdio.h>
@@ -13,8 +13,9 @@ char *field_copy_decoded(char *ret_copy, size_t size, const char *field)
     return ret_copy;
 }
 
-/* A terminal with another character set may take bytes of UTF-8 for control characters. The name of
- * the locale decides, because the locale itself need not be installed. */
+/* Whether it is safe to print UTF-8. A terminal with another character set may interpret its bytes
+ * as control characters. Only the locale's name is checked, because the locale may not be
+ * installed. */
 static bool output_takes_utf8(void)
 {
     static const char *const variables[] = {"LC_ALL", "LC_CTYPE", "LANG"};

@@ -1,4 +1,4 @@
-/* The mounts that this process sees. See mount_table.h. */
+/* Finds the mount that contains a path, and the other mounts of the same lockfs. */
 #include "mount_table.h"
 
 #include <errno.h>
@@ -15,10 +15,11 @@
 #include "fs/os/compat.h"
 #include "tool.h"
 
-/* A mount without a daemon fails at once, so one that is silent for this long has a daemon. */
+/* Calls on a mount without a daemon fail immediately, so a mount that blocks this long has one. */
 enum { PROBE_MS = 1000 };
 
-/* The first mount that `path` enters after `parent`, or the very first one if that is NULL. */
+/* Returns the next mount below `parent` that a lookup of `path` enters, or the outermost one if
+ * `parent` is NULL. */
 static const struct mount_line *next_on_path(const struct mount_table *table,
                                              const struct mount_line *parent, const char *path)
 {
@@ -26,7 +27,8 @@ static const struct mount_line *next_on_path(const struct mount_table *table,
 
     for (size_t i = 0; i < table->count; i++) {
         const struct mount_line *mount = &table->lines[i];
-        /* No path enters a mount that covers the root directory of the process. */
+        /* Skip anything mounted on top of "/", because path lookup never enters a mount that covers
+         * the process's root directory. */
         if (parent != NULL && (mount->parent != parent->id || strcmp(mount->point, "/") == 0))
             continue;
         if (path_is_within(path, mount->point) &&
@@ -37,7 +39,8 @@ static const struct mount_line *next_on_path(const struct mount_table *table,
     return next;
 }
 
-/* The order of the lines does not tell which mount covers which, since mounts can be moved. */
+/* Follows the path from mount to mount. The order of lines in mountinfo does not show which mount
+ * covers which, since mounts can be moved. */
 const struct mount_line *mount_table_find(const struct mount_table *table, const char *path)
 {
     static const struct mount_line none = {0, 0, 0, 0, "", "/", "", "", "unknown", "", ""};
@@ -109,8 +112,8 @@ const char *location_top(const struct location *location)
     return location->whole[0] != '\0' ? location->whole : location->point;
 }
 
-/* The kernel does not learn of a rename on another machine, so the name that it lists for the root
- * of a bind mount may be another file's by now. */
+/* The kernel does not learn of renames on other nodes, so the name that it lists as the root of a
+ * bind mount may now belong to a different file. The inode numbers are compared to detect that. */
 bool path_in_whole(const char *path, char ret_path[PATH_MAX])
 {
     struct location location;
@@ -132,7 +135,8 @@ bool mount_is_personal(const struct mount_line *mount)
     return strcmp(mount->type, LOCKFS_TYPE) == 0 && strstr(mount->options, "allow_other") == NULL;
 }
 
-/* The option user_id would mislead in a user namespace. The kernel refuses without a request. */
+/* Tests access instead of reading the mount option user_id, which would be misleading in a user
+ * namespace. The kernel denies access without asking the daemon. */
 bool mount_is_of_other_user(const struct mount_line *mount)
 {
     struct stat status;
@@ -141,7 +145,8 @@ bool mount_is_of_other_user(const struct mount_line *mount)
            errno == EACCES;
 }
 
-/* The probe is a process, because a call on a daemon that hangs cannot be interrupted. */
+/* Whether the mount at `point` has lost its daemon. A child process makes the test, because a call
+ * to a hung daemon cannot be interrupted. */
 static bool is_dead(const char *point)
 {
     struct statfs filesystem;
@@ -169,7 +174,8 @@ static bool is_dead(const char *point)
 
 bool mount_is_stale(const struct mount_table *table, const struct mount_line *mount)
 {
-    /* A mount on a guard is a daemon's own, and that daemon may be about to start again. */
+    /* A mount on top of a guard (the placeholder that lockfsd leaves on its mount point) is the
+     * daemon's own, and that daemon may be about to restart. */
     const struct mount_line *parent = mountinfo_find(table, mount->parent);
 
     return (parent == NULL || strcmp(parent->source, GUARD_SOURCE) != 0) && is_dead(mount->point);

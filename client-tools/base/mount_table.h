@@ -1,5 +1,7 @@
-/* The mounts that this process sees. A lockfs may appear in several of them: a bind mount shows the
- * whole tree, or only a part of it, which then has no `.lockfs`. */
+/*
+ * Finds lockfs filesystems among the mounts that this process sees. One lockfs may appear several
+ * times because of bind mounts. A bind mount may show only a subtree, and then has no `.lockfs`.
+ */
 #ifndef MOUNT_TABLE_H
 #define MOUNT_TABLE_H
 
@@ -10,34 +12,37 @@
 
 #define LOCKFS_TYPE "fuse.lockfs"
 
-/* The mount that a path without symbolic links leads into. It is never NULL. */
+/* Returns the mount that contains `path`, which must be free of symbolic links. Never returns
+ * NULL. */
 const struct mount_line *mount_table_find(const struct mount_table *table, const char *path);
-/* The mount that shows the most of the same filesystem, or NULL if all are covered by others. */
+/* Among the mounts of the same filesystem as `mount`, returns the one that shows the most of it, or
+ * NULL if all are hidden under other mounts. */
 const struct mount_line *mount_table_best(const struct mount_table *table,
                                           const struct mount_line *mount);
 
 /* Where a path lies in a lockfs. */
 struct location {
-    char point[PATH_MAX]; /* of the mount that the path leads into */
-    char whole[PATH_MAX]; /* a mount point of the whole tree, `point` if possible; empty: none */
-    char path[PATH_MAX];  /* from the root of the tree, which is the empty path */
+    char point[PATH_MAX]; /* the mount point of the mount that contains the path */
+    char whole[PATH_MAX]; /* where the whole tree is mounted (preferably `point`), or "" */
+    char path[PATH_MAX];  /* the path from the root of the tree; "" for the root itself */
     char device[24];
 };
 
-/* Returns false if a path without symbolic links is not in a lockfs. Does not ask its daemon. */
+/* Locates `path`, which must be free of symbolic links, without contacting the daemon. Returns
+ * false if it is not in a lockfs. */
 bool location_find(const char *path, struct location *ret_location);
-/* Returns `whole`, or else `point`. */
+/* Returns the mount point of the whole tree if there is one, and otherwise `point`. */
 const char *location_top(const struct location *location);
-/* Writes the name that a path without symbolic links has in a mount of the whole tree. Returns
- * false if there is none. */
+/* Translates `path`, which must be free of symbolic links, to the same file in a mount of the whole
+ * tree. Returns false if there is no such path. */
 bool path_in_whole(const char *path, char ret_path[PATH_MAX]);
 
 /* Whether a lockfs admits only the ordinary user who runs its daemon. */
 bool mount_is_personal(const struct mount_line *mount);
-/* Whether that is another user. */
+/* Whether `mount` is the personal lockfs of a different user, and so inaccessible to us. */
 bool mount_is_of_other_user(const struct mount_line *mount);
 
-/* Whether a mount was left by a daemon that has ended, as a bind mount is by a restart. */
+/* Whether the daemon behind `mount` has exited. A restart leaves bind mounts in this state. */
 bool mount_is_stale(const struct mount_table *table, const struct mount_line *mount);
 
 #endif

@@ -1,4 +1,7 @@
-/* The periods of `lockfs run --once-per`. See period.h. */
+/*
+ * Parses the periods of `lockfs run --once-per`, and computes their bounds in local time, including
+ * across changes to and from daylight saving time.
+ */
 #include "period.h"
 
 #include <stdio.h>
@@ -9,13 +12,15 @@
 enum {
     HOUR_S = 3600,
     DAY_S = 24 * HOUR_S,
-    FIRST_MONDAY_S = 4 * DAY_S, /* of 1970 */
-    /* A job may be early by so many seconds, and by 1/EARLY_PARTS of its period. */
+    FIRST_MONDAY_S = 4 * DAY_S, /* 5 January 1970, from which weeks are counted */
+    /* A job that starts early counts for the next period if that is at most EARLY_S seconds and
+     * 1/EARLY_PARTS of a period away. */
     EARLY_S = 5,
     EARLY_PARTS = 20,
 };
 
-/* No date of a crontab is further from the next than a 29th of February on a Sunday can be. */
+/* How far to search for a matching date. The rarest one is a 29 February that falls on a given
+ * weekday. */
 #define SEARCH_S ((int64_t)41 * 366 * DAY_S)
 
 static const struct {
@@ -28,8 +33,8 @@ static const struct {
              {"week", 0, 7 * DAY_S},
              {"month", 1, 0}};
 
-/* Stands for an expression that is too long for `period` of a run. A job from the backup of an
- * earlier release may have nothing more. */
+/* The placeholder for a crontab expression that is too long for the `period` field of a run. A job
+ * restored from the backup of an earlier release may have only this word. */
 static const char any_expression[] = "crontab";
 
 /* Copies the words of a text with one space between them. Returns false if they do not fit. */
@@ -45,7 +50,7 @@ static bool copy_words(const char *text, char *ret_words, size_t size)
     return used < size;
 }
 
-/* Returns NULL, or the problem. */
+/* Returns NULL on success, or else a description of what is wrong with `text`. */
 static const char *parse(const char *text, struct period *ret_period)
 {
     static char problem[256];
@@ -132,7 +137,7 @@ static time_t begin_of(time_t at, time_t length, time_t origin)
     return at - (past < 0 ? past + length : past);
 }
 
-/* What the local clock shows at a time, in seconds since it showed the beginning of 1970. */
+/* Converts a Unix time to a reading of the local clock, by adding the UTC offset at that time. */
 static time_t local_of(time_t at)
 {
     struct tm fields = {.tm_gmtoff = 0};
@@ -146,8 +151,8 @@ static time_t offset_at(time_t at)
     return local_of(at) - at;
 }
 
-/* The first time at which the local clock shows `local` or more. mktime(3) would be free to choose
- * where that is shown twice or never. */
+/* Returns the first Unix time at which the local clock shows `local` or later. mktime(3) is
+ * unsuitable, because its result is unspecified for times that the clock repeats or skips. */
 static time_t first_time_at(time_t local)
 {
     const time_t offset_before = offset_at(local - DAY_S);
@@ -165,7 +170,8 @@ static time_t first_time_at(time_t local)
     return at;
 }
 
-/* The period around a reading of the local clock, as two such readings. */
+/* Returns the period that contains `local`. Both argument and result are readings of the local
+ * clock, not Unix times. */
 static struct interval on_local_clock(const struct period *period, time_t local)
 {
     struct tm fields;
@@ -191,7 +197,7 @@ static bool begins_at(const struct period *period, time_t at)
 /* A job with a fixed time is due when the clock first shows that time or a later one. */
 static struct interval around_fixed_time(const struct crontab *crontab, time_t at)
 {
-    /* The clock may have shown more than now, before it was set back. */
+    /* If the clock was recently set back, it has already shown a later time than it does now. */
     const time_t unchanged = at + offset_at(at - DAY_S);
     time_t last =
         crontab_seek(crontab, unchanged > local_of(at) ? unchanged : local_of(at), BACKWARD);
@@ -202,8 +208,8 @@ static struct interval around_fixed_time(const struct crontab *crontab, time_t a
                              first_time_at(crontab_seek(crontab, last + 1, FORWARD))};
 }
 
-/* The nearest time from `from` on at which the clock shows a minute of the crontab, or
- * PERIOD_NEVER. The search begins anew wherever the clock is changed on the way. */
+/* Searches from `from` for the nearest time at which the local clock matches the crontab, or
+ * returns PERIOD_NEVER. The search restarts at each change of the UTC offset. */
 static time_t seek_shown(const struct crontab *crontab, time_t from, enum direction direction)
 {
     for (time_t at = from; ((int64_t)at - from) * direction < SEARCH_S;) {
@@ -263,7 +269,7 @@ time_t period_due(const struct period *period, time_t now)
 
 bool period_ignores_time_zone(const struct period *period)
 {
-    /* All zones differ by multiples of a quarter of an hour. */
+    /* The offsets of all time zones are multiples of 15 minutes. */
     return period->seconds != 0 && HOUR_S / 4 % period->seconds == 0;
 }
 

@@ -1,4 +1,7 @@
-/* The periods of `lockfs run --once-per`. Pure, except for the time zone and period_now(). */
+/*
+ * The periods of `lockfs run --once-per`: parses them, and computes when each begins and ends in
+ * the process's time zone.
+ */
 #ifndef PERIOD_H
 #define PERIOD_H
 
@@ -7,25 +10,26 @@
 #include "crontab.h"
 #include "fs/base/limits.h"
 
-/* It has a number of months, a number of seconds, or the expression of a crontab. */
+/* A period is given by one of a number of months, a number of seconds, or a crontab expression. */
 struct period {
     int months;
     time_t seconds;
     char expression[LIMIT_EXPRESSION_BYTES + 1];
-    struct crontab crontab; /* what `expression` means */
+    struct crontab crontab; /* the parsed form of `expression` */
 };
 
-/* "minute", "hour", "day", "week", "month", a duration of whole seconds, or the time fields of a
- * crontab, such as "0 3 * * 1-5" or "@daily". */
+/* Parses "minute", "hour", "day", "week", "month", a duration in whole seconds, or a crontab
+ * expression such as "0 3 * * 1-5" or "@daily". */
 bool period_parse(const char *text, struct period *ret_period);
-/* Why period_parse() refuses a text, as words that follow it. They are valid until the next call.
- */
+/* Explains why period_parse() rejects `text`, as a phrase to print after it ("is not ..."). The
+ * result is valid until the next call. */
 const char *period_problem(const char *text);
 /* Whether a text means this period, however it is spelled. */
 bool period_is(const struct period *period, const char *text);
 bool period_has_expression(const struct period *period);
 
-/* Writes a text that period_is() accepts. An expression that does not fit becomes a mere word. */
+/* Formats the period so that period_is() recognizes it. An expression that does not fit is replaced
+ * by the word "crontab". */
 void period_write(const struct period *period, char *ret_text, size_t size);
 
 /* Unix seconds. `end` is the first second of the next period. */
@@ -48,19 +52,20 @@ struct interval {
  * the clock always skips that, the period ends at PERIOD_NEVER.
  */
 struct interval period_around(const struct period *period, time_t at);
-/* Returns the time that decides the period of a job that was started at `now`. That is `now`, or
- * the beginning of the next period if that is only a moment away: the clock of a scheduler may be a
- * little ahead of the machine on which it starts the job. */
+/* Returns the time that determines to which period a job started at `now` belongs. This is normally
+ * `now`. If the next period is only a moment away, it is the beginning of that period, because a
+ * scheduler's clock may be slightly ahead of the machine on which it starts the job. */
 time_t period_due(const struct period *period, time_t now);
 /* Whether the period is the same in all time zones. */
 bool period_ignores_time_zone(const struct period *period);
 
-/* How long a period can last, apart from summer time. */
+/* Returns the maximum length of the period in seconds, ignoring daylight saving time. */
 time_t period_longest_s(const struct period *period);
 /* A time by which the period of a job that was started at `now` is over in every time zone. */
 time_t period_latest_end(const struct period *period, time_t now);
 
-/* The wall clock. time(2) may lag by a tick, and so still show the period before. */
+/* Returns the current Unix time. time(2) is unsuitable, because it may lag by a tick and still fall
+ * into the previous period. */
 time_t period_now(void);
 
 #endif

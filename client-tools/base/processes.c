@@ -1,4 +1,4 @@
-/* See processes.h. */
+/* Starts and kills child processes, and searches /proc for processes that have a file open. */
 #include "processes.h"
 
 #include <signal.h>

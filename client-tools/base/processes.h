@@ -1,18 +1,19 @@
-/* The tool's child processes, and who has a file open. fs/proc/proc.h reads /proc. */
+/* Helpers for the tool's child processes, and for finding the processes that have a file open. */
 #ifndef PROCESSES_H
 #define PROCESSES_H
 
 #include <stddef.h>
 #include <sys/types.h>
 
-/* The names of the two processes that help a `lockfs run` while its command runs. */
+/* The process names of the two helpers of `lockfs run`. The keeper holds the lock, and the signal
+ * probe detects signals that were sent to the whole process group. */
 #define KEEPER_NAME  "lockfs-keeper"
 #define WITNESS_NAME "lockfs-witness"
 
 /* Like fork(2), but the child gets the signal `number` when its parent ends. */
 pid_t child_fork_tied(int number);
-/* Kills a child, unless `*child` is 0, and sets that to 0. It does not wait for the child, which
- * may hang in the mount. */
+/* Kills the process `*child`, unless that is 0, and resets `*child` to 0. Does not wait for the
+ * child, which may be blocked in the mount. */
 void child_discard(pid_t *child);
 
 enum { OPENERS_MAX = 32 };

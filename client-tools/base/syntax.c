@@ -1,4 +1,4 @@
-/* Command lines as tables. See syntax.h. */
+/* Parses a subcommand's options and prints its --help, both from its table of options. */
 #include "syntax.h"
 
 #include <assert.h>
@@ -10,7 +10,8 @@
 #include "tool.h"
 
 #define HELP_COLUMNS 80
-#define FIRST_CODE   (UCHAR_MAX + 1) /* getopt_long() returns this for the name of the first row */
+/* getopt_long() returns this + N for the long option in row N. */
+#define FIRST_CODE (UCHAR_MAX + 1)
 
 bool option_take_flag(const char *option, const char *value, void *target)
 {

@@ -1,5 +1,7 @@
-/* The command line of a subcommand as a table. Parsing, --help and completion all read it, so a new
- * option is one row. */
+/*
+ * Describes the command line of a subcommand as a table. Parsing, --help and shell completion all
+ * use this table, so adding an option takes one row.
+ */
 #ifndef SYNTAX_H
 #define SYNTAX_H
 
@@ -12,23 +14,24 @@
 typedef bool option_taker(const char *option, const char *value, void *target);
 
 struct option_row {
-    const char *name;  /* without dashes; NULL if there is only the letter */
-    char letter;       /* 0 if there is only the name */
+    const char *name;  /* the long option without dashes, or NULL */
+    char letter;       /* the short option, or 0 */
     const char *value; /* what --help calls the value, such as "TIME"; NULL if there is none */
-    const char *help;  /* is wrapped to fit; NULL for a spelling that is not listed */
-    /* It gets the subcommand's whole struct of options, unless one of the macros below has chosen a
-     * member. NULL means that the option has no effect. */
+    const char *help;  /* the description in --help, wrapped to fit; NULL hides the option */
+    /* The option's handler, or NULL if the option has no effect. Its target is the subcommand's
+     * whole options struct, unless one of the SETS_ macros has selected a member. */
     option_taker *take;
     size_t offset;
     const char *choices; /* values that completion offers, such as "day|week" */
-    const char *heading; /* the line of --help above this row, if it begins a group */
+    const char *heading; /* printed above this row in --help, to begin a group */
 };
 
-/* Each of these ends a row whose option sets one member of the struct `type`. */
+/* Put one of these at the end of a row to store the option's value in `member` of the struct
+ * `type`. */
 #define SETS_FLAG(type, member)     SETS_MEMBER(option_take_flag, bool, type, member)
 #define SETS_STRING(type, member)   SETS_MEMBER(option_take_string, const char *, type, member)
 #define SETS_DURATION(type, member) SETS_MEMBER(option_take_duration, int64_t, type, member)
-/* A member that is no `member_type` does not compile. */
+/* _Generic causes a compile error unless the member has the type `member_type`. */
 // NOLINTBEGIN(bugprone-macro-parentheses): types cannot stand in parentheses
 #define SETS_MEMBER(taker, member_type, type, member)                                              \
     .take = (taker), .offset = _Generic(((type *)NULL)->member, member_type                        \
@@ -38,7 +41,7 @@ struct option_row {
 option_taker option_take_flag, option_take_string, option_take_duration;
 option_taker option_take_path; /* copies into a char[PATH_MAX] */
 
-/* The row of --mount, to be ended by its taker. */
+/* The beginning of the row for --mount. The subcommand appends the handler. */
 #define MOUNT_OPTION "mount", 0, "DIR", "the lockfs mount point (needed only if there are several)"
 
 #define SYNTAX_OPTIONS_MAX 64
@@ -46,14 +49,14 @@ option_taker option_take_path; /* copies into a char[PATH_MAX] */
 struct syntax {
     const char *usage;                /* what --help prints above the options */
     const struct option_row *options; /* ends with a row of zeros; NULL if there are none */
-    const char *notes;                /* what --help prints below them */
-    bool options_come_first;          /* the first argument ends the options */
+    const char *notes;                /* what --help prints below the options */
+    bool options_come_first;          /* option parsing stops at the first other argument */
     /* If the subcommand takes one argument at most: what messages call it, such as "lock". */
     const char *argument;
     bool argument_is_optional;
     /* Arguments that --help lists and completion offers. The subcommand parses them itself. */
-    const struct option_row *actions;  /* as the first argument; no file names follow */
-    const struct option_row *settings; /* as further arguments, such as "ttl=" */
+    const struct option_row *actions;  /* choices for the first argument; no file names follow */
+    const struct option_row *settings; /* choices for later arguments, such as "ttl=" */
 };
 
 /* Applies the options to `target`, and leaves `optind` at the first argument. It answers -h and

@@ -1,4 +1,4 @@
-/* Tables of text. See table.h. */
+/* Prints aligned tables in two passes: one to measure the columns, and one to print them. */
 #include "table.h"
 
 #include <assert.h>
@@ -8,7 +8,7 @@
 
 enum { GAP = 2 };
 
-/* Returns the number of characters. Without `out` it only counts them. */
+/* Prints a cell and returns its width in characters. If `table->out` is NULL, only measures it. */
 static size_t print_cell(const struct table *table, const char *cell)
 {
     size_t count = 0;
@@ -24,7 +24,7 @@ static size_t print_cell(const struct table *table, const char *cell)
 
 void table_row(struct table *table, const char *const cells[], size_t count)
 {
-    size_t begin = table->indent; /* of the cell's column */
+    size_t begin = table->indent; /* the position at which the current column starts */
     size_t printed = 0;
 
     assert(count <= TABLE_COLUMNS_MAX);

@@ -1,4 +1,4 @@
-/* Time zones for the periods of jobs. See time_zone.h. */
+/* Validates time zones for the periods of jobs, and determines the zone of this machine. */
 #include "time_zone.h"
 
 #include <errno.h>
@@ -14,11 +14,11 @@
 
 struct zone_file {
     ssize_t length;
-    char bytes[16384]; /* the largest zone of 2025 has less than 4 KiB */
+    char bytes[16384]; /* as of 2025, the largest zone file is under 4 KiB */
 };
 
-/* UTC needs no file. Its file may even mislead: a container's /etc/localtime is a link to it, so
- * the host's zone is mounted over it. */
+/* UTC is recognized by name, because its zone file can be wrong: in a container, /etc/localtime is
+ * a link to that file, so bind-mounting the host's /etc/localtime covers it. */
 static bool is_utc(const char *time_zone)
 {
     return strcmp(time_zone, "UTC") == 0 || strcmp(time_zone, "Etc/UTC") == 0 ||
@@ -40,7 +40,8 @@ static bool matches(const char *pattern, const char *text)
 #define OFFSET       "[-+]?[0-9]+(:[0-9]+)*"
 #define CHANGE       ",(J?[0-9]+|M[0-9]+\\.[1-5]\\.[0-6])(/" OFFSET ")?"
 
-/* A rule that names a summer time must give its dates, or else each machine would guess. */
+/* Whether `time_zone` is a POSIX TZ rule. A rule with daylight saving time must include the dates,
+ * or else each machine would guess them. */
 static bool is_rule(const char *time_zone)
 {
     return matches("^" ABBREVIATION OFFSET "(" ABBREVIATION "(" OFFSET ")?" CHANGE CHANGE ")?$",
@@ -61,7 +62,7 @@ static bool path_of_named(const char *time_zone, char ret_path[PATH_MAX])
 
     if (directory == NULL || directory[0] != '/')
         directory = "/usr/share/zoneinfo";
-    /* These would be another zone on each machine. */
+    /* Reject paths and "localtime", which could mean a different zone on each machine. */
     if (time_zone[0] == '/' || strchr(time_zone, '.') != NULL ||
         strcmp(time_zone, "localtime") == 0)
         return false;
@@ -86,7 +87,8 @@ bool time_zone_use(const char *time_zone)
 {
     char path[PATH_MAX];
 
-    /* A name becomes a path, since musl ignores TZDIR, and takes EST5EDT or W-SU for a rule. */
+    /* Set TZ to a path rather than a name, because musl ignores TZDIR and parses names such as
+     * EST5EDT or W-SU as rules. */
     if (is_utc(time_zone))
         time_zone = "UTC0";
     else if (time_zone_is_known_name(time_zone) && path_of_named(time_zone, path))
@@ -104,7 +106,7 @@ static bool copy_zone(const char *time_zone, char *ret_time_zone, size_t size)
     return snprintf(ret_time_zone, size, "%s", is_utc(time_zone) ? "UTC" : time_zone) < (int)size;
 }
 
-/* Returns what follows the directory of zones in a path, or NULL. */
+/* Returns the zone name that follows "/zoneinfo/" in `path`, or NULL. */
 static const char *name_in(const char *path)
 {
     static const char directory[] = "/zoneinfo/";
@@ -114,8 +116,9 @@ static const char *name_in(const char *path)
                                                                       : NULL;
 }
 
-/* A copy of a zone file does not contain its name. The file `timezone` has it, unless that is out
- * of date. Otherwise the last line of the copy serves, which is the present rule of the zone. */
+/* Identifies a copied zone file, which does not contain its own name. Uses the name in
+ * /etc/timezone if that zone has the same contents. Otherwise uses the file's last line, which is
+ * the zone's current POSIX TZ rule. */
 static bool zone_of_copy(const char *etc, const char *path, char *ret_time_zone, size_t size)
 {
     struct zone_file copy;
@@ -154,7 +157,8 @@ bool time_zone_of_machine(const char *etc, char *ret_time_zone, size_t size)
     const char *name = name_in(path) != NULL ? name_in(path) : name_in(target);
     if (name != NULL && !is_utc(name))
         return copy_zone(name, ret_time_zone, size);
-    /* The file of UTC may be another zone (see is_utc), which cron and date then follow. */
+    /* The UTC zone file may really contain another zone (see is_utc()), which cron and date then
+     * use. */
     return zone_of_copy(etc, path, ret_time_zone, size) ||
            (name != NULL && copy_zone(name, ret_time_zone, size));
 }

@@ -1,4 +1,4 @@
-/* What the subcommands share. See tool.h. */
+/* Helpers for all subcommands: error messages, the watchdog for a hung daemon, and file access. */
 #include "tool.h"
 
 #include <errno.h>
@@ -21,7 +21,8 @@
 #include "fs/lockfs.h"
 #include "fs/os/compat.h"
 
-/* Each part of a long answer of this size shows that the daemon still works. */
+/* A long reply is read in parts of this size, each of which shows that the daemon is still
+ * working. */
 enum { PART_BYTES = 64 << 10 };
 
 enum { MESSAGE_BYTES = sizeof((struct failure *)NULL)->text + PATH_MAX };
@@ -118,7 +119,7 @@ int exit_code_of(int error)
     case EMFILE:
     case ENFILE:
         return EXIT_SYSTEM;
-    default: /* ENOTCONN, EROFS, ENOTTY, ETIMEDOUT, ENOLCK, ENOSPC, EOPNOTSUPP and their like */
+    default: /* ENOTCONN, EROFS, ENOTTY, ETIMEDOUT, ENOLCK, ENOSPC, EOPNOTSUPP and similar */
         return EXIT_UNAVAILABLE;
     }
 }
@@ -261,7 +262,7 @@ bool parse_duration(const char *option, const char *text, int64_t *ret_ms)
     return true;
 }
 
-/* The messages do not repeat the text, which may be huge or command the terminal. */
+/* The error messages do not quote the text, which may be huge or contain terminal escapes. */
 bool parse_text(const char *option, const char *text, char *ret_text, size_t size)
 {
     const size_t length = strlen(text);
@@ -282,7 +283,8 @@ bool parse_text(const char *option, const char *text, char *ret_text, size_t siz
     return true;
 }
 
-/* A list may name a few users a million times, and each lookup may ask a server. */
+/* Names are cached, because a listing may show the same few users a million times, and each lookup
+ * may query a directory server. */
 const char *user_name(uid_t uid)
 {
     static struct {
@@ -305,8 +307,8 @@ const char *user_name(uid_t uid)
     return known[at].name;
 }
 
-/* Reads until the end or until `size` bytes are there: the kernel gives a control file in pieces.
- */
+/* Reads until end of file or until `size` bytes have arrived. A control file may take several
+ * reads. */
 static ssize_t read_up_to(int fd, char *buffer, size_t size, bool is_long)
 {
     size_t length = 0;

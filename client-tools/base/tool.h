@@ -1,4 +1,7 @@
-/* What the subcommands of `lockfs` share: exit codes, failures, and reading small files. */
+/*
+ * Helpers for all subcommands of `lockfs`: error messages and exit codes, a watchdog for a hung
+ * daemon, parsing of option values, and reading small files.
+ */
 #ifndef TOOL_H
 #define TOOL_H
 
@@ -15,7 +18,7 @@
  * print it. */
 struct failure {
     int code;
-    int error; /* the errno behind it; 0: there is none, or it does not matter */
+    int error; /* the underlying errno, or 0 if there is none or it does not matter */
     char text[700];
 };
 
@@ -35,19 +38,20 @@ __attribute__((format(printf, 2, 3))) int print_fatal(int code, const char *form
 /* The errno for a control file that lies outside the mounted part of its lockfs. */
 #define PART_ONLY_ERROR EREMOTE
 
-/* These return the exit code and the message for the positive errno of a call on a lock. */
+/* Translate the (positive) errno of an operation on a lock into an exit code and a message. */
 int exit_code_of(int error);
 const char *explain(int error);
 /* Like explain(), for calls that change a lock or revoke a claim. They may still take effect after
  * ETIMEDOUT. */
 const char *explain_change(int error);
-/* While there is no leader every path into the mount waits, even that of `.lockfs`, for up to
- * --op-timeout. Until then the tool cannot tell these causes apart. */
+/* The possible reasons why the mount does not answer. While there is no leader, every path lookup
+ * in it blocks for up to --op-timeout, even that of `.lockfs`, so the tool cannot tell which reason
+ * applies. */
 #define NO_ANSWER_CAUSES "an election, no quorum, or a hung lockfsd"
 
 /* lockfs_clock_ns() in milliseconds. The tool uses it for its deadlines. */
 int64_t now_ms(void);
-/* Sleeps. A signal that has a handler ends that early. */
+/* Sleeps for `ms` milliseconds, or until a signal handler runs. */
 void pause_for(int64_t ms);
 
 /* How long the daemon may take to answer a request that does not wait for a lock. It is longer than
@@ -57,12 +61,12 @@ void pause_for(int64_t ms);
  * exits with a message after ANSWER_MS unless have_answers() was called. */
 void expect_answers(void);
 void have_answers(void);
-/* A part of a long answer has come, so the daemon gets that time once more. */
+/* Extends the watchdog by ANSWER_MS. Call this when part of a long reply has arrived. */
 void expect_more_answers(void);
 
 /* Prints a pointer to --help, and returns EXIT_USAGE. The caller has printed what is wrong. */
 int usage_error(const char *command);
-/* Prints what is wrong, and then does the same. */
+/* Prints an error message and a pointer to --help, and returns EXIT_USAGE. */
 __attribute__((format(printf, 2, 3))) int refuse_usage(const char *command, const char *format,
                                                        ...);
 /* Flushes stdout. Returns 0, or prints a message and returns EXIT_SYSTEM if output was lost. */
@@ -73,31 +77,32 @@ bool parse_number(const char *text, uint64_t *ret_number);
 /* Parses the value of `option` as a duration, such as 10s. Prints a message and returns false if it
  * is invalid. */
 bool parse_duration(const char *option, const char *text, int64_t *ret_ms);
-/* Copies the value of `option`, such as --reason, into a text of lockfs.h that has `size` bytes.
- * Prints a message and returns false if it is too long, or is not plain text. */
+/* Copies the value of `option`, such as --reason, into a string member of a lockfs.h struct, which
+ * has `size` bytes. Prints a message and returns false if the value is too long, is not UTF-8 or
+ * contains control characters. */
 bool parse_text(const char *option, const char *text, char *ret_text, size_t size);
 
-/* The name of a user on this machine, or else the number. It is plain text without blanks, and is
- * valid until the next call. */
+/* Returns the user's name on this machine, or else the UID as text. The result contains no spaces
+ * or control characters, and is valid until the next call. */
 const char *user_name(uid_t uid);
 
 /* Whether `path` is `directory` or lies below it. Both are absolute. */
 bool path_is_within(const char *path, const char *directory);
 
-/* Like fstatat(2) without following a link, but only for type, owner, device and inode number. It
- * saves a request to the daemon by using what the kernel was told last. For an ordinary file that
- * is the answer to this lookup of `path`. An empty path means `directory` itself. */
+/* Like fstatat(2) with AT_SYMLINK_NOFOLLOW, but only yields the type, owner, device and inode
+ * number. It saves a request to the daemon by using the kernel's cached attributes, which for an
+ * ordinary file come from this very lookup of `path`. An empty path means `directory` itself. */
 int stat_by_lookup(int directory, const char *path, struct stat *ret_status);
 
-/* Reads a whole small file, such as a control file, at most `size` - 1 bytes, and ends it with a
- * zero byte. Returns the length, or a negative errno (EFBIG). */
+/* Reads a whole file of at most `size` - 1 bytes, and appends a NUL. Returns the length or a
+ * negative errno, which is -EFBIG if the file is too large. */
 ssize_t read_file(const char *path, char *buffer, size_t size);
 /* Like read_file(), but allocates the buffer, which the caller frees. */
 ssize_t read_whole_file(const char *path, char **ret_text);
-/* The same for what is left of an open file. With `is_long`, each part that arrives gives the
- * daemon ANSWER_MS once more. */
+/* Like read_whole_file(), for the rest of an open file. With `is_long`, each part that arrives
+ * extends the watchdog by ANSWER_MS. */
 ssize_t read_to_end(int fd, bool is_long, char **ret_text);
-/* Writes in one call. Returns 0 or a negative errno. */
+/* Writes `text` to a file with a single write(2). Returns 0 or a negative errno. */
 int write_file(const char *path, const char *text);
 
 #endif

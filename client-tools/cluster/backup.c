@@ -1,4 +1,7 @@
-/* lockfs backup: saves what a new cluster needs of this one. */
+/*
+ * lockfs backup: copies `.lockfs/backup` to a file, from which `lockfs restore` can start a new
+ * cluster.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -29,9 +32,10 @@ const struct syntax backup_syntax = {
     .argument = "file",
 };
 
-/* `.lockfs/backup` shows only what its node knows. The first read of `.lockfs/jobs` waits until the
- * node has applied all earlier commits. A lookup would wait only for those that concern its name
- * (rule C12). Returns 0 or a negative errno. */
+/* Waits until this node is up to date, because `.lockfs/backup` contains only what the node knows.
+ * The first read of `.lockfs/jobs` achieves that: it waits until all earlier commits are applied,
+ * whereas a lookup would wait only for those that affect its name (rule C12). Returns 0 or a
+ * negative errno. */
 static int catch_up(const char *mount)
 {
     static const char stale[] = "{\"kind\":\"stale\"";
@@ -46,7 +50,7 @@ static int catch_up(const char *mount)
     return strcmp(start, stale) == 0 ? -ETIMEDOUT : error;
 }
 
-/* Like read_whole_file(), but it may take any time while the daemon keeps answering. */
+/* Like read_whole_file(), but does not time out as long as data keep arriving. */
 static ssize_t read_backup(const char *path, char **ret_text)
 {
     const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
@@ -80,7 +84,7 @@ static int write_all(int fd, const char *text, size_t length)
     return 0;
 }
 
-/* The name must survive a loss of power, too. */
+/* Syncs the parent directory, so that the file's name also survives a power failure. */
 static int sync_directory_of(const char *file)
 {
     char path[PATH_MAX];
@@ -101,7 +105,7 @@ static int replace_file(const char *file, const char *text, size_t length)
 
     if (snprintf(path, sizeof path, "%s.XXXXXX", file) >= (int)sizeof path)
         return -ENAMETOOLONG;
-    int fd = mkostemp(path, O_CLOEXEC); /* with mode 0600 */
+    int fd = mkostemp(path, O_CLOEXEC); /* creates the file with mode 0600 */
     if (fd < 0)
         return -errno;
     int error = write_all(fd, text, length);
@@ -116,7 +120,7 @@ static int replace_file(const char *file, const char *text, size_t length)
     return error != 0 ? error : sync_directory_of(file);
 }
 
-/* The cluster keeps the time of its last backup, for monitoring. */
+/* Reports the backup to the cluster, which keeps the time of the last one for monitoring. */
 static void note_saved(const char *mount)
 {
     const struct control_path path = control_file_path(mount, "settings");
@@ -133,7 +137,8 @@ static int save(const char *mount, const char *file)
     char *text = NULL;
     struct stat status;
 
-    /* Renaming a file to /dev/stdout or /dev/null would break the machine. */
+    /* Replace only regular files: renaming over /dev/stdout or /dev/null would break the
+     * machine. */
     if (strcmp(file, "-") != 0 && lstat(file, &status) == 0 && !S_ISREG(status.st_mode))
         return print_fatal(
             EXIT_SYSTEM,

@@ -1,4 +1,7 @@
-/* lockfs doctor: checks this machine and its cluster, and says what to do. See doctor.h. */
+/*
+ * lockfs doctor: checks this machine and its cluster, and suggests fixes. This file handles the
+ * command line and prints the verdicts.
+ */
 #include "doctor.h"
 
 #include <stdio.h>
@@ -10,7 +13,7 @@
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
 
-/* A node that starts has its connections, a leader and a session after this time. */
+/* The seconds that a starting node needs to connect, find a leader and get a session. */
 enum { SETTLE_S = 3 };
 
 static const struct option_row options[] = {
@@ -44,7 +47,7 @@ static void print_verdict(const struct verdict *verdict)
         printf("%-6s  %-9s  ", areas[verdict->area],
                verdict->severity == SEVERITY_FAULT ? "FAULT" : severities[verdict->severity]);
 
-    /* Other users choose the names of their mounts, which must not command the terminal. */
+    /* Escape control characters, because the text may contain mount names chosen by other users. */
     for (const char *rest = verdict->text; *rest != '\0';) {
         const size_t length = printable_length(rest);
         if (*rest == '\n')
@@ -81,8 +84,8 @@ static void print_json(const struct verdicts *verdicts)
     json_close(&json, ']');
 }
 
-/* Returns false if the facts cannot be gathered. There is only one more check, because checking
- * until all is well would hide a fault that comes and goes. */
+/* Runs the checks, and repeats them once if the problems may be transient. Repeating until all is
+ * well would hide intermittent faults. Returns false if the facts cannot be gathered. */
 static bool examine(const char *path, struct verdicts *ret_verdicts)
 {
     struct facts *facts = doctor_gather(path);

@@ -1,6 +1,11 @@
 /*
- * `lockfs doctor` works in two steps. doctor_facts.c gathers facts about this machine and its
- * cluster. doctor_verdicts.c judges them without any I/O, so each verdict has a unit test.
+ * `lockfs doctor` works in two phases. doctor_facts.c gathers facts about this machine and its
+ * cluster. doctor_verdicts.c turns them into verdicts without any I/O, so that each verdict can be
+ * unit-tested.
+ *
+ * The "guard" is what lockfsd leaves on its mount point so that locking fails while it is not
+ * running. A "layer" is another filesystem, such as overlayfs or sshfs, that shows the files of a
+ * lockfs but may not pass locks through to it.
  */
 #ifndef DOCTOR_H
 #define DOCTOR_H
@@ -10,20 +15,20 @@
 #include "client-tools/control/member_list.h"
 #include "client-tools/control/node_status.h"
 
-/* The kernel gives this inode to the pid namespace of the whole machine. */
+/* The inode number that the kernel assigns to the initial PID namespace. */
 #define FIRST_PID_NAMESPACE 0xEFFFFFFCU
 
 struct kernel_facts {
     char release[72]; /* as `uname -r` prints it */
     bool is_gvisor;
-    int fuse_device_error; /* the errno of opening /dev/fuse */
+    int fuse_device_error; /* the errno from opening /dev/fuse, or 0 */
     bool has_strict_overcommit;
-    int64_t commit_room_kib; /* how much more memory the kernel would promise */
+    int64_t commit_room_kib; /* CommitLimit minus Committed_AS in /proc/meminfo */
     bool is_virtual;
     bool has_hardware_clock;
     bool is_container;
-    bool is_in_first_namespace; /* this process is in the pid namespace of the whole machine */
-    int ptrace_scope;           /* of Yama; 0 without it */
+    bool is_in_first_namespace; /* this process runs in the initial PID namespace */
+    int ptrace_scope;           /* kernel.yama.ptrace_scope, or 0 without Yama */
 };
 
 enum mount_state {
@@ -32,9 +37,9 @@ enum mount_state {
     MOUNT_ABSENT,
     MOUNT_GUARD_ONLY,
     MOUNT_DEAD,
-    MOUNT_HANGS,   /* statfs(2), which needs no leader, is not answered */
-    MOUNT_STALLS,  /* statfs(2) is answered, but `.lockfs/status` is not */
-    MOUNT_REFUSES, /* `.lockfs/status` cannot be read: see `error` */
+    MOUNT_HANGS,   /* even statfs(2), which needs no leader, blocks */
+    MOUNT_STALLS,  /* statfs(2) works, but reading `.lockfs/status` blocks */
+    MOUNT_REFUSES, /* reading `.lockfs/status` fails; `error` has the errno */
     MOUNT_ANSWERS,
 };
 
@@ -43,43 +48,45 @@ struct mount_facts {
     enum mount_state state;
     int error;
     bool has_guard;
-    bool is_personal; /* its lockfsd is, or would be, that of an ordinary user */
+    bool is_personal; /* an ordinary user runs, or would run, this lockfsd */
     bool is_read_only;
-    bool is_subdirectory; /* a bind mount of a directory of the lockfs, so without `.lockfs` */
-    bool is_of_service;   /* the configuration of the service names this mount point */
-    int service_pid;      /* of the worker, or 0; known only for MOUNT_NOT_WANTED */
+    bool is_subdirectory; /* only a subdirectory is bind-mounted, so there is no `.lockfs` */
+    bool is_of_service;   /* this is the mount point of the system service */
+    int service_pid;      /* the worker's PID, or 0; set only for MOUNT_NOT_WANTED */
     bool lacks_systemd;
-    bool is_off_at_boot;   /* systemd runs, and neither the service nor fstab would mount it */
-    bool daemon_is_remote; /* lockfsd runs in another pid namespace, as outside a container */
-    int pid_outside_unit;  /* the worker, if it runs in place of the installed unit; else 0 */
+    /* Systemd is running, but neither the service nor fstab would mount lockfs at boot. */
+    bool is_off_at_boot;
+    bool daemon_is_remote; /* lockfsd is in another PID namespace, e.g. outside our container */
+    int pid_outside_unit;  /* the worker's PID if it runs outside the installed unit, else 0 */
     bool default_port_is_taken;
-    /* Whether lockfsd keeps the kernel from granting flock of a directory. */
+    /* Whether lockfsd's blocking flock on directories works. Without it, the kernel would grant
+     * flock(2) of a directory locally. */
     enum { GATES_UNKNOWN, GATES_SHUT, GATES_MISSING, GATES_HANG } gates;
-    char directory_waiter[64]; /* a process that waits for flock of a directory; "": none */
+    char directory_waiter[64]; /* a process that is blocked in flock of a directory, or "" */
 };
 
 struct disk_facts {
     char directory[PATH_MAX]; /* the data directory */
     enum { DISK_UNKNOWN, DISK_NO_ANSWER, DISK_MEASURED } state;
-    uint64_t type; /* the magic number of statfs(2) */
+    uint64_t type; /* the filesystem type: f_type of statfs(2) */
     uint64_t free_bytes;
-    bool is_replacing; /* a restore, recovery or forced join has marked the directory */
+    bool is_replacing; /* a restore, recovery or forced join has not finished */
 };
 
 enum path_kind {
     PATH_NOT_EXAMINED,
     PATH_NO_ANSWER,
-    PATH_ON_LOCKFS,       /* or on its guard */
-    PATH_ON_CLOSED_GUARD, /* that of an ordinary user */
+    PATH_ON_LOCKFS,       /* on a lockfs, or on its guard mount */
+    PATH_ON_CLOSED_GUARD, /* on a directory without permissions: an ordinary user's guard */
     PATH_ON_LAYER,        /* on another filesystem, which shows the files of a lockfs */
     PATH_ELSEWHERE,
-    PATH_UNUSABLE, /* elsewhere, but missing or immutable, so that nobody can lock there */
+    PATH_UNUSABLE, /* not on a lockfs, but missing or immutable, so nobody can lock there */
 };
 
 struct path_facts {
     char name[PATH_MAX];
     enum path_kind kind;
-    char type[64]; /* of its filesystem, such as "fuse.sshfs" */
+    char type[64]; /* the filesystem type, such as "fuse.sshfs" */
 };
 
 enum port_state {
@@ -91,15 +98,15 @@ enum port_state {
     PORT_ACCEPTS,
 };
 
-/* So many lockfiles are named, and the others are counted. */
+/* This many stale lockfiles are listed, and the others are only counted. */
 enum { ENDED_LOCKFILES_MAX = 3 };
 
-/* The lockfiles whose holders have ended, on any machine. */
+/* Stale lockfiles: those whose holders have exited, on any node. */
 struct ended_lockfiles {
     size_t count;
     struct ended_lockfile {
-        char path[256];   /* it may be cut short */
-        char holder[200]; /* as row_describe() gives it */
+        char path[256];   /* may be truncated */
+        char holder[200]; /* the former holder's command, user, PID and node */
     } first[ENDED_LOCKFILES_MAX];
 };
 
@@ -111,24 +118,26 @@ struct facts {
     struct disk_facts disk;
     struct ended_lockfiles ended;
     bool path_was_given;
-    struct path_facts path; /* that of the command line, or else the mount point */
+    struct path_facts path; /* the path on the command line, or else the mount point */
     struct path_facts working_directory;
-    struct path_facts layer; /* any mount whose source or options lead to the mount point */
-    char link[256]; /* a symbolic link into the mount, among the system's lock files; empty: none */
-    /* The files of `.lockfs`. Only the beginning of `metrics` is kept: the rest is about jobs. */
+    struct path_facts layer; /* a mount whose source or options refer to our mount point */
+    char link[256];          /* a symbolic link from /run/lock or /var/lock into the mount, or "" */
+    /* The contents of the files in `.lockfs`. Only the beginning of `metrics` is kept, since the
+     * rest is about jobs. */
     struct node_status status;
     struct node_settings settings;
     char metrics[FACT_TEXT_BYTES];
     char members_text[LIMIT_MEMBERS * 1024];
     struct member_list members;
-    enum port_state ports[LIMIT_MEMBERS]; /* by the rows of `members` */
+    enum port_state ports[LIMIT_MEMBERS]; /* indexed like `members.rows` */
     char nfs_exports[FACT_TEXT_BYTES];    /* in the syntax of exports(5) */
     char samba_config[FACT_TEXT_BYTES];
-    bool exports_are_hidden; /* one of their files cannot be read */
+    bool exports_are_hidden; /* an NFS or Samba configuration file is unreadable */
 };
 
-/* Gathers the facts about the lockfs of `path`, which may be NULL. It changes nothing, and returns
- * within seconds whatever hangs. The result is never freed. Returns NULL if memory is short. */
+/* Gathers the facts about the lockfs that contains `path`, which may be NULL. Changes nothing, and
+ * returns within seconds even if a filesystem hangs. The result is never freed. Returns NULL if
+ * memory or processes run out. */
 struct facts *doctor_gather(const char *path);
 
 enum area {
@@ -162,11 +171,13 @@ struct verdicts {
     struct verdict items[VERDICTS_MAX];
     size_t count;
     enum severity worst;
-    /* A healthy cluster also gets these verdicts for a moment: at a start, join or election. */
+    /* The verdicts are ones that a healthy cluster also gets briefly, during a start, a join or an
+     * election. */
     bool may_be_transient;
 };
 
-/* Gives at least one verdict for each area, in their order. An area that is OK has no other. */
+/* Produces at least one verdict for each area, in the order of enum area. An OK verdict is always
+ * the only one in its area. */
 void doctor_judge(const struct facts *facts, struct verdicts *ret_verdicts);
 
 #endif

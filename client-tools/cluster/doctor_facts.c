@@ -1,9 +1,14 @@
 /*
- * Gathers the facts of `lockfs doctor`. See doctor.h.
+ * Gathers the facts that `lockfs doctor` judges.
  *
- * A call on a filesystem that hangs cannot be interrupted, and it keeps its process from exiting.
- * So each step that may block runs in a child process, with a deadline. The facts are in shared
- * memory. Before a call that may block, a step records what is true if the call never returns.
+ * A call on a hung filesystem cannot be interrupted, and keeps its process from exiting. Each step
+ * that may block therefore runs in a child process with a deadline, and writes its results to
+ * shared memory. Before a call that may block, a step stores the result that applies if the call
+ * never returns.
+ *
+ * The "guard" is what lockfsd leaves on its mount point so that locking fails while it is not
+ * running. A "layer" is another filesystem, such as overlayfs or sshfs, that shows the files of a
+ * lockfs.
  */
 #include <arpa/inet.h>
 #include <dirent.h>
@@ -42,18 +47,18 @@ enum {
     STEP_MS = 4000,
     /* Without a leader, a lookup of `.lockfs` waits for --op-timeout, whose default is 5 s. */
     CONTROL_FILES_MS = 12000,
-    /* The voters, and this node. */
+    /* Enough to probe seven voters and this node. */
     PORT_PROBES_MAX = 8,
 };
 
 /* ---- Steps in child processes */
 
-/* Only probe_port() uses `row`, which is that of a member. */
+/* `row` is an index into the member list. Only probe_port() uses it. */
 typedef void step_function(struct facts *facts, size_t row);
 
 static bool fork_has_failed;
 
-/* Returns the child's pid, or 0. */
+/* Runs `step` in a child process. Returns the child's PID, or 0 if the fork fails. */
 static pid_t start_step(step_function *step, struct facts *facts, size_t row)
 {
     const pid_t pid = child_fork_tied(SIGKILL);
@@ -62,7 +67,7 @@ static pid_t start_step(step_function *step, struct facts *facts, size_t row)
     if (pid != 0)
         return pid > 0 ? pid : 0;
     setpgid(0, 0);
-    /* The reader of the output must not wait for a child that hangs. */
+    /* Close inherited descriptors, so that a hung child does not keep a pipe on our output open. */
     const int null = open("/dev/null", O_RDWR);
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
         dup2(null, fd);
@@ -121,7 +126,7 @@ static bool exists(const char *path)
     return access(path, F_OK) == 0;
 }
 
-/* The number after a key of /proc/meminfo, or 0. */
+/* Returns the number that follows `key` in the text of /proc/meminfo, or 0. */
 static int64_t number_in(const char *text, const char *key)
 {
     const char *found = strstr(text, key);
@@ -131,7 +136,7 @@ static int64_t number_in(const char *text, const char *key)
 
 /* ---- The table of mounts */
 
-/* Without /proc the table is empty. */
+/* The mounts that this process sees. The table is empty if /proc is not mounted. */
 static struct mount_table mounts;
 
 static bool is_guard(const struct mount_line *mount)
@@ -144,7 +149,8 @@ static bool is_lockfs_or_guard(const struct mount_line *mount)
     return strcmp(mount->type, LOCKFS_TYPE) == 0 || is_guard(mount);
 }
 
-/* Whether this is the guard of an ordinary user, with nothing mounted on it. */
+/* Whether `path` is the guard of an ordinary user's lockfsd (a directory without permissions), with
+ * nothing mounted on it. */
 static bool is_closed_guard(const char *path)
 {
     struct stat status;
@@ -153,7 +159,7 @@ static bool is_closed_guard(const char *path)
            (status.st_mode & (CLOSED_GUARD_MODE | 0777)) == CLOSED_GUARD_MODE;
 }
 
-/* Whether a list such as "lowerdir=/a:/b,ro" has `directory`, or a path below it. */
+/* Whether mount options such as "lowerdir=/a:/b,ro" mention `directory` or a path below it. */
 static bool names_directory(const char *list, const char *directory)
 {
     for (const char *at = list; (at = strstr(at, directory)) != NULL; at++)
@@ -199,7 +205,8 @@ static bool shows_lockfs(const char *directory, const struct mount_line *mount)
     char above[PATH_MAX];
     char path[PATH_MAX + 32];
 
-    /* A filesystem on a block device is no layer, even if it has a copy of such files. */
+    /* A filesystem on a block device is not a layer, even if it contains copies of control
+     * files. */
     if (strncmp(mount->source, "/dev/", 5) == 0 && strncmp(mount->type, "fuse", 4) != 0)
         return false;
     strcpy(above, directory);
@@ -216,7 +223,7 @@ static bool shows_lockfs(const char *directory, const struct mount_line *mount)
     return false;
 }
 
-/* Returns the mount of the path. */
+/* Determines what kind of filesystem the path is on, and returns its mount. */
 static const struct mount_line *examine(struct path_facts *path)
 {
     char real[PATH_MAX] = "/";
@@ -247,7 +254,8 @@ static void examine_path(struct facts *facts, size_t row)
         resolve(facts->path.name, facts->mount.point);
     if (facts->path.kind != PATH_ON_LOCKFS)
         return;
-    /* Only the whole tree has the control files. A read-only mount is a fault of its own. */
+    /* For a bind mount of a subtree, examine a mount of the whole tree instead, which has the
+     * control files. Stay with a read-only mount, though, so that it is reported as a fault. */
     const bool is_usable_part =
         strcmp(mount->root, "/") != 0 && strncmp(mount->flags, "ro", 2) != 0;
     const struct mount_line *best = is_usable_part ? mount_table_best(&mounts, mount) : NULL;
@@ -327,7 +335,7 @@ static void examine_kernel(struct kernel_facts *kernel)
         stat("/proc/self/ns/pid", &own) == 0 && own.st_ino == FIRST_PID_NAMESPACE;
     if (uname(&system) == 0) {
         snprintf(kernel->release, sizeof kernel->release, "%s", system.release);
-        /* gVisor reports a fixed date of its build. */
+        /* gVisor can be recognized by the fixed build date that it reports. */
         kernel->is_gvisor = strstr(system.release, "gvisor") != NULL ||
                             strstr(system.version, "Sun Jan 10 15:06:54 PST 2016") != NULL;
     }
@@ -349,7 +357,8 @@ static void examine_kernel(struct kernel_facts *kernel)
 
 /* ---- The mount and its daemon */
 
-/* Chooses the mount point unless the path has done so, and compares it with the service's. */
+/* Chooses the mount point to check, unless the path argument has determined it, and finds out
+ * whether it belongs to the system service. */
 static void choose_mount(struct facts *facts, size_t row)
 {
     static struct local_daemon service;
@@ -373,7 +382,8 @@ static void choose_mount(struct facts *facts, size_t row)
         strcpy(mount->point, service.mount);
     mount->is_of_service = exists(SERVICE_CONFIG) && strcmp(mount->point, service.mount) == 0;
     mount->lacks_systemd = !exists("/run/systemd/system");
-    /* The default of the data directory depends on the user, and the service runs as root. */
+    /* Only root can determine the service's data directory, because its default depends on the
+     * user. */
     if (mount->is_of_service && geteuid() == 0)
         strcpy(facts->disk.directory, configured.data);
     if (mount->point[0] != '\0')
@@ -422,7 +432,8 @@ static void read_control_files(struct facts *facts, size_t row)
                 FACT_TEXT_BYTES);
 }
 
-/* `lock` is the directory of the holder, from the mount point on. */
+/* Records the holder in `row` if its process has exited. `lock` is its directory, relative to the
+ * mount point. */
 static void note_if_ended(struct facts *facts, const char *lock, const struct row *row)
 {
     if (!row->ended || ++facts->ended.count > ENDED_LOCKFILES_MAX)
@@ -450,7 +461,8 @@ static void find_ended_lockfiles(struct facts *facts, size_t row)
     lock_list_free(&list);
 }
 
-/* The target of a link need not exist, so only its directory is resolved. */
+/* Whether the symbolic link points into the mount at `point`. The target need not exist, so only
+ * its directory is resolved. */
 static bool leads_into(const char *link, const char *point)
 {
     char target[PATH_MAX];
@@ -466,7 +478,7 @@ static bool leads_into(const char *link, const char *point)
     return realpath(path, target) != NULL && path_is_within(target, point);
 }
 
-/* nftw(3) passes no argument of its caller on. */
+/* A global for note_link(), because nftw(3) has no context argument. */
 static struct facts *facts_of_walk;
 
 static int note_link(const char *path, const struct stat *status, int type, struct FTW *position)
@@ -527,7 +539,8 @@ static int ask_program(const char *command, char ret_word[64])
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_NO_COMMAND;
 }
 
-/* Returns false if /proc does not show the process. */
+/* Whether the process runs outside the cgroup of lockfsd.service. Returns false if /proc does not
+ * show it. */
 static bool is_outside_unit(int pid)
 {
     char path[PROC_PATH_BYTES];
@@ -565,8 +578,9 @@ static bool is_data_lock(void *context, uint32_t pid, const char *name)
     return proc_read_link(pid, name, target) && strcmp(base_name(target), "lock") == 0;
 }
 
-/* Finds the descriptor by which the server holds `lock` in its data directory. That works whatever
- * its options and its mount namespace are, but only for root and for its own user. */
+/* Locates the data directory through the worker's open descriptor for the file `lock` in it. This
+ * works regardless of the daemon's options and mount namespace, but only for root and the daemon's
+ * own user. */
 static bool find_data_lock(struct facts *facts, char ret_link[PATH_MAX])
 {
     char target[PATH_MAX] = "";
@@ -624,7 +638,8 @@ static enum port_state connect_to(const char *host, uint16_t port)
                                    : PORT_NO_ROUTE;
 }
 
-/* getent(1) resolves a name, because the static tool cannot load the modules of getaddrinfo(3). */
+/* Tries to connect to a member's address. Host names are resolved by getent(1), because the
+ * statically linked tool cannot load the NSS modules that getaddrinfo(3) needs. */
 static void probe_port(struct facts *facts, size_t row)
 {
     enum { GETENT_NOT_FOUND = 2 };
@@ -651,7 +666,7 @@ static void probe_port(struct facts *facts, size_t row)
     facts->ports[row] = connect_to(host, port);
 }
 
-/* Only the voters that are away are probed, and with them this node's own address. */
+/* Probes the voters that are down and, if there are any, this node's own address. */
 static void probe_ports(struct facts *facts)
 {
     const struct member_list *members = &facts->members;
@@ -669,7 +684,7 @@ static void probe_ports(struct facts *facts)
         finish_step(probes[i], deadline_ms);
 }
 
-/* A socket that listens has the state 0A, and no remote address. */
+/* In /proc/net/tcp, a listening socket has the state 0A and an all-zero remote address. */
 static bool default_port_is_taken(void)
 {
     char v4[64];
@@ -680,7 +695,8 @@ static bool default_port_is_taken(void)
     return file_contains("/proc/net/tcp", v4) || file_contains("/proc/net/tcp6", v6);
 }
 
-/* No program locks `.lockfs`, so the attempt disturbs nobody. */
+/* Checks that flock(2) of a directory is blocked rather than granted locally by the kernel. The
+ * test uses `.lockfs`, which no program locks, so it disturbs nobody. */
 static void examine_gates(struct facts *facts, size_t row)
 {
     struct mount_facts *mount = &facts->mount;
@@ -725,7 +741,7 @@ struct facts *doctor_gather(const char *path)
     if (facts == MAP_FAILED || mountinfo_read(MOUNTINFO_OWN, &mounts) == -ENOMEM)
         return NULL;
     struct mount_facts *mount = &facts->mount;
-    signal(SIGCHLD, SIG_DFL); /* if it is ignored, the exit status of a program is lost */
+    signal(SIGCHLD, SIG_DFL); /* if SIGCHLD were ignored, exit statuses would be lost */
     examine_kernel(&facts->kernel);
     run_step(read_exports, facts, STEP_MS);
     facts->path_was_given = path != NULL;

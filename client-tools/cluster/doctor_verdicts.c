@@ -1,4 +1,7 @@
-/* Judges the facts of `lockfs doctor`, without I/O. See doctor.h. */
+/*
+ * Turns the facts that `lockfs doctor` has gathered into verdicts and advice. There is one judge_
+ * function for each area (kernel, mount, clocks and so on), and no I/O.
+ */
 #include <errno.h>
 #include <math.h>
 #include <stdarg.h>
@@ -18,33 +21,37 @@
 
 enum {
     MIB = 1024 * 1024,
-    /* A snapshot is written by a child, which the kernel charges as much as the server. */
+    /* The memory that must be available under strict overcommit. A forked child writes each
+     * snapshot, and the kernel charges it as much as the worker. */
     COMMIT_ROOM_MIB_MIN = 200,
-    /* `lockfs run --once-per` allows for a scheduler whose date is this much ahead. */
+    /* Warn about larger clock offsets than this, which is what `lockfs run --once-per` tolerates
+     * from a scheduler. */
     DATE_OFFSET_S_MAX = 5,
-    /* By default the log grows by this much between two snapshots. */
+    /* The minimum free disk space: by default, the log grows by this much between two snapshots. */
     DISK_ROOM_MIB_MIN = 64,
-    /* Syncs are slow if more than a tenth of at least this many took over SLOW_SYNC_S. */
+    /* After at least this many syncs, the disk counts as slow if over a tenth took longer than
+     * SLOW_SYNC_S. */
     SYNCS_MIN = 20,
     /* An area gets no more verdicts than this, so that there is room for the others. */
     AREA_VERDICTS_MAX = VERDICTS_MAX / (AREA_LAYERS + 1),
 };
 
-/* This must be the bound of a bucket of the histogram. */
+/* This must be one of the bucket bounds of the metric lockfs_log_sync_seconds. */
 #define SLOW_SYNC_S "0.2"
 
-/* This finds the messages of the service, and also those of a lockfsd that has no unit. */
+/* The suggested command selects by tag, so that it also finds the log of a lockfsd that runs
+ * outside its systemd unit. */
 #define READ_LOG "journalctl -t lockfsd -n 20"
 
-/* The judgement of one area. */
+/* The context for judging one area. */
 struct judge {
     const struct facts *facts;
     struct verdicts *verdicts;
     enum area area;
-    size_t count; /* of the verdicts in this area */
+    size_t count; /* verdicts added for this area so far */
 };
 
-/* Adds a verdict. One that is OK is dropped if the area has another, so it must come last. */
+/* Adds a verdict. An OK verdict is dropped if the area already has any verdict, so add it last. */
 __attribute__((format(printf, 3, 4))) static void add(struct judge *judge, enum severity severity,
                                                       const char *format, ...)
 {
@@ -69,7 +76,7 @@ struct word {
     char text[128];
 };
 
-/* The key of the sample that a metric has for another voter. */
+/* Returns the name of a per-peer sample in the metrics: METRIC{peer="NAME"}. */
 static struct word peer_key(const char *metric, const struct member *row)
 {
     struct word key;
@@ -136,7 +143,8 @@ static void judge_kernel(struct judge *judge)
         add(judge, SEVERITY_UNCHECKED, "gVisor hides the kernel");
         return;
     }
-    /* A daemon that has mounted has checked the features itself, and they may be backported. */
+    /* Check the version only if no daemon runs. A running daemon has tested the kernel's features
+     * itself, and they may have been backported. */
     if (daemon_is_gone(facts) && kernel_is_too_old(kernel->release))
         add(judge, SEVERITY_FAULT,
             "Linux %s is too old for lockfsd\ninstall Linux " KERNEL_OLDEST " or later",
@@ -167,7 +175,7 @@ static void judge_kernel(struct judge *judge)
 
 /* ---- Mount */
 
-/* Returns the end of the verdict's first line, and its second line. */
+/* Returns the rest of the verdict's first line (the reason), and its second line (the advice). */
 static const char *explain_no_cluster(const struct facts *facts)
 {
     if (facts->status.join == NODE_JOIN_TRYING)
@@ -255,7 +263,8 @@ static void judge_lockfiles(struct judge *judge)
     const struct ended_lockfiles *ended = &judge->facts->ended;
     const char *point = judge->facts->mount.point;
 
-    /* Any user chooses such a path, so it is kept out of the command that root may paste. */
+    /* Any user can choose the path of a lockfile, so keep it out of commands that root may
+     * paste. */
     for (size_t i = 0; i < MIN(ended->count, ENDED_LOCKFILES_MAX); i++)
         add(judge, SEVERITY_WARNING,
             "%s is a lockfile of %s\n"
@@ -378,7 +387,8 @@ static void judge_mount(struct judge *judge)
 
 /* ---- Clocks */
 
-/* Returns the number of voters with which the date was compared. */
+/* Warns if this machine's date differs from that of other voters. Returns the number of voters
+ * compared. */
 static size_t judge_dates(struct judge *judge)
 {
     const struct facts *facts = judge->facts;
@@ -406,7 +416,8 @@ static size_t judge_dates(struct judge *judge)
     return compared;
 }
 
-/* Returns whether a date is so wrong that jobs are refused (rule C29). */
+/* Reports nodes whose date is so far off that --once-per is refused (rule C29). Returns whether
+ * there are any. */
 static bool judge_wrong_dates(struct judge *judge)
 {
     const struct node_status *status = &judge->facts->status;
@@ -476,7 +487,8 @@ static void judge_filesystem(struct judge *judge)
     switch (disk->type) {
     case TMPFS_MAGIC:
     case RAMFS_MAGIC:
-        /* A learner that has lost its data joins anew, and has no vote to forget. */
+        /* An ephemeral learner may lose its data: it simply joins again, and has no vote to
+         * forget. */
         for (size_t i = 0; i < judge->facts->members.count; i++)
             if (is_self(&judge->facts->members.rows[i]) &&
                 judge->facts->members.rows[i].role == ROLE_EPHEMERAL)
@@ -669,7 +681,7 @@ static void judge_ports(struct judge *judge)
 struct census {
     size_t voters;
     size_t spares;
-    size_t listening_voters; /* absent, although their ports accept connections */
+    size_t listening_voters; /* voters that are down, although their ports accept connections */
     bool has_stuck;
     bool self_votes;
     bool spare_is_up;
@@ -693,7 +705,8 @@ static struct census take_census(const struct facts *facts)
             is_voter(row) && member_is_down(row) && facts->ports[i] == PORT_ACCEPTS;
         census.self_votes |= is_voter(row) && is_self(row);
         census.spare_is_up |= is_spare && (is_self(row) || row->state == STATE_UP);
-        /* Ephemeral members that are away are removed without anybody's help. */
+        /* Ephemeral members that are down need no warning, because they are removed
+         * automatically. */
         if (member_is_down(row) && is_voter(row))
             add_name(&census.absent_voters, row);
         else if (member_is_down(row) && is_spare)
@@ -729,7 +742,8 @@ static void judge_majority(struct judge *judge, const struct census *census)
     const size_t up = census->voters - census->absent_voters.count;
     const bool has_no_reserve = metric_value(facts->metrics, "lockfs_failures_tolerated", 0) == 0;
 
-    /* A recovery beside a majority that still runs would make two clusters. */
+    /* Do not suggest `lockfs recover` while a quorum is still running: that would create a second
+     * cluster. */
     if (up <= census->voters / 2 && up + census->listening_voters > census->voters / 2)
         add(judge, SEVERITY_FAULT,
             "only %zu of %zu voters are reachable from here, although a quorum is running\n"
@@ -774,7 +788,8 @@ static void judge_majority(struct judge *judge, const struct census *census)
     }
 }
 
-/* The thresholds and the advice are those of the daemon's own warning. */
+/* Warns if round trips are too long for the configured timeouts. The thresholds and the advice
+ * match the daemon's own warning. */
 static void judge_distance(struct judge *judge, const struct census *census)
 {
     const struct facts *facts = judge->facts;
@@ -838,7 +853,7 @@ static void judge_votes(struct judge *judge)
         facts->status.leader, metric_value(facts->metrics, "lockfs_failures_tolerated", 0));
 }
 
-/* ---- Layers above the mount */
+/* ---- Other filesystems that re-export the mount */
 
 /* Copies the path at the beginning of `text`, which is in quotes or ends before one of `ends`. */
 static void copy_path(const char *text, const char *ends, char ret_path[PATH_MAX])
@@ -934,7 +949,8 @@ static void judge_layers(struct judge *judge)
             "gVisor grants locks by itself, and they do not exclude other nodes\n"
             "run this container with another runtime, such as runc");
     judge_paths(judge);
-    /* A bind mount of the mount point takes the lockfs along, but not the guard below it. */
+    /* A bind mount of the mount point includes the lockfs, but not the guard mount that lockfsd
+     * keeps underneath it. */
     if (mount->state == MOUNT_DEAD && !mount->has_guard)
         add(judge, SEVERITY_FAULT,
             "%s %s a stale bind mount, which stays dead when lockfsd starts again\n"
@@ -966,7 +982,7 @@ static void judge_layers(struct judge *judge)
 #define KILLS_INSTEAD ", so a short outage kills programs instead of pausing them\n"
 #define SHARE_PIDS    "a container of lockfsd needs --pid=host, or hostPID in Kubernetes"
 
-/* `fencer` lists what the daemon has found that it lacks. */
+/* `fencer` is the daemon's list of the privileges and features that it lacks for fencing. */
 static void judge_fencer(struct judge *judge, const char *fencer)
 {
     const int scope = judge->facts->kernel.ptrace_scope;
@@ -986,7 +1002,8 @@ static void judge_fencer(struct judge *judge, const char *fencer)
             "Yama forbids ptrace without CAP_SYS_PTRACE" KILLS_INSTEAD
             "%s: sysctl kernel.yama.ptrace_scope=0",
             is_personal ? "accept that, or ask root for" : "give lockfsd that capability, or");
-    /* No other user can lock in a personal mount. */
+    /* Missing capabilities do not matter in a personal mount, where no other user can take
+     * locks. */
     if (strstr(fencer, "CAP_") != NULL && !is_personal)
         add(judge, SEVERITY_WARNING,
             "lockfsd lacks some root privileges (%s), so it can pause only programs of its own "

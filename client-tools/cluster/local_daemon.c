@@ -1,4 +1,8 @@
-/* See local_daemon.h. */
+/*
+ * Finds the lockfsd on this machine, starts and stops it, and runs `lockfsd --prepare` with its
+ * options. "The service" is the system-wide daemon, and the worker is the daemon's process that
+ * serves requests and locks the data directory.
+ */
 #include "local_daemon.h"
 
 #include <errno.h>
@@ -23,9 +27,9 @@
 #define UNIT "lockfsd.service"
 
 enum {
-    /* How long another command that changes the service's cluster is waited for. */
+    /* How long to wait for a concurrent `lockfs init`, `join`, `restore` or `recover` to finish. */
     TURN_MS = 8000,
-    /* How long the mount may be gone while the daemon executes itself. */
+    /* How long the mount may be gone while the daemon re-executes itself. */
     EXECUTE_MS = 15 * 1000,
 };
 
@@ -34,7 +38,8 @@ pid_t local_daemon_worker(const struct local_daemon *daemon)
     char path[PATH_MAX + 32];
     char text[64];
 
-    /* The PID in a file that is not locked may belong to any process by now. */
+    /* Trust the PID in the file only while the file is locked. Otherwise it may have been
+     * reused. */
     snprintf(path, sizeof path, "%s/lock", daemon->data);
     const int file = open(path, O_RDONLY | O_CLOEXEC);
     const bool is_locked = file >= 0 && flock(file, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
@@ -47,7 +52,8 @@ pid_t local_daemon_worker(const struct local_daemon *daemon)
     return read_file(path, text, sizeof text) > 0 && strstr(text, "lockfsd") ? (pid_t)pid : 0;
 }
 
-/* The lockfsd that was built or installed with this program. PATH often lacks its directory. */
+/* Returns the path of the lockfsd that was built or installed with this program. $PATH often lacks
+ * its directory. */
 static const char *daemon_program(void)
 {
     static const char *const places[] = {"lockfsd", "../sbin/lockfsd"};
@@ -64,14 +70,15 @@ static const char *daemon_program(void)
     return "lockfsd";
 }
 
-/* Leaves `ret_line` as it is if there is no further line. */
+/* Reads one line without its newline. At end of file, `ret_line` is left unchanged. */
 static void read_line(FILE *lines, char ret_line[PATH_MAX])
 {
     if (fgets(ret_line, PATH_MAX, lines))
         ret_line[strcspn(ret_line, "\n")] = '\0';
 }
 
-/* Lets lockfsd say what these options mean. NULL ends them. */
+/* Runs lockfsd with the NULL-terminated `options` to learn which mount point, data directory and
+ * join token they select. */
 static void read_options(const char *const *options, struct configured *ret_configured)
 {
     const char *argv[2 + DAEMON_ARGUMENTS_MAX] = {daemon_program(), "--prepare=show"};
@@ -85,7 +92,7 @@ static void read_options(const char *const *options, struct configured *ret_conf
     *ret_configured = (struct configured){.mount = DEFAULT_MOUNT};
     if (pipe2(ends, O_CLOEXEC) < 0)
         return;
-    memcpy(&arguments, &(const char *const *){argv}, sizeof arguments); /* as in become() */
+    memcpy(&arguments, &(const char *const *){argv}, sizeof arguments); /* drops const */
     posix_spawn_file_actions_init(&actions);
     posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
     posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
@@ -126,7 +133,7 @@ bool local_daemon_check_data(struct local_daemon *daemon)
     return false;
 }
 
-/* A mount point that does not exist yet keeps its name. */
+/* Like realpath(3), but a mount point that does not exist yet is copied unchanged. */
 static void resolve(const char *mount, char ret_path[PATH_MAX])
 {
     if (!realpath(mount, ret_path))
@@ -198,7 +205,8 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
     char service_mount[PATH_MAX];
     struct statfs filesystem;
 
-    /* A daemon that only fails to show its status may have locks, which a stop would end. */
+    /* If something is mounted, do not treat the daemon as absent. It may have locks, which stopping
+     * it would end. */
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type == FUSE_SUPER_MAGIC)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s is mounted, but its .lockfs/status cannot be read", daemon->mount);
@@ -212,8 +220,9 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
     return take_service(daemon, ret_failure);
 }
 
-/* Two commands at once would both start the service's daemon, and one would report a failure. The
- * lock lasts until this process ends. Any user can hold it, so the wait is limited. */
+/* Serializes commands with a flock on the configuration file, held until this process exits. Two
+ * concurrent commands would both start the service, and one would report a failure. Any user can
+ * take that lock, so the wait is limited. */
 static void await_turn(void)
 {
     const int64_t began_ms = now_ms();
@@ -224,8 +233,8 @@ static void await_turn(void)
         pause_for(DAEMON_POLL_MS);
 }
 
-/* The guard of the mount point shows while a daemon executes itself, as after an interrupted
- * command. That daemon gets a moment to come back. */
+/* Reads the status, and retries briefly. The mount fails all requests while the daemon re-executes
+ * itself, as it does after an interrupted command. */
 static void await_status(const char *mount, struct node_status *ret_status)
 {
     const int64_t began_ms = now_ms();
@@ -265,7 +274,7 @@ _Noreturn static void become(const char *const argv[], int input, int64_t timeou
     const struct itimerval timer = {.it_value = {timeout_ms / 1000, timeout_ms % 1000 * 1000}};
     char **arguments;
 
-    memcpy(&arguments, &argv, sizeof arguments); /* execvp(3) lacks const, but changes nothing */
+    memcpy(&arguments, &argv, sizeof arguments); /* drops const; execvp(3) changes nothing */
     signal(SIGALRM, SIG_DFL);
     if (dup2(input, STDIN_FILENO) >= 0 && setitimer(ITIMER_REAL, &timer, NULL) == 0)
         execvp(argv[0], arguments);
@@ -273,15 +282,16 @@ _Noreturn static void become(const char *const argv[], int input, int64_t timeou
     _exit(EXIT_CANNOT_EXECUTE);
 }
 
-/* `input` must fit into a pipe. Returns the status as a shell would. The child ends with this
- * process, so that a join cannot continue after it was reported as failed. */
+/* Runs a program, and returns its status as a shell would. `input` is its standard input, and must
+ * fit into a pipe's buffer. The child dies with this process, so that a join cannot continue after
+ * it was reported as failed. */
 static int run_program(const char *const argv[], const char *input, int64_t timeout_ms)
 {
     int ends[2] = {-1, -1};
     int status = 0;
     pid_t child = -1;
 
-    signal(SIGCHLD, SIG_DFL); /* ignored, it would hide the status */
+    signal(SIGCHLD, SIG_DFL); /* if SIGCHLD were ignored, the exit status would be lost */
     if (pipe2(ends, O_CLOEXEC) == 0 && write(ends[1], input, strlen(input)) >= 0)
         child = child_fork_tied(SIGKILL);
     if (child == 0)
@@ -295,7 +305,8 @@ static int run_program(const char *const argv[], const char *input, int64_t time
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL_BASE + WTERMSIG(status);
 }
 
-/* Runs lockfsd with the daemon's arguments, then `option`, and then `more`, which NULL ends. */
+/* Runs lockfsd with the daemon's arguments, followed by `option` and the NULL-terminated list
+ * `more`. */
 static int run_daemon(const struct local_daemon *daemon, const char *option,
                       const char *const *more, const char *input, int64_t timeout_ms)
 {
@@ -336,7 +347,8 @@ static bool reload(int64_t pid)
            run_program((const char *[]){daemon_program(), "--reload", text, NULL}, "", 0) == 0;
 }
 
-/* A daemon without a mount shows no status. It counts as waiting if no worker has its data. */
+/* Reads the daemon's status. A daemon without a mount has no status file, and counts as waiting for
+ * a cluster if no worker has locked its data directory. */
 static void read_state(const struct local_daemon *daemon, struct node_status *ret_status)
 {
     if (daemon->mount[0]) {
@@ -348,8 +360,8 @@ static void read_state(const struct local_daemon *daemon, struct node_status *re
         (struct node_status){.state = worker ? NODE_SERVING : NODE_NO_CLUSTER, .pid = worker};
 }
 
-/* Stops the worker, and any successor that a reload or a crash brings. Returns false if the daemon
- * has exited instead of waiting. */
+/* Stops the worker, and any worker that replaces it after a reload or a crash. Returns false if the
+ * daemon has exited instead of waiting for a cluster. */
 static bool stop_worker(const struct local_daemon *daemon)
 {
     struct node_status status;
@@ -380,13 +392,14 @@ bool local_daemon_make_wait(const struct local_daemon *daemon)
 {
     struct node_status status;
 
-    /* The state may have changed while the user was thinking about the answer. */
+    /* The state may have changed while the confirmation prompt was open. */
     read_state(daemon, &status);
     if (daemon->state == DAEMON_WAITS && status.join == NODE_JOIN_REPLACING)
-        reload(status.pid); /* this ends its own attempts to join */
+        reload(status.pid); /* stops the daemon's own attempts to join */
     if ((daemon->state != DAEMON_ABSENT || status.state != NODE_UNREAD) && stop_worker(daemon))
         return true;
-    /* The unit may be in the middle of a start that is going to fail. */
+    /* Stop the systemd unit first, because it may be in the middle of a start that is going to
+     * fail. */
     if (daemon->is_service)
         run_program((const char *[]){"systemctl", "stop", UNIT, NULL}, "", 0);
     if (local_daemon_start(daemon))
@@ -405,7 +418,8 @@ bool local_daemon_reaches_leader(const struct local_daemon *daemon, int64_t time
         node_status_read(daemon->mount, &status);
         if (status.leader[0] != '\0')
             return true;
-        /* A daemon that still waits has read other options. */
+        /* If the daemon still waits for a cluster, it was started with outdated options, so reload
+         * it. */
         if (!has_reloaded && now_ms() - began_ms > DAEMON_NOTICE_MS &&
             status.state == NODE_NO_CLUSTER)
             has_reloaded = reload(status.pid);
@@ -419,7 +433,8 @@ int local_daemon_report_absence(const struct local_daemon *daemon, const char *w
     struct statfs filesystem;
 
     print_message("%s, but lockfsd does not serve %s; see its log", what, daemon->mount);
-    /* A daemon mounts no guard over a directory that has files in it. */
+    /* lockfsd does not put its guard mount over a non-empty directory, so locks there would be
+     * local. */
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
         access(daemon->mount, W_OK) == 0)
         print_message("%s is a plain directory: locks in it do not exclude other machines",

@@ -1,11 +1,17 @@
-/* The lockfsd of a mount point on this machine: its options, and how its data directory is changed.
+/*
+ * Finds and controls the lockfsd on this machine, for `lockfs init`, `join`, `restore` and
+ * `recover`.
+ *
+ * The tool does not change the data directory itself. It runs `lockfsd --prepare STEP` with the
+ * same options as the daemon. "The service" is the system-wide daemon that is configured in
+ * SERVICE_CONFIG. With the option no-mount, a daemon only votes and has no mount to query.
  */
 #ifndef LOCAL_DAEMON_H
 #define LOCAL_DAEMON_H
 
 #include "client-tools/base/tool.h"
 
-/* As in fs/daemon/lockfsd.service. */
+/* The service's configuration file. This must match fs/daemon/lockfsd.service. */
 #define SERVICE_CONFIG "/etc/lockfs/lockfsd.conf"
 
 enum {
@@ -13,7 +19,8 @@ enum {
     DAEMON_POLL_MS = 50,
     /* How long the daemon may take to find a leader, once the data directory has a cluster. */
     DAEMON_LEADER_MS = 30 * 1000,
-    /* How long a member may take to find a leader, to miss one, or to learn that it was removed. */
+    /* How long a member may take to find a leader, to notice that it has none, or to learn that it
+     * was removed. */
     DAEMON_MEMBER_MS = 5000,
     /* How long a waiting daemon may take to notice that the data directory has a cluster. */
     DAEMON_NOTICE_MS = 2000,
@@ -21,41 +28,44 @@ enum {
 
 enum daemon_state {
     DAEMON_ABSENT,
-    DAEMON_WAITS, /* for a cluster */
+    DAEMON_WAITS, /* it runs, but is waiting to be given a cluster */
     DAEMON_SERVES,
 };
 
 struct local_daemon {
-    char mount[PATH_MAX]; /* empty with the option no-mount */
-    char data[PATH_MAX];  /* known with that option, and after local_daemon_check_data() */
-    enum daemon_state
-        state; /* when it was found; with no-mount, a waiting daemon counts as absent */
+    char mount[PATH_MAX]; /* the mount point; empty with the option no-mount */
+    /* The data directory. It is only known with no-mount, or after local_daemon_check_data(). */
+    char data[PATH_MAX];
+    /* The state at the time of local_daemon_find(). With no-mount, a waiting daemon counts as
+     * absent. */
+    enum daemon_state state;
     pid_t pid;
-    bool is_service; /* systemd starts it */
-    /* Its arguments without --foreground, or those of the service if it is absent. NULL ends them.
-     */
+    bool is_service; /* systemd manages the daemon */
+    /* The daemon's arguments without --foreground, or those of the service if no daemon runs.
+     * NULL-terminated. */
     const char *arguments[DAEMON_ARGUMENTS_MAX];
-    /* Further options for each step, which the caller sets. NULL ends them. */
+    /* Extra options that the caller wants passed to every `lockfsd --prepare`. NULL-terminated. */
     const char *step_options[5];
     char command_line[4 * PATH_MAX];
 };
 
+/* The settings that lockfsd derives from a configuration file or a command line. */
 struct configured {
-    char mount[PATH_MAX]; /* empty with the option no-mount */
+    char mount[PATH_MAX]; /* the mount point; empty with the option no-mount */
     char data[PATH_MAX];
-    char invitation[PATH_MAX]; /* empty: none */
+    char invitation[PATH_MAX]; /* the configured join token, or "" */
 };
 
-/* Lets lockfsd parse a configuration file. If the file is invalid, the result has the defaults, and
- * the next run of lockfsd reports the error. */
+/* Runs lockfsd to parse the configuration file `config`. If the file is invalid, the result has the
+ * defaults, and the next run of lockfsd reports the error. */
 void local_daemon_configured(const char *config, struct configured *ret_configured);
 
 /* Finds the daemon of `mount`, or that of the service if `mount` is NULL. Also changes to the
  * working directory of the daemon. Returns 0 or an exit code. */
 int local_daemon_find(const char *mount, struct local_daemon *daemon, struct failure *ret_failure);
 
-/* Checks that the steps would change the data directory that a serving daemon really uses. Returns
- * false after printing a message. */
+/* Checks that `lockfsd --prepare` would change the same data directory that the serving daemon
+ * really uses. If not, prints a message and returns false. */
 bool local_daemon_check_data(struct local_daemon *daemon);
 
 /* Returns the PID of the worker that has locked `daemon->data`, or 0 if there is none. */
@@ -66,16 +76,19 @@ pid_t local_daemon_worker(const struct local_daemon *daemon);
 int local_daemon_prepare(const struct local_daemon *daemon, const char *step, const char *input,
                          int64_t timeout_ms);
 
-/* Starts a daemon that is absent, and returns true on success. It never begins a new cluster. */
+/* Starts the daemon, which must not be running, and returns true on success. This never creates a
+ * new cluster. */
 bool local_daemon_start(const struct local_daemon *daemon);
 
-/* Makes the daemon wait for a cluster, which frees its data directory and ends the locks of this
- * node. The step "leave" or "mark" must have run. Returns false after printing a message. */
+/* Makes the daemon stop serving and wait for a cluster, which unlocks its data directory and ends
+ * this node's locks. The --prepare step "leave" or "mark" must have run first. On failure, prints a
+ * message and returns false. */
 bool local_daemon_make_wait(const struct local_daemon *daemon);
 
+/* Waits up to `timeout_ms` for the daemon to report a leader, and returns whether it did. */
 bool local_daemon_reaches_leader(const struct local_daemon *daemon, int64_t timeout_ms);
 
-/* Prints that `what` is so, but the daemon does not serve its mount. Returns the exit code. */
+/* Prints "WHAT, but lockfsd does not serve MOUNT", and returns the exit code. */
 int local_daemon_report_absence(const struct local_daemon *daemon, const char *what);
 
 #endif

@@ -1,4 +1,7 @@
-/* lockfs member: shows the members of the cluster, and changes them. */
+/*
+ * lockfs member: lists the nodes of the cluster, adds and removes them, and manages join tokens. To
+ * make a change, it writes a request line to `.lockfs/members` and reads the daemon's reply.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -19,35 +22,36 @@
 #include "fs/base/limits.h"
 #include "fs/membership/peer_address.h"
 
-/* How long a change is waited for, and how many claims are named that a removal waits for. */
+/* How long to wait for a change to take effect, and how many of the claims that delay a removal to
+ * list. */
 enum { CHANGE_MS = 20000, CLAIMS_NAMED = 20 };
 
 enum { POLL_MS = 50 };
 
-/* How long a numeric address is expected to last. A day is a common length of a DHCP lease. */
+/* How long an IP address is expected to stay valid. A day is a common length of a DHCP lease. */
 enum { ADDRESS_LIFE_MS = 24 * 3600 * 1000 };
 
 struct options {
     char mount[PATH_MAX];
-    const struct action *action;            /* NULL: list the members */
-    char **names;                           /* the arguments of the action, which end with NULL */
-    const char *name;                       /* the first of them */
-    const char *values[SYNTAX_OPTIONS_MAX]; /* for each row of options; NULL if not given */
+    const struct action *action;            /* NULL to list the members */
+    char **names;                           /* the action's arguments, NULL-terminated */
+    const char *name;                       /* the first argument, or NULL */
+    const char *values[SYNTAX_OPTIONS_MAX]; /* each option's value, or NULL if not given */
     const char *valid;
     const char *only;
-    uint64_t uses;      /* 0: unlimited */
+    uint64_t uses;      /* how many times the join token can be used; 0 means unlimited */
     bool is_long_lived; /* the join token is valid for more than ADDRESS_LIFE_MS */
     bool print_only;
     bool force;
     bool as_json;
     bool all;
-    /* For a removal. */
+    /* The next four members are only used by `remove` and `leave`. */
     char self[LIMIT_MEMBER_NAME_BYTES + 1];
     char *own_names[2];
     bool removes_self;
-    bool removes_key; /* a member that has the key of the cluster */
-    char line[LIMIT_MEMBERS *
-              (LIMIT_MEMBER_NAME_BYTES + 1)]; /* what is written to `.lockfs/members` */
+    bool removes_key; /* one of the nodes being removed has the cluster key */
+    char
+        line[LIMIT_MEMBERS * (LIMIT_MEMBER_NAME_BYTES + 1)]; /* the request for `.lockfs/members` */
 };
 
 static int print_invitation(const struct options *options, const char *answer);
@@ -57,12 +61,12 @@ static int await_removal(const struct options *options, const char *answer);
 static int await_leader(const struct options *options, const char *answer);
 static int print_rekeyed(const struct options *options, const char *answer);
 
-enum { SEVERAL = 3, ANY }; /* in the place of a number of arguments */
+enum { SEVERAL = 3, ANY }; /* argument counts: one or more, and zero or more */
 
 static const struct action {
     const char *verb;
     int arguments;
-    const char *options; /* those that it takes */
+    const char *options; /* the options that this action accepts */
     int (*finish)(const struct options *options, const char *answer);
 } actions[] = {
     {"add", 0, "--learner --ephemeral --only --uses --valid --address --print-only",
@@ -105,7 +109,8 @@ int member_main(int argc, char *argv[])
 
 /* The command line */
 
-/* What an option means depends on the action, which may come after it. */
+/* Only stores the option's value. Its meaning depends on the action, which may come later on the
+ * command line. */
 static bool take_later(const char *option, const char *value, void *target)
 {
     struct options *options = target;
@@ -213,14 +218,16 @@ static bool set_only(struct options *options, const char *path)
     return false;
 }
 
-/* The daemon takes the path from the mount point on. People also type it with the mount point. */
+/* Appends the path of --only to the request. The daemon expects it relative to the mount point, but
+ * users may also type it with the mount point. */
 static bool add_only(struct options *options)
 {
     const char *path = options->only;
     struct mount_path found;
     struct failure failure;
 
-    /* The daemon refuses "..", which could confine a machine to more than it seems to. */
+    /* Pass ".." on unresolved, so that the daemon refuses it. It could give a learner more access
+     * than the path suggests. */
     const bool goes_up = fnmatch("*/..", path, FNM_LEADING_DIR) == 0;
     if (path[0] == '/' && !goes_up && mount_path_find(options->mount, path, &found, &failure) == 0)
         path = found.path;
@@ -249,7 +256,7 @@ static bool set_option(struct options *options, const struct option_row *row, co
         return option_take_flag(option, NULL, &options->as_json);
     if (strcmp(option, "--print-only") == 0)
         return option_take_flag(option, NULL, &options->print_only);
-    /* The daemon gets the other options as words. */
+    /* The remaining options are checked here, and passed to the daemon as words of the request. */
     if (strcmp(option, "--uses") == 0) {
         options->uses = 0;
         if (!is_unlimited && (!parse_number(value, &options->uses) || options->uses == 0))
@@ -273,7 +280,7 @@ static int parse(int argc, char *argv[], struct options *options)
 
     if (code >= 0)
         return code;
-    /* Listing needs no action, but people type one. */
+    /* Listing is the default, but accept an explicit "list" too. */
     if (optind + 1 == argc && strcmp(argv[optind], "list") == 0)
         optind++;
     if (optind < argc && !set_action(options, argv + optind, argc - optind))
@@ -288,7 +295,7 @@ static int parse(int argc, char *argv[], struct options *options)
     return -1;
 }
 
-/* The list */
+/* Listing the members */
 
 static const struct member *find_member(const struct member_list *members, const char *name)
 {
@@ -321,7 +328,7 @@ static void print_refusal(const struct member *row)
     puts(rest);
 }
 
-/* The daemon decides whether the loss of a zone is survived. */
+/* Prints whether the cluster would survive the loss of a zone, as computed by the daemon. */
 static void print_zone_loss(const struct node_status *status)
 {
     if (status->zone_loss == ZONE_LOSS_FATAL)
@@ -333,7 +340,8 @@ static void print_zone_loss(const struct node_status *status)
         puts("The cluster survives the loss of any one zone.");
 }
 
-/* Voters that were stopped for good stay members, as spares. */
+/* Suggests removing spares that are down. A voter that was stopped permanently remains a member, as
+ * a spare. */
 static void print_absent_spares(const struct member_list *members)
 {
     size_t named = 0;
@@ -392,7 +400,7 @@ static void print_advice(const struct member_list *members)
         printf("Only %s votes, and its failure stops all locking. To add a third node: lockfs "
                "member add\n",
                voter);
-    else if (voters == 2 && !(has_leaving && spares)) /* A successor may await its vote. */
+    else if (voters == 2 && !(has_leaving && spares)) /* a spare may get the vote next */
         puts("With two voters, the failure of either stops all locking. To add a third: lockfs "
              "member add");
 }
@@ -426,7 +434,7 @@ static void list_members(struct table *table, const struct member_list *members)
     }
 }
 
-/* The list has "self" in place of this node's state. */
+/* The member list shows this node's state only as "self", so replace that with "stuck". */
 static void mark_self_as_stuck(struct member_list *members)
 {
     for (struct member *row = members->rows; row < members->rows + members->count; row++) {
@@ -460,16 +468,17 @@ static int show(const struct options *options)
     table.out = stdout;
     list_members(&table, &members);
     print_advice(&members);
-    if (status.leader[0]) /* a removal needs a quorum */
+    if (status.leader[0]) /* removing them needs a quorum */
         print_absent_spares(&members);
     print_zone_loss(&status);
     free(members.text);
     return finish_output();
 }
 
-/* Changes */
+/* Changing the members */
 
-/* Writes the line, and reads the answer, which may explain an error. Returns 0 or an errno. */
+/* Writes the request to `.lockfs/members` and reads the reply, which may explain an error. Returns
+ * 0 or a positive errno. */
 static int ask(const struct options *options, char *answer, size_t size)
 {
     const struct control_path path = control_file_path(options->mount, "members");
@@ -524,8 +533,8 @@ static int change(const struct options *options)
                : 0;
 }
 
-/* The ID of an invitation is the second number of its code: see fs/net/invitation.c. Returns 0 if
- * the text is no invitation. */
+/* Returns the ID of a join token, or 0 if the text is not a join token. The ID is the second 64-bit
+ * number in the base64 part (fs/net/invitation.c). */
 static uint64_t id_of(const char *invitation)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -536,7 +545,7 @@ static uint64_t id_of(const char *invitation)
         return 0;
     for (unsigned bit = 64; bit < 128; bit++) {
         const uint64_t digit = (uint64_t)(strchr(digits, slash[1 + bit / 6]) - digits);
-        id |= (digit >> (5 - bit % 6) & 1) << ((bit - 64) ^ 7); /* the lowest byte comes first */
+        id |= (digit >> (5 - bit % 6) & 1) << ((bit - 64) ^ 7); /* little-endian */
     }
     return id;
 }
@@ -575,7 +584,7 @@ static int print_invitation(const struct options *options, const char *answer)
         printf("%" PRIu64 " times:\n", options->uses);
     else
         puts(options->uses == 1 ? "once:" : "any number of times:");
-    /* To a shell, the brackets of an IPv6 address are a pattern. */
+    /* Quote a token with an IPv6 address, because the shell treats brackets as a glob pattern. */
     const char *quote = strchr(answer, '[') != NULL ? "'" : "";
     printf("    lockfs join %s%s%s\n", quote, answer, quote);
     printf("or, to start lockfsd by hand:\n    lockfsd --join %s%s%s %s\n", quote, answer, quote,
@@ -588,10 +597,10 @@ static int print_invitation(const struct options *options, const char *answer)
     return finish_output();
 }
 
-/* The columns of the answer to `invitations`. */
+/* The columns in the daemon's list of join tokens. */
 enum { ID, FOR, USES, SECONDS, REPLACES, ONLY_PATH, INVITATION_COLUMNS };
 
-/* The ID is a string, since many readers of JSON round numbers of 64 bits. */
+/* The ID is printed as a string, because many JSON parsers round 64-bit numbers. */
 static int print_invitations_json(char *text)
 {
     static const char *const names[INVITATION_COLUMNS] = {"id",      "role",     "uses",
@@ -659,7 +668,8 @@ static int print_revoked(const struct options *options, const char *answer)
     return finish_output();
 }
 
-/* An argument is an ID or a whole invitation. One that is wrong does not spare the others. */
+/* Revokes each argument, which is an ID or a whole join token. If one is invalid, the others are
+ * still revoked. */
 static int revoke_each(struct options *options)
 {
     static char name[24];
@@ -729,7 +739,8 @@ static void name_claims(const struct options *options, const char *name, uint64_
     lock_list_free(&list);
 }
 
-/* Returns NULL if the member has left. An ephemeral machine may be back under the same name. */
+/* Returns the member if it is still leaving, and otherwise NULL. The name alone is not enough,
+ * since an ephemeral node may have rejoined under it. */
 static const struct member *find_leaving(const struct member_list *members, const char *name)
 {
     const struct member *row = find_member(members, name);
@@ -739,7 +750,7 @@ static const struct member *find_leaving(const struct member_list *members, cons
 
 /* What a removal still waits for. */
 struct progress {
-    const char *leaving; /* one of the members; NULL: all have left */
+    const char *leaving; /* a member that has not left yet, or NULL */
     bool has_claims;
 };
 
@@ -756,8 +767,8 @@ static struct progress check_removal(const struct options *options,
         progress.leaving = *name;
         if (options->force || row->claims == 0)
             continue;
-        /* A leader removes a member that is down at once, unless its lockfiles must expire first.
-         */
+        /* Do not report the claims of a member that is down right away: the leader removes it
+         * immediately, unless its lockfiles must expire first. */
         if (member_is_down(row) && (waited_ms < CHANGE_MS / 2 || row->leads == LEADS_NO_LEADER))
             continue;
         progress.has_claims = true;
@@ -786,7 +797,8 @@ static int await_removal(const struct options *options, const char *answer)
             end_ms = now_ms() + CHANGE_MS;
         pause_for(POLL_MS);
     }
-    /* The daemon ends when its own member is removed, and cannot be asked about the others then. */
+    /* Our daemon exits when its own node is removed, and can then no longer report on the
+     * others. */
     const bool has_ended = error != 0 && options->removes_self;
     for (char *const *name = options->names; *name != NULL && (error == 0 || has_ended); name++) {
         const bool is_self = strcmp(*name, options->self) == 0;
@@ -809,8 +821,8 @@ static int await_removal(const struct options *options, const char *answer)
     return finish_output();
 }
 
-/* Records the roles now, since the list no longer shows them once members are leaving. Errors show
- * in the change itself. */
+/* Records the roles of the nodes to remove, which the list no longer shows once they are leaving.
+ * Errors are ignored here, because the removal request reports them. */
 static void prepare_removal(struct options *options)
 {
     struct member_list members = {.text = NULL};
@@ -847,8 +859,8 @@ static int await_leader(const struct options *options, const char *answer)
             break;
         const struct member *row = find_member(&members, options->name);
         leads = row != NULL && row->leads == LEADS_LEADER;
-        /* Raft abandons a transfer to a member that does not catch up within an election timeout.
-         */
+        /* Repeat the request, because Raft abandons a leadership transfer if the target does not
+         * catch up within an election timeout. */
         if (!leads && row != NULL && !member_is_down(row) && now_ms() >= asked_ms + repeat_ms) {
             char ignored[256];
             ask(options, ignored, sizeof ignored);

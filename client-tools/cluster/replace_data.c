@@ -1,4 +1,7 @@
-/* See replace_data.h. */
+/*
+ * Asks for confirmation and takes the daemon out of service, before `lockfs restore`, `recover` or
+ * `join --force` replaces this node's data.
+ */
 #include "replace_data.h"
 
 #include <stdio.h>

@@ -1,21 +1,24 @@
-/* The steps that `lockfs restore`, `recover` and `join --force` share, before they give the data
- * directory its new cluster. */
+/*
+ * The common preparation of `lockfs restore`, `recover` and `join --force`, which all replace this
+ * node's data: asking for confirmation, and taking the daemon out of service.
+ */
 #ifndef REPLACE_DATA_H
 #define REPLACE_DATA_H
 
 #include "local_daemon.h"
 
-/* The row of --yes, to be ended by its taker. */
+/* The beginning of the option row for --yes. The subcommand appends the handler. */
 #define YES_OPTION "yes", 'y', NULL, "do not ask for confirmation"
 
-/* Lets lockfsd check the replacement and print what would be lost. Then asks the user, unless
- * `is_confirmed`. `invitation` is empty except for a join. This changes nothing. Returns 0 to go
- * ahead, EXIT_CLUSTER_KEPT if there is nothing to do, or EXIT_UNAVAILABLE after a message. */
+/* Has lockfsd check the replacement and print what would be lost, and then asks the user unless
+ * `is_confirmed`. Changes nothing. `invitation` is the join token for a join, and otherwise empty.
+ * Returns 0 to go ahead, EXIT_CLUSTER_KEPT if there is nothing to do, or EXIT_UNAVAILABLE after
+ * printing a message. */
 int replace_data_ask(struct local_daemon *daemon, const char *invitation, bool is_confirmed);
 
-/* Marks the data directory and makes the daemon wait. The node then grants no locks, even after a
- * reboot, until its data are replaced or `lockfs init` cancels that. Returns false after a message.
- */
+/* Marks the data directory as being replaced, and makes the daemon wait for a cluster. The node
+ * then grants no locks, even after a reboot, until its data are replaced or `lockfs init` cancels
+ * the replacement. On failure, prints a message and returns false. */
 bool replace_data_begin(struct local_daemon *daemon);
 
 #endif

@@ -1,6 +1,7 @@
 /*
- * lockfs restore and lockfs recover: make this node a new cluster that takes the place of a lost
- * one. fs/daemon/restore.c does the work in the data directory, while the daemon waits.
+ * lockfs restore and lockfs recover: turn this node into a new single-node cluster that replaces a
+ * lost one. `restore` starts from a backup, and `recover` from the node's own data. The daemon is
+ * made to wait while fs/daemon/restore.c rewrites the data directory.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -15,7 +16,7 @@
 #include "replace_data.h"
 
 struct options {
-    const char *mount; /* NULL: that of the service */
+    const char *mount; /* NULL means the mount point of the system service */
     bool is_confirmed;
     bool others_stopped;
     bool ignores_clock;
@@ -64,7 +65,8 @@ static const char *find_running_node(const struct member_list *members)
     return NULL;
 }
 
-/* A learner or spare starts no election, so it goes on naming a leader that it has lost. */
+/* Whether this node sees a leader and a quorum. Knowing a leader is not enough: a learner or spare
+ * starts no election, so it keeps reporting a leader that is gone. */
 static bool sees_quorum(const struct node_status *status, const struct member_list *members)
 {
     size_t voters = 0;
@@ -128,7 +130,7 @@ static int print_next_steps(const struct local_daemon *daemon, bool was_done)
     return finish_output();
 }
 
-/* `source` is the option of lockfsd that says where the new cluster comes from. */
+/* `source` is the lockfsd option that selects the data: "--recover" or "--restore=FILE". */
 static int replace_cluster(const char *source, const struct options *options)
 {
     static struct local_daemon daemon;
@@ -152,7 +154,8 @@ static int replace_cluster(const char *source, const struct options *options)
         return EXIT_UNAVAILABLE;
     const int answer = replace_data_ask(&daemon, "", options->is_confirmed);
     if (answer != EXIT_CLUSTER_KEPT) {
-        /* The other nodes may have come back while the user was thinking. */
+        /* Check again, since the other nodes may have come back while the confirmation prompt was
+         * open. */
         if (answer != 0 || !is_old_cluster_gone(&daemon, options) || !replace_data_begin(&daemon))
             return EXIT_UNAVAILABLE;
         if (local_daemon_prepare(&daemon, "replace", "", 0) != 0)
@@ -173,7 +176,8 @@ int restore_main(int argc, char *argv[])
     const int code = syntax_parse(&restore_syntax, argc, argv, &options);
     if (code >= 0)
         return code;
-    /* lockfsd reads the file twice, and in another working directory. */
+    /* lockfsd reads the backup twice, from another working directory, so it needs a regular file
+     * and an absolute path. */
     const char *path = argv[optind];
     if (stat(path, &file) == 0 && !S_ISREG(file.st_mode))
         return refuse_usage(argv[0], "%s: the backup must be a regular file", path);

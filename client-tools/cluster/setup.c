@@ -1,9 +1,11 @@
 /*
- * lockfs init and lockfs join: give this machine its cluster (rule B8).
+ * lockfs init and lockfs join: create a new cluster on this machine, or add the machine to an
+ * existing one.
  *
- * `lockfsd --prepare` changes the data directory, with the options of the daemon that serves the
- * mount point. A daemon that waits for a cluster notices that by itself. So nothing has to be
- * undone if this command is killed: the mount refuses until the data directory has a cluster.
+ * Both run `lockfsd --prepare` to change the data directory, using the options of the daemon that
+ * serves the mount point. A daemon that is waiting for a cluster notices the change by itself.
+ * Nothing has to be undone if the command is killed, because the mount refuses all locks until the
+ * data directory has a cluster (rule B8).
  */
 #include <errno.h>
 #include <signal.h>
@@ -23,7 +25,7 @@
 #include "replace_data.h"
 
 struct options {
-    const char *mount; /* NULL: that of the service */
+    const char *mount; /* NULL means the mount point of the system service */
     const char *file;
     int64_t timeout_ms;
     bool forces;
@@ -94,8 +96,9 @@ static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
     return local_daemon_worker(daemon) != 0;
 }
 
-/* A daemon without a mount shows no status. The only sign of a waiting daemon is that it locks the
- * data directory. So a new daemon is started only if none has done that in time. */
+/* Makes sure that a daemon without a mount is running. It has no status file, so the only sign that
+ * one was waiting is that it now locks the data directory. A new daemon is started only if that
+ * does not happen in time. */
 static int finish_without_mount(const struct local_daemon *daemon, const char *outcome)
 {
     if (daemon->is_service || !takes_data(daemon, DAEMON_NOTICE_MS))
@@ -176,7 +179,8 @@ static const char *why_cluster_stays(const struct local_daemon *daemon)
     if (member_list_read(daemon->mount, &members) != 0)
         return "cannot read the list of members from lockfsd; run 'lockfs doctor'";
     const bool is_alone = members.count <= 1;
-    /* The member's row counts lockfiles, and the status counts manual claims. */
+    /* Check both sources: the member's row includes lockfiles, and the status includes manual
+     * claims. */
     const bool holds = members.count > 0 && members.rows[0].claims != 0;
     free(members.text);
     if (!is_alone)
@@ -201,8 +205,9 @@ static int read_invitation(const char *path, char ret_text[PATH_MAX])
     return error ? EXIT_UNAVAILABLE : 0;
 }
 
-/* ps(1) shows the command line and the environment, so the invitation is wiped from both, and no
- * child inherits it. `argument` may be NULL. Returns 0 or an exit code. */
+/* Gets the join token from `file`, `argument` (which may be NULL), the environment or the
+ * configuration. The token is secret, so it is wiped from the command line and the environment,
+ * where ps(1) and child processes would see it. Returns 0 or an exit code. */
 static int take_invitation(char *argument, const char *file, char ret_text[PATH_MAX])
 {
     char *variable = getenv(INVITATION_VARIABLE);
@@ -219,7 +224,7 @@ static int take_invitation(char *argument, const char *file, char ret_text[PATH_
     if (file)
         return read_invitation(file, ret_text);
     if (strcmp(ret_text, "-") == 0) {
-        have_answers(); /* somebody may be typing the invitation */
+        have_answers(); /* stop the watchdog, since a person may be typing the token */
         if (!fgets(ret_text, PATH_MAX, stdin))
             ret_text[0] = '\0';
     }
@@ -239,7 +244,8 @@ static bool is_member(const struct local_daemon *daemon, const char *invitation)
     return local_daemon_prepare(daemon, "check", invitation, 0) == 0;
 }
 
-/* Returns an exit code, or -1 if the machine turns out to have been removed in its absence. */
+/* Handles a join to the cluster that this node already belongs to. Returns an exit code, or -1 if
+ * it turns out that the node was removed while it was down. */
 static int stay(struct local_daemon *daemon, const char *invitation)
 {
     if (!daemon->mount[0])
@@ -256,7 +262,8 @@ static int stay(struct local_daemon *daemon, const char *invitation)
                        "if those data are damaged or out of date, " REJOIN_ADVICE);
 }
 
-/* From now on the data directory belongs to no cluster. */
+/* Detaches the data directory from its current cluster, if that is allowed. Returns whether it
+ * succeeded. */
 static bool leave_cluster(struct local_daemon *daemon, const char *invitation, bool lacks_key)
 {
     const char *why =
@@ -274,8 +281,7 @@ static bool leave_cluster(struct local_daemon *daemon, const char *invitation, b
 static bool is_admitted(const struct local_daemon *daemon, const char *invitation,
                         int64_t timeout_ms)
 {
-    /* Here a timeout of 0 is the shortest one, but local_daemon_prepare() takes 0 for no
-     * timeout. */
+    /* Add 1 ms, because local_daemon_prepare() would treat `--timeout 0` as no timeout at all. */
     const int status = local_daemon_prepare(daemon, "join", invitation, timeout_ms + 1);
 
     if (status == EXIT_SIGNAL_BASE + SIGALRM)
@@ -288,7 +294,8 @@ static bool is_admitted(const struct local_daemon *daemon, const char *invitatio
     return status == 0;
 }
 
-/* The daemon must be waiting for a cluster, unless it has no mount. */
+/* Joins the cluster, and returns the exit code. The daemon must be waiting for a cluster, unless it
+ * has no mount. */
 static int join(const struct local_daemon *daemon, const char *invitation, int64_t timeout_ms)
 {
     struct node_status status;
@@ -329,7 +336,7 @@ static int join_by_force(struct local_daemon *daemon, const char *invitation,
         return finish_output();
     if (replace_data_ask(daemon, invitation, options->is_confirmed) != 0)
         return EXIT_UNAVAILABLE;
-    /* Another command may have joined while the user was thinking. */
+    /* Another command may have joined while the confirmation prompt was open. */
     if (!options->is_confirmed && keeps_membership(daemon, invitation))
         return finish_output();
     if (!replace_data_begin(daemon) || join(daemon, invitation, options->timeout_ms) != 0)

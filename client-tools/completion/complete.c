@@ -1,10 +1,11 @@
 /*
- * `lockfs --complete PROGRAM WORD...` tells bash, zsh and fish how the last word of a command line
- * of lockfs or lockfsd can be completed. Each line has a candidate, a tab and a description; or the
- * only line is ":files" or ":commands".
+ * Shell completion. bash, zsh and fish call `lockfs --complete PROGRAM WORD...` to complete the
+ * last word of a lockfs or lockfsd command line. Each output line has a candidate, a tab and a
+ * description. Alternatively, the single line ":files" or ":commands" asks the shell to complete
+ * those itself.
  *
- * The candidates come from the subcommands' tables of options. lockfsd is another program, so its
- * table is read from its --help.
+ * The candidates come from the option tables of the subcommands. lockfsd is a separate program, so
+ * its options are parsed from its --help.
  */
 #include <stdio.h>
 #include <string.h>
@@ -17,8 +18,8 @@
 
 struct completion {
     const char *current;  /* the word that is being typed */
-    const char *previous; /* the one before it */
-    bool is_first;        /* it follows the name of the subcommand */
+    const char *previous; /* the word before `current` */
+    bool is_first;        /* `current` directly follows the subcommand */
     bool wants_files;
     bool has_offered;
 };
@@ -46,7 +47,8 @@ static void offer_rows(struct completion *completion, const struct option_row *r
     }
 }
 
-/* Of a value such as "N|unlimited", the words in lower case are meant literally. */
+/* Offers the values of an option. In a description such as "N|unlimited", the lower-case words are
+ * literal values. */
 static void offer_values(struct completion *completion, const struct option_row *row)
 {
     const char *value = row->choices != NULL ? row->choices : row->value;

@@ -1,4 +1,4 @@
-/* The date of this machine and that of the cluster. See cluster_date.h. */
+/* Checks this machine's wall clock against the cluster's, using `.lockfs/status`. */
 #include "cluster_date.h"
 
 #include <stdlib.h>
@@ -41,7 +41,7 @@ bool cluster_date_check(const struct lock_path *lock_path, const char *path,
              "%s: not run: the clocks of %s and %s disagree, and too few voters agree on the time "
              "to tell which is right; synchronize the clocks",
              path, status.node, status.wrong_dates);
-    else /* The time is rounded, since a day would be shown as 23h59m. */
+    else /* Round the offset, or else one day would be shown as 23h59m. */
         fail(ret_failure, EXIT_NOT_DONE,
              "%s: not run: the clock of this node, %s, is %s %s the voters' median; correct it, "
              "and check with 'lockfs doctor'",

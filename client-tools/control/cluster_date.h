@@ -1,16 +1,20 @@
-/* How the date of this machine compares with the cluster's (rule C29), by `.lockfs/status`. */
+/*
+ * Compares this machine's wall clock with that of the cluster's voters, using `.lockfs/status`.
+ * With a wrong date, a job could run in the wrong period (rule C29).
+ */
 #ifndef CLUSTER_DATE_H
 #define CLUSTER_DATE_H
 
 #include "lock_path.h"
 
-/* By how much this machine's clock is ahead; 0 if the mount does not tell. */
+/* Returns how far this machine's clock is ahead of the cluster's, or 0 if that is unknown. */
 int64_t cluster_date_ahead_ms(const char *mount);
-/* Whether the node has yet to learn the voters' dates, or may have: a mount of a part does not
- * tell. */
+/* Whether the node may not have learnt the voters' dates yet. Also true if the status cannot be
+ * read, as in a bind mount of a subtree. */
 bool cluster_date_may_be_unknown(const struct lock_path *lock_path);
-/* Returns false, with a failure that names the clock, if this machine's date is wrong or disputed.
- * While it is not known to be right, this first waits for the next pings. */
+/* Returns false and fills in `ret_failure` if this machine's date is wrong, or if the voters
+ * disagree about the date. Unless the date is known to be right, first waits for the next round of
+ * pings. */
 bool cluster_date_check(const struct lock_path *lock_path, const char *path,
                         struct failure *ret_failure);
 

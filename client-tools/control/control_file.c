@@ -1,4 +1,4 @@
-/* The files in `.lockfs`. See control_file.h. */
+/* Reads the control files in the directory `.lockfs`. */
 #include "control_file.h"
 
 #include <errno.h>
@@ -13,7 +13,7 @@ struct control_path control_file_path(const char *mount, const char *name)
 {
     struct control_path path;
 
-    /* A path that is cut here is still too long for the kernel, which refuses it. */
+    /* Truncation is harmless: such a path still exceeds PATH_MAX, so the kernel rejects it. */
     snprintf(path.text, sizeof path.text, "%s/.lockfs/%s", mount, name);
     return path;
 }

@@ -1,4 +1,7 @@
-/* Jobs and their periods. See job_records.h. */
+/*
+ * Parses `.lockfs/jobs`, and builds each job's timeline ("strip"), which has one mark for the
+ * outcome of each period.
+ */
 #include "job_records.h"
 
 #include <stdlib.h>
@@ -40,7 +43,8 @@ bool job_is_trial(const struct job *job)
     return fields_has(&job->line, "trial", "1");
 }
 
-/* Root and a user may each have a job with one path. The one that the caller means comes first. */
+/* Root and a user may each have a job with the same path. Sort the caller's own job first, and
+ * root's trial run last. */
 static int rank_of(const struct job *job)
 {
     return job_is_trial(job) ? 2 : record_number(&job->line, "uid", -1) != geteuid();
@@ -71,7 +75,8 @@ bool jobs_parse(char *text, const char *path, const char *other_path, struct job
         if (!has_line)
             break;
         const bool is_job = fields_has(&fields, "kind", "job");
-        /* A damaged line that is no run may have begun another job. */
+        /* A damaged line that is not a run may have started another job, so the runs after it
+         * cannot be attributed. */
         const bool is_orphan = ret_jobs->count == 0 || lines->damaged_others > damaged_others;
         if ((is_job || is_orphan) && !add_job(ret_jobs, is_job ? &fields : &no_line))
             return false;
@@ -169,18 +174,20 @@ void job_strip(const struct job *job, const struct period *period, int64_t now_m
     ret_strip->has_periods = period != NULL && find_range(job, period, &oldest, &newest);
     ret_strip->next_due = 0;
     if (ret_strip->has_periods) {
-        /* The latest run may be a little early. One that is far ahead would hide all real periods.
-         */
+        /* The timeline normally ends now. It is extended to a run that started a little early, but
+         * not to one far in the future, which would push out all real periods. */
         int64_t at = now_ms / 1000;
         const struct interval present = period_around(period, (time_t)at);
-        /* A crontab's job that is overdue has missed the present due time, too. */
+        /* If a job with a crontab expression is overdue, the current period also counts as
+         * missed. */
         const bool is_missed =
             period_has_expression(period) && job_state_at(job, now_ms) == JOB_OVERDUE;
         ret_strip->next_due = period_has_expression(period) ? present.end : 0;
         if (newest > at &&
             (oldest > at || (newest - at) / (present.end - present.begin) < STRIP_MAX / 2))
             at = newest;
-        /* If runs were dropped, the oldest period may have lost its first attempts. */
+        /* If old runs were dropped from the record, skip the oldest period, which may be
+         * incomplete. */
         if (record_number(&job->line, "runs", 0) > (int64_t)job->runs_count && !job->is_damaged &&
             oldest < newest)
             oldest = period_around(period, (time_t)oldest).end;

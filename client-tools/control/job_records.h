@@ -1,4 +1,4 @@
-/* The jobs of `.lockfs/jobs`, and what became of each of their periods. */
+/* Parses the jobs and their runs from `.lockfs/jobs`, and computes the outcome of each period. */
 #ifndef JOB_RECORDS_H
 #define JOB_RECORDS_H
 
@@ -7,11 +7,11 @@
 
 struct job {
     struct fields line;
-    const char *path;    /* "/?" for the runs that follow a damaged line, whose job is unknown */
+    const char *path;    /* "/?" collects runs whose job is unknown because of a damaged line */
     struct fields *runs; /* oldest first */
     size_t runs_count;
     size_t running;
-    bool is_damaged; /* a line after the job's own is damaged, so runs may be missing */
+    bool is_damaged; /* one of the job's lines is damaged, so runs may be missing */
 };
 
 struct jobs {
@@ -20,25 +20,27 @@ struct jobs {
     struct record_lines lines;
 };
 
-/* Parses `text`, into which the result points. Only the jobs that have one of the two paths keep
- * more than their last run, or all jobs if `path` is NULL. Returns false if memory is short. The
- * caller frees the jobs in any case. */
+/* Parses `text` in place; the result points into it. The jobs at `path` and `other_path` keep all
+ * their runs, and the others only their last one. If `path` is NULL, all jobs keep all runs.
+ * Returns false if out of memory. The caller must call jobs_free() in either case. */
 bool jobs_parse(char *text, const char *path, const char *other_path, struct jobs *ret_jobs);
 void jobs_free(struct jobs *jobs);
 const struct job *jobs_find(const struct jobs *jobs, const char *path);
-/* Whether root has only tried a job that a user runs, so that no further run is expected. */
+/* Whether the record stems from root trying out a job that another user normally runs. No further
+ * run of it is expected. */
 bool job_is_trial(const struct job *job);
 
 enum job_state {
     JOB_WELL,
-    JOB_PAUSED,  /* by `lockfs lock` */
-    JOB_OVERDUE, /* the deadline that the daemon names has come */
-    JOB_FAILED,  /* it has no period, and its last run has ended without success */
+    JOB_PAUSED,  /* a manual lock (`lockfs lock`) keeps the job from running */
+    JOB_OVERDUE, /* the deadline reported by the daemon has passed */
+    JOB_FAILED,  /* the job has no period, and its last run failed */
     JOB_STATES,
 };
 
 enum job_state job_state_at(const struct job *job, int64_t now_ms);
 
+/* The outcome of one period, or of one run. */
 enum mark {
     MARK_SUCCESS,
     MARK_LATER_SUCCESS,
@@ -46,17 +48,17 @@ enum mark {
     MARK_RUNNING,
     MARK_GAP,
     MARK_NOT_YET, /* the present period, in which nothing has run so far */
-    MARK_UNKNOWN, /* a gap in a damaged record */
+    MARK_UNKNOWN, /* no run was found, but the record is damaged */
     MARK_COUNT,
 };
 
 enum { STRIP_MAX = 120 };
 
-/* One mark for each of the latest periods of a job, oldest first. A job without periods has one for
- * each run. */
+/* A job's timeline: one mark for each of its latest periods, oldest first. A job without periods
+ * has one mark per run. */
 struct strip {
     bool has_periods;
-    int64_t next_due; /* Unix seconds; 0: the periods are not those of a crontab */
+    int64_t next_due; /* in Unix seconds; 0 unless the period is a crontab expression */
     size_t count;
     struct strip_cell {
         int64_t begin, end; /* Unix seconds; without periods, both are the start of the run */
@@ -64,7 +66,8 @@ struct strip {
     } cells[STRIP_MAX];
 };
 
-/* The periods follow the time zone of this process. If `period` is NULL, each run gets a mark. */
+/* Builds the timeline of a job, with periods in this process's time zone. If `period` is NULL, each
+ * run gets a mark. */
 void job_strip(const struct job *job, const struct period *period, int64_t now_ms,
                struct strip *ret_strip);
 

@@ -1,4 +1,4 @@
-/* The locks of `.lockfs/locks`. See lock_list.h. */
+/* Parses `.lockfs/locks` into a list of locks with their holders and waiters. */
 #include "lock_list.h"
 
 #include <errno.h>
@@ -9,7 +9,7 @@
 
 #include "control_file.h"
 
-/* Takes a line whose first word is "lock", "holder" or "waiter". */
+/* Adds a line whose first word is "lock", "holder" or "waiter" to the list. */
 static void take_line(struct lock_list *list, const char *word, char *path, char *rest)
 {
     struct listed_lock *last = list->count > 0 ? &list->locks[list->count - 1] : NULL;
@@ -17,7 +17,8 @@ static void take_line(struct lock_list *list, const char *word, char *path, char
     const bool is_lock = strcmp(word, "lock") == 0;
     const bool waits = strcmp(word, "waiter") == 0;
 
-    /* A holder that follows a waiter is of a lock that was removed and created again. */
+    /* Holders are listed before waiters, so a holder after a waiter means that the lock was removed
+     * and recreated. */
     if (is_lock || last == NULL || strcmp(last->path, path) != 0 ||
         (!waits && last->waiters.count > 0)) {
         last = &list->locks[list->count++];

@@ -1,32 +1,36 @@
-/* The locks of `.lockfs/locks`: see fs/control/all_locks.c. */
+/*
+ * Parses `.lockfs/locks`, which lists locks with their holders and waiters. fs/control/all_locks.c
+ * writes that file.
+ */
 #ifndef LOCK_LIST_H
 #define LOCK_LIST_H
 
 #include "rows.h"
 
 struct listed_lock {
-    char *path; /* from the mount point on, such as "/" or "/a/b"; odd characters as \ooo */
-    /* NULL if the daemon shows the lock. Otherwise a word that is the same for all locks with one
-     * owner, group and mode. */
+    char *path; /* relative to the mount point, such as "/" or "/a/b"; with \ooo escapes */
+    /* NULL if the daemon lists the lock's contents. If it withholds them, a key that is equal for
+     * all locks with the same owner, group and mode. */
     const char *closed;
     bool is_unlimited;
-    struct rows holders; /* both are parts of the list's rows */
+    struct rows holders; /* this and `waiters` point into the list's `rows` */
     struct rows waiters;
 };
 
 struct lock_list {
-    struct listed_lock *locks; /* each comes before those in it */
+    struct listed_lock *locks; /* a lock comes before the locks nested in it */
     size_t count;
-    struct rows rows; /* of all locks; this owns the text */
-    uint64_t age_ms;  /* the greatest that the file reports of itself */
+    struct rows rows; /* the holders and waiters of all locks; owns the text */
+    uint64_t age_ms;  /* how out of date the list may be, as reported by the daemon */
 };
 
-/* Takes over `text`, which was allocated. Returns 0 or -ENOMEM. */
+/* Parses `text`, which must come from malloc(3), and takes ownership of it. Returns 0 or
+ * -ENOMEM. */
 int lock_list_parse(char *text, struct lock_list *ret_list);
 /* Reads the locks in use, as this node knows them. If `below` is not NULL, it reads that lock and
  * all locks in it instead, used or not, and needs a quorum. Returns 0 or a negative errno. */
 int lock_list_read(const char *mount, const char *below, struct lock_list *ret_list);
-/* It may also be called after a failure. */
+/* Frees the list. This is also safe after reading or parsing has failed. */
 void lock_list_free(struct lock_list *list);
 
 #endif

@@ -1,4 +1,7 @@
-/* Where a lock is: what a path of the command line means. See lock_path.h. */
+/*
+ * Resolves a path from the command line to a "lock path": the directory that has the lock's control
+ * files (recognized by `.limit`), and optionally a file below it.
+ */
 #include "lock_path.h"
 
 #include <errno.h>
@@ -51,7 +54,8 @@ static bool may_have_lock_above(int code)
     return code == NO_SETTINGS || code == EXIT_UNAVAILABLE;
 }
 
-/* Turns the lock path of a directory into that of its name in the parent directory. */
+/* Moves the last component of the directory to the front of the file name. Returns false if that is
+ * not possible. */
 static bool step_up(struct lock_path *lock_path)
 {
     char *slash = strrchr(lock_path->directory, '/');
@@ -77,7 +81,7 @@ static bool is_lockfs_root(const char *directory)
     return location_find(directory, &location) && location.path[0] == '\0';
 }
 
-/* Whether its directory is `.lockfs` of a lockfs. */
+/* Whether the lock path's directory is the `.lockfs` directory of a mount. */
 static bool is_of_node(const struct lock_path *lock_path)
 {
     char limit_path[PATH_MAX];
@@ -88,7 +92,8 @@ static bool is_of_node(const struct lock_path *lock_path)
            access(limit_path, F_OK) == 0;
 }
 
-/* `lockfs jobs` and `lockfs log` show names without the mount point, which invites this mistake. */
+/* Reports a path that is not on a lockfs. For a bare name it suggests the full path, because users
+ * copy such names from `lockfs jobs` and `lockfs log`. */
 static int fail_as_elsewhere(const char *path, struct failure *ret_failure)
 {
     char mount[PATH_MAX] = "";
@@ -118,8 +123,8 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
         ret_failure->error = ENOTTY;
         return NO_SETTINGS;
     }
-    /* The settings of the root are fixed, and each read may cost a round trip. If the lookup has
-     * failed, the read below tells why. */
+    /* Skip reading the root's `.limit`, which is fixed and may cost a round trip. If the lookup has
+     * failed, though, the read below finds out why. */
     lock_path->is_in_root = lock_path->was_looked_up && lock_path->file[0] != '\0' &&
                             is_lockfs_root(lock_path->directory);
     if (lock_path->is_in_root) {
@@ -130,7 +135,7 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
         return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     int fd = open(limit_path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (fd < 0 && errno == EACCES)
-        return 0; /* claiming needs no read permission, and checks for a lockfs itself */
+        return 0; /* locking needs no read permission, and does its own check for a lockfs */
     if (fd < 0 && errno == ENOENT && is_of_node(lock_path))
         return fail(ret_failure, EXIT_NO_LOCK,
                     "%s: not a lock: .lockfs holds the control files of the node and the cluster",
@@ -157,7 +162,7 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
     return 0;
 }
 
-/* Whether the name of a lock path is on a lockfs, at any depth. */
+/* Whether the lock path is anywhere inside a lockfs. */
 static bool is_on_lockfs(const char *path, struct lock_path lock_path)
 {
     struct failure failure;
@@ -165,7 +170,7 @@ static bool is_on_lockfs(const char *path, struct lock_path lock_path)
 
     if (location_find(lock_path.directory, &location))
         return true;
-    /* A chroot may have no /proc. */
+    /* A chroot may have no /proc, so also search upwards for `.limit`. */
     int code = read_limit(path, &lock_path, &failure);
     while (may_have_lock_above(code) && step_up(&lock_path))
         code = read_limit(path, &lock_path, &failure);
@@ -200,7 +205,8 @@ static int split(const char *path, struct lock_path *lock_path, struct failure *
                    ? 0
                    : fail_by_errno(ret_failure, path, errno);
     }
-    /* Other links to files are refused, because their target would exist only while it is held. */
+    /* Refuse any other symbolic link to a file, because its target would exist only while the lock
+     * is held. */
     if (is_link)
         return fail(ret_failure, EXIT_NO_LOCK,
                     "%s: is a symbolic link; give the path of the lockfile itself", path);
@@ -215,13 +221,14 @@ static int find_directly(const char *path, struct lock_path *ret_lock_path,
 
     if (code == 0)
         code = read_limit(path, &lock_path, ret_failure);
-    /* A directory without settings may be an ordinary one. Its lock is above it, and knows what is
-     * in it by paths. */
+    /* A directory without `.limit` may be an ordinary one. Its control files are then in an
+     * ancestor, which lists its files by relative path. */
     struct failure failure;
     int above = code;
     while (may_have_lock_above(above) && step_up(&lock_path))
         above = read_limit(path, &lock_path, &failure);
-    /* Such a directory may have gone meanwhile. Its name is then the lock. */
+    /* The ordinary directory may have been removed meanwhile. In that case, its name is the
+     * lock. */
     if (above == EXIT_NO_LOCK && split_file(path, &lock_path, &failure) == 0)
         above = read_limit(path, &lock_path, &failure);
     if (above == 0 && lock_path.unlimited && !lock_path_is_reserved(&lock_path))
@@ -253,7 +260,7 @@ int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct fai
     char whole[PATH_MAX];
     const int code = find_directly(path, ret_lock_path, ret_failure);
 
-    /* Other failures are not tried again, since each may have waited for a majority. */
+    /* Do not retry after other failures, since each attempt may have waited for a quorum. */
     if (code != NO_SETTINGS)
         return code;
     if (split(path, &lock_path, &failure) != 0 ||
@@ -265,7 +272,8 @@ int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct fai
             return ret_failure->code;
         lock_path.route = ROUTE_BY_WHOLE;
     } else if (!is_in_ordinary_part(lock_path.directory)) {
-        /* Only its directory could show that the file still has the name which others lock. */
+        /* Without its directory, we could not verify that the file still has the name that others
+         * lock. */
         return fail(
             ret_failure, EXIT_UNAVAILABLE,
             "%s: only this one file of a lockfs is mounted here; mount its directory instead",
@@ -419,7 +427,8 @@ struct presence lock_path_presence(const struct lock_path *lock_path)
     presence.type = presence.is_directory     ? "directory"
                     : S_ISLNK(status.st_mode) ? "symbolic link"
                                               : "file";
-    /* The directory is asked, since the kernel gives a symbolic link no attributes. */
+    /* Read the attribute from the parent directory, since the kernel allows no user attributes on
+     * symbolic links. */
     char *slash = strrchr(path, '/');
     snprintf(attribute, sizeof attribute, "user.lockfs.maker.%s", slash + 1);
     slash[1] = '\0';
@@ -441,7 +450,8 @@ const char *lock_path_advice(const struct lock_path *lock_path, bool may_break)
     if (S_ISDIR(status.st_mode))
         return "it is an ordinary directory; if it blocks a script, check its contents and remove "
                "it";
-    /* rm would also remove a file that somebody has locked meanwhile. */
+    /* Prefer `lockfs break`, because rm would remove the file even if somebody has just locked
+     * it. */
     if (may_break && status.st_size == 0)
         return "it is an empty file; if it blocks a script, remove it with 'lockfs break'";
     return "it is an ordinary file; if it blocks a script, check its contents and remove it with "

@@ -1,4 +1,8 @@
-/* Manual claims as `lockfs lock` makes them. See manual.h. */
+/*
+ * Helpers for the manual claims of `lockfs lock` and `lockfs unlock`. The default holder name of
+ * such a claim is USER@NODE#TAG, where the tag identifies the machine. A machine gets a new tag at
+ * each join, and remembers its earlier ones.
+ */
 #include "manual.h"
 
 #include <errno.h>
@@ -11,7 +15,7 @@
 #include "fs/base/text.h"
 #include "rows.h"
 
-/* How long a node may take to get its name. */
+/* How long to wait for a node that has just joined to get its name. */
 #define NAME_MS 10000
 
 bool manual_parse_text(const char *option, const char *text, char *ret_text, size_t size)
@@ -46,8 +50,9 @@ struct machine {
     char tags[MACHINE_TAGS_BYTES];
 };
 
-/* A new member has only its number for a moment. This waits for its name, since a later unlock
- * would not match a holder that has the number. Returns 0 or a positive errno. */
+/* Reads this node's name and tags. A new member is briefly known only by its ID. This waits for the
+ * name, since a later unlock would not match a holder that contains the ID. Returns 0 or a positive
+ * errno. */
 static int read_machine(const struct lock_path *lock_path, struct machine *ret_machine)
 {
     const int64_t end_ms = now_ms() + NAME_MS;
@@ -81,7 +86,7 @@ static const char *split_holder(const struct row *row, char ret_name[ROWS_WORDS_
     return mark + 1;
 }
 
-/* Returns false if the holder is too long. `tags` begins with the tag to use. */
+/* Sets the holder to NAME#TAG, using the first tag in `tags`. Returns false if that is too long. */
 static bool set_holder(struct lockfs_manual *claim, const char *name, const char *tags)
 {
     const bool is_plain = strcmp(tags, MACHINE_TAG_PLAIN) == 0;
@@ -90,8 +95,8 @@ static bool set_holder(struct lockfs_manual *claim, const char *name, const char
                     is_plain ? 0 : MACHINE_TAG_DIGITS, tags) < (int)sizeof claim->holder;
 }
 
-/* If the caller has taken the lock on this machine under an earlier name or tag, the claim gets
- * that holder. `own_name` is USER@NODE. Returns 0 or a positive errno. */
+/* If this user already holds the lock under an earlier name or tag of this machine, copies that
+ * holder name into `claim`. `own_name` is USER@NODE. Returns 0 or a positive errno. */
 static int resume_holder(struct lockfs_manual *claim, const struct lock_path *lock_path,
                          const char *own_name, const char *tags)
 {
@@ -187,7 +192,8 @@ int manual_keep(int fd, struct lockfs_manual *claim)
     return ioctl(fd, LOCKFS_IOC_KEEP, claim) == 0 ? 0 : errno;
 }
 
-/* Also true if the caller may not read `holders`. */
+/* Whether this user has a manual claim under the name `holder`. Also true if we may not read
+ * `holders`. */
 static bool may_be_held(const struct lock_path *lock_path, const char *holder)
 {
     struct rows holders;

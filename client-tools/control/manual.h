@@ -1,7 +1,9 @@
 /*
- * Manual claims as `lockfs lock` makes them: it takes the lock by flock(2), like any other program,
- * and then turns that claim into one that outlives the process. Each of these calls may hang in the
- * mount. Those that return an int return 0 or a positive errno, unless they take a failure.
+ * Helpers for manual claims, which outlive the process that took them. `lockfs lock` first takes
+ * the lock with flock(2), like any other program, and then converts its claim into a manual one.
+ *
+ * These functions may block in the mount. Those that return an int return 0 or a positive errno, or
+ * an exit code if they take a struct failure.
  */
 #ifndef MANUAL_H
 #define MANUAL_H
@@ -9,34 +11,37 @@
 #include "fs/lockfs.h"
 #include "lock_path.h"
 
-/* What others see as the command, until the claim is a manual one. */
+/* The command name that others see until the claim has been converted. */
 #define MANUAL_COMMAND "lockfs lock"
 
-/* Like parse_text(), but an empty text is refused: it may come from a variable that is not set. */
+/* Like parse_text(), but rejects an empty value, which may come from an unset shell variable. */
 bool manual_parse_text(const char *option, const char *text, char *ret_text, size_t size);
-/* Like explain(), for LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK. */
+/* Returns the message for an errno from LOCKFS_IOC_KEEP or LOCKFS_IOC_GIVE_BACK. */
 const char *manual_explain(int error);
 
-/* Gives the claim the holder USER@NODE#TAG if it has none. The name of a node is not enough, since
- * it passes to another machine when the node leaves. Returns 0 or an exit code. */
+/* If the claim has no holder name, sets the default USER@NODE#TAG. The tag identifies the machine,
+ * since a node's name can pass to another machine when the node leaves. Returns 0 or an exit
+ * code. */
 int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock_path,
                        struct failure *ret_failure);
-/* Refuses a request without a token if its holder has several slots. Returns 0 or an exit code. */
+/* Fails if the request has no token and its holder has several claims on the lock, so that it is
+ * unclear which one is meant. Returns 0 or an exit code. */
 int manual_refuse_ambiguous(const struct lockfs_manual *claim, const struct lock_path *lock_path,
                             struct failure *ret_failure);
-/* If the lock path is the directory of a lock, names the file of this user and holder in it. */
+/* If the lock path names a lock directory, sets its file to "manual.UID.HOLDER". */
 void manual_name_file(const struct lockfs_manual *claim, struct lock_path *lock_path);
-/* Takes the value of --token. Prints a message and returns false if it is no token. */
+/* Parses the value of --token into `claim`. Prints a message and returns false if it is invalid. */
 bool manual_parse_token(const char *option, const char *text, struct lockfs_manual *claim);
 
-/* LOCKFS_IOC_KEEP. On a descriptor that holds nothing it only renews, or returns ENODATA. */
+/* Converts the flock on `fd` into a manual claim (LOCKFS_IOC_KEEP). If `fd` holds no lock, renews
+ * the holder's existing claim, or returns ENODATA. */
 int manual_keep(int fd, struct lockfs_manual *claim);
-/* Renews the claim if its holder has one at the lock path, which names a file. Else returns
- * ENODATA. It is for polling: unlike manual_keep(), it adds nothing to the log while there is none.
- */
+/* Renews the holder's claim at the lock path, which must name a file, or returns ENODATA if there
+ * is none. Suitable for polling: unlike manual_keep(), it adds nothing to the replicated log in
+ * that case. */
 int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim);
-/* Whether another `lockfs lock` of this user has the lock by flock(2), and is about to make its
- * claim a manual one. */
+/* Whether another `lockfs lock` of this user holds the lock by flock(2), and is about to convert it
+ * to a manual claim. */
 bool manual_is_under_way(const struct lock_path *lock_path);
 
 #endif

@@ -1,4 +1,4 @@
-/* The members of the cluster. See member_list.h. */
+/* Parses `.lockfs/members`, and prints it as a summary or as JSON. */
 #include "member_list.h"
 
 #include <assert.h>

@@ -1,4 +1,4 @@
-/* The members of the cluster, from `.lockfs/members`. */
+/* Parses and prints the list of the cluster's members in `.lockfs/members`. */
 #ifndef MEMBER_LIST_H
 #define MEMBER_LIST_H
 
@@ -22,12 +22,12 @@ enum member_column {
     MEMBER_COLUMNS
 };
 
-/* These three enums have the order of their words in member_list.c. */
+/* The order of these three enums must match the lists of words in member_list.c. */
 enum member_role { ROLE_OTHER, ROLE_VOTER, ROLE_SPARE, ROLE_LEARNER, ROLE_EPHEMERAL, ROLE_LEAVING };
 enum member_leads { LEADS_NO_LEADER, LEADS_FOLLOWER, LEADS_LEADER };
 
 enum member_state {
-    STATE_UNKNOWN, /* this node has no connection with it, and needs none */
+    STATE_UNKNOWN, /* this node has no connection to the member, and needs none */
     STATE_SELF,
     STATE_UP,
     STATE_DOWN,
@@ -38,7 +38,7 @@ enum member_state {
     STATE_SLOW_CLOCK,
 };
 
-/* Texts have \ooo for odd characters. */
+/* One line of the list. Unprintable characters in the strings are escaped as \ooo. */
 struct member {
     const char *name;
     enum member_role role;
@@ -50,18 +50,18 @@ struct member {
     int64_t clock_permille;
     /* Each of these is NULL if the member has none. */
     const char *version, *zone, *only, *refusal;
-    const char *columns[MEMBER_COLUMNS]; /* as the file has them, for printing */
+    const char *columns[MEMBER_COLUMNS]; /* the unparsed columns, for printing */
 };
 
 struct member_list {
-    char *text; /* the rows point into it; the caller owns it */
+    char *text; /* the file's contents, which the rows point into; the caller frees it */
     struct member rows[LIMIT_MEMBERS];
     size_t count;
 };
 
 /* Splits all lines of `text` in place. */
 void member_list_parse(char *text, struct member_list *ret_list);
-/* Replaces what `list` has, and frees its former text. Returns 0 or a negative errno. */
+/* Reads the members into `list`, and frees its previous text. Returns 0 or a negative errno. */
 int member_list_read(const char *mount, struct member_list *list);
 /* Summarizes the members, such as "3 voters; down: c". */
 void member_list_describe(const struct member_list *members, char *ret_text, size_t size);

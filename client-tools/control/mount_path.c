@@ -1,4 +1,7 @@
-/* A mount point and a path within it. See mount_path.h. */
+/*
+ * Splits a name from the command line into a mount point and a path within the lockfs, without
+ * looking anything up in the lockfs.
+ */
 #include "mount_path.h"
 
 #include <errno.h>
@@ -7,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Goes from `path` to the first component of `name`, and returns the rest of `name`. The root is
- * the empty path. The caller has checked that there is room. */
+/* Appends the first component of `name` to `path`, resolving "." and "..", and returns the rest of
+ * `name`. The root is the empty path. The caller must have checked that there is room. */
 static const char *step(char path[PATH_MAX], const char *name)
 {
     const size_t length = strcspn(name, "/");
@@ -59,7 +62,8 @@ int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure)
 
     if (mount[0] == '\0' && lock_path_find_mount(mount, PATH_MAX, ret_failure) != 0)
         return ret_failure->code;
-    /* The caller's attempt to read there tells best what is wrong. */
+    /* This is not a lockfs. The caller's attempt to read from it will give the best error
+     * message. */
     if (!mount_path_follow(mount, &location))
         return 0;
     if (location.whole[0] == '\0')

@@ -1,5 +1,8 @@
-/* Turns a name of the command line into a mount point and a path within it. Nothing is looked up in
- * the lockfs: the name may be gone, and without a majority a lookup would fail. */
+/*
+ * Splits a name from the command line into a mount point and a path within the lockfs. Nothing is
+ * looked up in the lockfs itself, because the name may no longer exist, and a lookup would fail
+ * without a quorum.
+ */
 #ifndef MOUNT_PATH_H
 #define MOUNT_PATH_H
 
@@ -7,24 +10,24 @@
 #include "lock_path.h"
 
 struct mount_path {
-    char mount[PATH_MAX]; /* shows the whole tree */
+    char mount[PATH_MAX]; /* a mount point of the whole tree */
     char path[PATH_MAX];  /* begins with a slash, which stands for the mount point */
-    /* A second reading of a name such as "a/b": from the mount point, as `lockfs jobs` lists it.
-     * For
-     * "/locks/a/b" or "./b" in a lockfs it equals `path`. */
+    /* A second interpretation of a relative name such as "a/b": relative to the mount point, as
+     * `lockfs jobs` lists it. For "/locks/a/b", or "./b" inside a lockfs, this equals `path`. */
     char listed[PATH_MAX];
 };
 
-/* Like location_find(), but follows a name through the symbolic links that lead to a lockfs. */
+/* Locates `name` in a lockfs, following symbolic links until the path enters one. Returns false if
+ * it does not. */
 bool mount_path_follow(const char *name, struct location *ret_location);
 
 /* Replaces the value of --mount, which is empty if none was given, by a mount point of the whole
  * tree of that lockfs. Returns 0 or an exit code. */
 int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure);
 
-/* A name that does not lead into a lockfs is relative to the mount point, and NULL means its root.
- * The mount point is `mount`, or that of lock_path_find_mount() if `mount` is NULL. Returns 0 or an
- * exit code. */
+/* Resolves `name`. A name that does not lead into a lockfs is taken as relative to the mount point,
+ * and NULL means the root. The mount point is `mount`, or is found automatically if that is NULL.
+ * Returns 0 or an exit code. */
 int mount_path_find(const char *mount, const char *name, struct mount_path *ret_found,
                     struct failure *ret_failure);
 

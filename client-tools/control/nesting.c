@@ -1,4 +1,10 @@
-/* Whether a process that waits for a lock waits for its own caller. See nesting.h. */
+/*
+ * Detects that a process is waiting for a lock held by an ancestor that is in turn waiting for the
+ * process. lockfsd knows who holds the lock, and this file uses heuristics on /proc to tell which
+ * ancestors are waiting.
+ *
+ * The keeper is the child of `lockfs run` that holds the lock and is the parent of the command.
+ */
 #include "nesting.h"
 
 #include <errno.h>
@@ -18,14 +24,15 @@
 #include "fs/os/compat.h"
 #include "fs/proc/proc.h"
 
-/* A process with more children, or with more descendants below one parent, is taken to be busy. */
+/* A process with more children than this, or more descendants below one parent, is assumed to be
+ * busy. */
 enum { CHILDREN_MAX = 256 };
 
 struct inquiry {
-    /* A run that has just been forked, or that is about to release its lock, looks like one that
-     * waits. So only an inquiry that is repeated may count those. */
+    /* A `lockfs run` that has just been forked, or is about to release its lock, looks like one
+     * that is waiting. It may therefore count as waiting only in a check that is repeated. */
     bool is_repeated;
-    uint64_t idle_sum; /* of the pids that were found idle, which changes while a script works */
+    uint64_t idle_sum; /* the sum of the idle PIDs, which changes while a script makes progress */
 };
 
 struct children {
@@ -51,7 +58,8 @@ static bool is_pipe(uint32_t pid, const char *name, char ret_target[PATH_MAX])
 
 enum sleep { SLEEP_OTHER, SLEEP_FOR_CHILDREN, SLEEP_ON_PIPE, SLEEP_FOR_TIME };
 
-/* Reading the system call needs the right to trace the process, which Yama may deny. */
+/* Determines what a process sleeps on from /proc/PID/syscall. That needs ptrace permission, which
+ * Yama may deny. */
 static enum sleep sleep_by_system_call(uint32_t pid)
 {
     char text[PATH_MAX];
@@ -71,7 +79,8 @@ static enum sleep sleep_by_system_call(uint32_t pid)
     return is_pipe(pid, name, text) ? SLEEP_ON_PIPE : SLEEP_OTHER;
 }
 
-/* Some kernels, such as Linux 5.10 of Debian 11, show "0" in wchan for every process. */
+/* Determines what a process sleeps on, preferably from /proc/PID/wchan. Some kernels, such as Linux
+ * 5.10 of Debian 11, show "0" there for every process. */
 static enum sleep sleep_of(uint32_t pid)
 {
     char function[128];
@@ -100,7 +109,8 @@ static bool has_own_pipe(const struct proc_stat *process, const char *file)
            (!is_pipe(process->parent, file, inherited) || strcmp(own, inherited) != 0);
 }
 
-/* A shell without job control starts a command with `&` in this way. Its children inherit that. */
+/* Whether SIGINT and SIGQUIT are ignored. That is how a shell without job control starts a command
+ * with `&`, and the command's children inherit it. */
 static bool ignores_keyboard(const struct proc_stat *process)
 {
     const uint64_t keys = SIGNAL_BIT(SIGINT) | SIGNAL_BIT(SIGQUIT);
@@ -152,7 +162,8 @@ static bool has_keeper(uint32_t pid)
     return false;
 }
 
-/* Any program can start a child and go on, without the marks that a shell leaves. */
+/* Whether a process is evidently running, or sleeping on a timer, rather than waiting for a child.
+ * Programs other than shells start background children without marking them in any way. */
 static bool goes_on_by_itself(const struct proc_stat *process)
 {
     return process->threads == 1 && (process->state == 'R' || process->state == 'D' ||
@@ -168,8 +179,8 @@ static bool is_awaited(const struct proc_stat *child, const struct proc_stat *pa
 
     if (is_keeper(child))
         return true;
-    /* The first child of a keeper is the command, and the others are orphans. The run outlasts its
-     * command only by --wait-all. */
+    /* The first child of a keeper is the command, and the others are adopted orphans. `lockfs run`
+     * outlives its command, and so waits for those, only with --wait-all. */
     if (is_keeper(parent))
         add_children(&children, pid);
     if (children.count > 0 && proc_read_stat(children.pids[0], &command) == 0)
@@ -186,7 +197,8 @@ static bool is_awaited(const struct proc_stat *child, const struct proc_stat *pa
     return waits_for_children(pid) || (ignores_keyboard(parent) && !proc_is_interactive(parent));
 }
 
-/* How many ancestors of the calling process wait for it. Those that /proc hides are taken to. */
+/* Returns how many ancestors of the calling process are waiting for it. Ancestors that /proc hides
+ * are assumed to wait. */
 static uint32_t count_generations(pid_t process, struct inquiry *inquiry)
 {
     uint32_t count = process != getpid();
@@ -212,8 +224,8 @@ static bool is_kept_out(const struct nesting *nesting, uint32_t generations, uin
     return ioctl(nesting->fd, LOCKFS_IOC_NESTING, &asked) != 0 && errno == EDEADLK;
 }
 
-/* A wait for one's own caller is never declared: nesting_check() ends it if it is endless, and
- * otherwise it is no deadlock. */
+/* If an ancestor itself blocks the lock, declare no waiting ancestors. nesting_check() aborts such
+ * a wait if it is endless, and otherwise it is not a deadlock. */
 void nesting_declare(const struct nesting *nesting)
 {
     const uint32_t generations =
@@ -223,7 +235,7 @@ void nesting_declare(const struct nesting *nesting)
         is_kept_out(nesting, 0, LOCKFS_NESTING_DECLARE);
 }
 
-/* This does not ask the filesystem, which may hang. */
+/* Gets a file's device number from the kernel's cache, because the filesystem may hang. */
 static bool find_device(int directory, const char *name, uint64_t *ret_device)
 {
     struct sys_statx status;
@@ -252,7 +264,8 @@ static bool may_have_file_beside(uint32_t pid, int fd)
     return may_have;
 }
 
-/* The kernel shows where a process sleeps only to those who may also see its program. */
+/* Whether a process only waits for a child or a pipe. If we may not read /proc/PID/exe, the kernel
+ * also hides what the process sleeps on, and any sleep counts as waiting. */
 static bool does_nothing_but_wait(const struct proc_stat *process)
 {
     const uint32_t pid = process->process.pid;
@@ -263,9 +276,10 @@ static bool does_nothing_but_wait(const struct proc_stat *process)
             !proc_read_link(pid, "exe", program));
 }
 
-/* Whether the claim that is in the way may end before the waiting process does. A run keeps its
- * claim until its command has ended. Any other caller may unlock while it works or at its next
- * event, or may have closed the file and left the claim to a child, which lockfsd cannot know. */
+/* Whether the ancestor's claim may end before the waiting process does. `lockfs run` keeps its
+ * claim until its command has exited. Any other ancestor may unlock while it works or at its next
+ * event. It may also have closed the file and left the claim to a child, which lockfsd cannot
+ * know. */
 static bool may_claim_end(const struct nesting *nesting, uint32_t generations)
 {
     struct proc_stat caller = {.parent = (uint32_t)nesting->process};

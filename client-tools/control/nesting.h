@@ -1,8 +1,11 @@
 /*
- * Whether a process that waits for a lock waits for its own caller. lockfsd knows which ancestors
- * hold the lock (LOCKFS_IOC_NESTING), so the environment plays no part. This file finds out which
- * of them are waiting for the process in turn: all, up to one that has started it in the
- * background. A wrong guess can end a wait or mark it as a deadlock, but never grants a lock.
+ * Detects that a process is waiting for a lock held by one of its own ancestors, as in `lockfs run
+ * L -- lockfs run L -- cmd`.
+ *
+ * lockfsd knows which ancestors hold the lock (LOCKFS_IOC_NESTING), so no environment variable is
+ * needed. This module estimates from /proc which ancestors are in turn waiting for the process: all
+ * of them, up to one that started it in the background. A wrong guess can abort a wait or mark it
+ * as a deadlock, but never grants a lock.
  */
 #ifndef NESTING_H
 #define NESTING_H
@@ -14,26 +17,29 @@
     "already held by a process that started this command, so waiting would deadlock; do not take " \
     "the same lock twice"
 
-/* The pause before each nesting_check(). */
+/* How long to wait before each call of nesting_check(). */
 #define NESTING_CHECK_MS 200
 
 enum nesting_verdict {
-    NESTING_NONE,   /* its callers leave room, or lockfsd cannot tell: no further check is needed */
-    NESTING_BEHIND, /* a caller is in the way, but may end by itself */
-    NESTING_ENDLESS, /* a caller is in the way, and waits for the process */
+    NESTING_NONE,    /* no ancestor blocks the lock, or lockfsd cannot tell; stop checking */
+    NESTING_BEHIND,  /* an ancestor blocks the lock, but may release it; check again */
+    NESTING_ENDLESS, /* an ancestor blocks the lock and waits for the process: a deadlock */
 };
 
-/* The caller fills in the first three members. */
+/* The caller fills in the first three fields. */
 struct nesting {
-    int fd;         /* the file that is to be locked, or `holders` of its lock */
-    uint32_t flags; /* LOCKFS_NESTING_SHARED or LOCKFS_NESTING_ALONE */
-    pid_t process;  /* the calling process, or its parent if that has forked it to do the waiting */
-    uint32_t generations; /* this and the next are what the last check has found */
+    int fd;               /* the file that is to be locked, or `holders` of its lock */
+    uint32_t flags;       /* LOCKFS_NESTING_SHARED or LOCKFS_NESTING_ALONE */
+    pid_t process;        /* this process, or its parent if we wait on the parent's behalf */
+    uint32_t generations; /* this and `idle_sum` are results of the previous check */
     uint64_t idle_sum;
 };
 
-/* Lets the search for deadlocks know which claims wait for a flock(2) on the file. */
+/* Reports to lockfsd's deadlock detector which ancestors will be waiting, with their claims, while
+ * this process is blocked in flock(2) on the file. */
 void nesting_declare(const struct nesting *nesting);
+/* Call this repeatedly while waiting. An ancestor counts as waiting for the process only if two
+ * checks in a row agree. */
 enum nesting_verdict nesting_check(struct nesting *nesting);
 
 #endif

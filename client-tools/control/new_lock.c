@@ -1,4 +1,4 @@
-/* Makes the directory of a lock. See new_lock.h. */
+/* Creates a lock directory and applies its settings, or removes it again if that fails. */
 #include "new_lock.h"
 
 #include <errno.h>
@@ -8,7 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The set-group-ID bit says that the members share the job, too (rule C25). */
+/* The mode for --group. The set-group-ID bit means that the group also shares the lock's job (rule
+ * C25). */
 enum { MODE_OF_GROUP = 03775 };
 
 static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure)
@@ -34,8 +35,8 @@ static int set_all(const struct new_lock *options, gid_t group, struct failure *
     return code;
 }
 
-/* A member cannot be the owner, since the others could not tell that lock from one that was made
- * to deceive them. */
+/* Resolves the value of --group, which requires root. If a group member owned the lock, the others
+ * could not tell it from one that was created to deceive them. */
 static int find_group(const char *name, gid_t *ret_group, struct failure *ret_failure)
 {
     const struct group *entry = getgrnam(name);
@@ -53,7 +54,8 @@ static int find_group(const char *name, gid_t *ret_group, struct failure *ret_fa
     return 0;
 }
 
-/* A directory for files must become a lock before it can be removed. */
+/* Removes a lock whose setup has failed. A directory for files must first be turned back into a
+ * lock directory. */
 static void remove_again(const char *path)
 {
     struct failure ignored;
@@ -85,8 +87,8 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
     path[length] = '\0';
     if (lock_path_find(path, &lock_path, ret_failure) != 0)
         return ret_failure->code;
-    /* flock(1) and `lockfs run` leave their file behind. If another process locks it before the
-     * unlink, the name stays, and mkdir fails (rule C22). */
+    /* Remove an empty file left behind by flock(1) or `lockfs run`. If another process locks it
+     * before the unlink, the name stays in use and mkdir fails (rule C22). */
     if (lock_path.file[0] != '\0' && file_has_role(path, -1, "idle"))
         unlink(path);
     /* With --mode or --group, only the owner has access until all settings are written. */

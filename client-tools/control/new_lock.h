@@ -1,4 +1,7 @@
-/* Makes the directory of a lock, and tells whether anybody has touched it since. */
+/*
+ * Creates a lock directory with its settings, and detects whether anybody has used or changed it
+ * since.
+ */
 #ifndef NEW_LOCK_H
 #define NEW_LOCK_H
 
@@ -6,9 +9,9 @@
 
 struct new_lock {
     const char *lock;
-    const char *settings[SETTINGS_KNOWN]; /* in the order of settings_names; NULL: as it is */
-    const char
-        *group; /* the name or number of the group that shares it, or NULL; not with a mode */
+    const char *settings[SETTINGS_KNOWN]; /* ordered like settings_names; NULL keeps the default */
+    /* The name or GID of a group that shares the lock, or NULL. Cannot be combined with `mode`. */
+    const char *group;
     mode_t mode;
     bool has_mode;
 };
@@ -16,7 +19,8 @@ struct new_lock {
 /* Returns 0 or an exit code, which is EXIT_NOT_ACQUIRED if the name exists. */
 int lock_create(const struct new_lock *options, struct failure *ret_failure);
 
-/* A text that changes when a lock is granted, changed or replaced. It is empty after a failure. */
+/* A fingerprint that changes when the lock is granted, modified or replaced. It is empty if the
+ * lock could not be read. */
 struct lock_summary {
     char text[256];
 };

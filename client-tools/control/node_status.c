@@ -1,4 +1,4 @@
-/* The files of lines "KEY VALUE". See node_status.h. */
+/* Parses `.lockfs/status`, `settings` and `metrics`, which consist of "KEY VALUE" lines. */
 #include "node_status.h"
 
 #include <stdio.h>
@@ -9,7 +9,7 @@
 #include "control_file.h"
 #include "fs/base/no_cluster.h"
 
-/* Returns the value, which ends with its line, or NULL. */
+/* Returns a pointer to the value of `key`, which extends to the end of its line, or NULL. */
 static const char *find_value(const char *text, const char *key)
 {
     const size_t length = strlen(key);
@@ -22,7 +22,7 @@ static const char *find_value(const char *text, const char *key)
     return NULL;
 }
 
-/* The daemon writes a hyphen for a value that it does not have. */
+/* Copies the value of `key`. A missing key and the daemon's placeholder "-" both yield "". */
 static void copy_value(const char *text, const char *key, char *ret_value, size_t size)
 {
     const char *value = find_value(text, key);
@@ -40,7 +40,7 @@ static int64_t number_of(const char *text, const char *key)
     return value != NULL ? strtoll(value, NULL, 10) : 0;
 }
 
-/* `words` is as for word_position(). */
+/* Returns the position of the key's value in the space-separated `words`, counted from 1, or 0. */
 static int choice_of(const char *text, const char *key, const char *words)
 {
     char value[32];

@@ -1,5 +1,7 @@
-/* What a node reports of itself and its cluster in `.lockfs/status`, `settings` and `metrics`.
- * These files have a line "KEY VALUE" for each fact. lockfs(5) describes the keys. */
+/*
+ * Parses what a node reports about itself and its cluster in `.lockfs/status`, `settings` and
+ * `metrics`. These files consist of "KEY VALUE" lines, and lockfs(5) describes the keys.
+ */
 #ifndef NODE_STATUS_H
 #define NODE_STATUS_H
 
@@ -8,9 +10,9 @@
 #include "fs/base/limits.h"
 #include "fs/base/machine_tags.h"
 
-/* The enums of this file have the order of their words in node_status.c. */
+/* The order of the enums in this file must match the lists of words in node_status.c. */
 enum node_state {
-    NODE_UNREAD, /* there is no status */
+    NODE_UNREAD, /* the status could not be read */
     NODE_SERVING,
     NODE_STALLED,
     NODE_LEADER_FULL,
@@ -20,7 +22,7 @@ enum node_state {
     NODE_DRAINING,
     NODE_FAILED,
     NODE_NO_CLUSTER,
-    NODE_OTHER, /* a state of a later version */
+    NODE_OTHER, /* a state that this version of the tool does not know */
 };
 
 enum node_join {
@@ -41,7 +43,7 @@ enum node_date {
     NODE_DATE_DISPUTED,
 };
 
-/* A fact that the node does not report is zero, false or empty. */
+/* The parsed `.lockfs/status`. Values that the node does not report are zero, false or empty. */
 struct node_status {
     enum node_state state;
     char state_name[16];
@@ -50,7 +52,7 @@ struct node_status {
     char node[LIMIT_MEMBER_NAME_BYTES + 1];
     char leader[LIMIT_MEMBER_NAME_BYTES + 1];
     bool leads;
-    bool is_unnamed; /* `node` is only its number yet */
+    bool is_unnamed; /* the node has no name yet, so `node` contains its ID */
     bool is_stuck;
     bool files_is_lock;
     int64_t claims;
@@ -75,11 +77,12 @@ struct node_status {
     char wrong_dates[LIMIT_WRONG_DATES_SHOWN * (LIMIT_MEMBER_NAME_BYTES + 1)];
 
     enum zone_loss zone_loss;
-    char critical_zone[128]; /* empty also for the machines without a zone */
+    char critical_zone[128]; /* the zone whose loss is fatal; "" may mean nodes without a zone */
 };
 
 void node_status_parse(const char *text, struct node_status *ret_status);
-/* `mount` shows the whole tree. Returns 0, or a negative errno and an empty status. */
+/* `mount` must be a mount point of the whole tree. Returns 0 or a negative errno. On failure, the
+ * status is zeroed. */
 int node_status_read(const char *mount, struct node_status *ret_status);
 /* Why a node in this state grants no locks, and what to do. Returns NULL if it grants them. */
 const char *explain_state(enum node_state state);
@@ -92,7 +95,7 @@ struct node_settings {
 };
 
 void node_settings_parse(const char *text, struct node_settings *ret_settings);
-/* Returns 0, or a negative errno and empty settings. */
+/* Reads `.lockfs/settings`. Returns 0 or a negative errno. On failure, the settings are zeroed. */
 int node_settings_read(const char *mount, struct node_settings *ret_settings);
 
 /* The value of a sample such as `name{label="x"}` in the text of `metrics`, or `absent`. */

@@ -1,4 +1,4 @@
-/* The JSON objects of the daemon. See record_lines.h. */
+/* Parses control files that have one JSON object per line, and reports damaged or stale data. */
 #include "record_lines.h"
 
 #include <assert.h>
@@ -9,11 +9,12 @@
 #include "client-tools/base/display.h"
 #include "client-tools/base/tool.h"
 
-/* The end of the year 9999 in milliseconds. A later time counts as unknown. It is no damage, since
- * a wrong clock or any user can record one. */
+/* The end of the year 9999, in milliseconds. A later time counts as unknown rather than damaged,
+ * since a wrong clock or any user can record one. */
 #define TIME_MAX UINT64_C(253402300799999)
 
-/* Copies a string to the free part of a line. It fits, since its JSON there was no shorter. */
+/* Copies a parsed string back into the line's buffer. It always fits, because its JSON form was at
+ * least as long. */
 static char *keep(struct text *line, const char *string)
 {
     char *kept = line->data + line->len;

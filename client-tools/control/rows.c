@@ -1,4 +1,7 @@
-/* The lines of `holders` and `waiters`. See rows.h. */
+/*
+ * Parses the lines ("rows") of a lock's `holders` and `waiters` files, and prints them as text or
+ * JSON.
+ */
 #include "rows.h"
 
 #include <errno.h>
@@ -18,8 +21,8 @@
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
                                                 "uid",   "seconds", "file", "command"};
 
-/* A row has only one of the names of an ordinary file. `own` is the status of the lock path's file,
- * which is looked up when it is first needed: until then it has no links. */
+/* Whether the row names another hard link to the lock path's file. `own` caches the status of that
+ * file; an st_nlink of 0 means that it has not been read yet. */
 static bool is_of_link(const struct row *row, const struct lock_path *lock_path, struct stat *own)
 {
     char name[ROW_FILE_BYTES];
@@ -52,7 +55,8 @@ static int parse(const struct lock_path *lock_path, struct rows *rows)
     return 0;
 }
 
-/* In the root, `holders` is a link to the holders of all locks. Its own are in `.lockfs`. */
+/* Reads a control file of the lock. In the root, `holders` is a symbolic link to the holders of all
+ * locks, so the root's own list is read from `.lockfs`. */
 static ssize_t read_own_file(const struct lock_path *lock_path, const char *name, char **ret_text)
 {
     char in_lockfs[32];
@@ -108,7 +112,8 @@ int rows_read_holders(const struct lock_path *lock_path, struct rows *ret_rows)
     return rows_read(&lock, "holders", ret_rows);
 }
 
-/* Takes a word behind the columns. One that only later versions know is ignored. */
+/* Parses one of the optional words after the fixed columns. Unknown words, which later versions may
+ * add, are ignored. */
 static void take_word(struct row *row, char *word)
 {
     const char *key = strsep(&word, "=");
@@ -159,7 +164,7 @@ bool row_parse(char *line, struct row *ret_row)
     return true;
 }
 
-/* Rows of one file keep their order, which is that of their texts. */
+/* Sorts rows by file. Comparing their addresses in the text keeps the sort stable. */
 static int compare_files(const void *a, const void *b)
 {
     const char *const files[] = {((const struct row *)a)->file, ((const struct row *)b)->file};
@@ -168,7 +173,8 @@ static int compare_files(const void *a, const void *b)
     return order != 0 ? order : (files[0] > files[1]) - (files[0] < files[1]);
 }
 
-/* Moves `part` behind its rows, and returns the file of the row there. NULL: `all` has no more. */
+/* Resets `part` to an empty slice of `all` just after its previous rows. Returns the file name of
+ * the next row, or NULL at the end. */
 static const char *begin_part(const struct rows *all, struct rows *part)
 {
     if (all->count == 0)
@@ -271,7 +277,8 @@ void own_node_init(struct own_node *own, const struct node_status *status)
         strcpy(own->name, status->node);
 }
 
-/* For a lockfile the daemon reports that, on every node. */
+/* Whether the holder's process has exited. For a lockfile, the daemon reports that on every node.
+ * For a claim, we can only check local processes. */
 static bool row_has_ended(const struct row *row, struct own_node *own)
 {
     const pid_t pid = row->pid;
@@ -345,7 +352,8 @@ void row_describe(const struct row *row, struct text *text)
     add(text, " on node %s", row->node);
     if (row->ended)
         text_string(text, ", which has exited");
-    /* After `exec 9<LOCK; flock 9` the shell holds the lock, which must not look abandoned. */
+    /* After `exec 9<LOCK; flock 9`, flock(1) has exited but the shell still holds the lock, so the
+     * message must not suggest that it is abandoned. */
     if (row->ended && !row_is_lockfile(row))
         text_string(text, "; another process may have inherited the lock");
     text_string(text, ")");
@@ -432,7 +440,7 @@ void json_number_or_string(struct json *json, const char *key, const char *value
         json_string(json, key, value);
 }
 
-/* A reason or a holder is plain text, so JSON has it as it was given. */
+/* Prints a reason or a holder name without octal escapes, since both are known to be plain text. */
 static void print_text_json(struct json *json, const char *key, const char *readable)
 {
     char text[ROWS_WORDS_BYTES];

@@ -1,4 +1,4 @@
-/* The settings of a lock. See settings.h. */
+/* Reads and writes a lock's settings through its control files, and explains rejected values. */
 #include "settings.h"
 
 #include <errno.h>
@@ -55,8 +55,8 @@ int setting_write(const struct lock_path *lock_path, const char *name, const cha
                         ? ". The limit cannot drop below the number of holders, or change to or "
                           "from unlimited while the lock is in use"
                         : "");
-    /* A caller without write permission fails at the open. So EPERM here means the root directory,
-     * or that this node is a learner. */
+    /* A caller without write permission already fails in open(2). So EPERM here means either that
+     * the lock is the root directory, or that this node is a learner. */
     if (error == -EPERM && strcmp(name, "limit") == 0 && lock_path_is_root(lock_path))
         return fail(ret_failure, EXIT_NO_PERMISSION,
                     "limit=%s: %s is the top directory, whose limit is fixed; create a lock in it "

@@ -1,4 +1,4 @@
-/* Prints the holders of a lock. See who.h. */
+/* Tells a waiting user who holds the lock, or why the node cannot grant it. */
 #include "who.h"
 
 #include <signal.h>
@@ -32,8 +32,8 @@ static int find_holders(const struct lock_path *lock_path, char *ret_text, size_
         if (holders.count == 0)
             presence = lock_path_presence(&lock);
         rows_describe(&holders, &waiters, &presence, ret_text, size);
-        /* Searching all descriptors of a busy machine takes longer than `run` waits for this
-         * process. */
+        /* Only refer to `lockfs status`: searching all descriptors of a busy machine takes longer
+         * than `lockfs run` waits for this message. */
         size_t used = strlen(ret_text);
         if (holders.count > 0 && holders.rows[0].ended && !row_is_lockfile(holders.rows))
             snprintf(ret_text + used, size - used, "; 'lockfs status' shows who has the file open");

@@ -1,4 +1,7 @@
-/* Prints the holders of a lock that `lockfs run` or `lockfs wait` waits for, or did not get. */
+/*
+ * Tells the user who holds a lock that `lockfs run` or `lockfs wait` is waiting for, or did not
+ * get.
+ */
 #ifndef WHO_H
 #define WHO_H
 
@@ -14,21 +17,21 @@
 enum who_detail {
     WHO_ALL,
     WHO_LASTING,
-    WHO_LASTING_LATER, /* also checks every REPORT_AGAIN_MS, until there is such a holder */
+    WHO_LASTING_LATER, /* keeps checking every REPORT_AGAIN_MS until there is such a holder */
 };
 
-/*
- * Forks a process that prints "lockfs: ", `words` and the lock's holders on stderr. A separate
- * process can be killed if the mount hangs. It normally exits with EXIT_NOT_ACQUIRED. If the node
- * can grant no locks at all, it prints why and exits with EXIT_UNAVAILABLE. Returns its pid, or -1.
- */
+/* Forks a process that prints "lockfs: ", `words` and the lock's holders on stderr. Being a
+ * separate process, it can be killed if the mount hangs. It normally exits with EXIT_NOT_ACQUIRED.
+ * If the node can grant no locks at all, it prints why and exits with EXIT_UNAVAILABLE. Returns its
+ * PID, or -1. */
 pid_t who_print_in_child(const char *words, const struct lock_path *lock_path,
                          enum who_detail detail);
-/* The same in this process. Returns the exit status. */
+/* Like who_print_in_child(), but without forking. Returns the exit code. */
 int who_print(const char *words, const struct lock_path *lock_path, enum who_detail detail);
-/* Writes what who_print() would say of all holders. */
+/* Writes the description that who_print() would print with WHO_ALL into `ret_text`. */
 void who_describe(const struct lock_path *lock_path, char *ret_text, size_t size);
-/* Prints the holders only if rows_find_lasting() finds one. Returns whether it has. */
+/* Prints the holders only if one of them is a manual claim or a lockfile whose process has exited.
+ * Returns whether it printed anything. */
 bool who_print_lasting(const char *words, const struct lock_path *lock_path);
 
 #endif

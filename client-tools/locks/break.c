@@ -1,4 +1,7 @@
-/* lockfs break: takes claims away from their holders. */
+/*
+ * lockfs break: revokes the claims on a lock, and waits until it is free. A revoked claim ends when
+ * the holder's node confirms the loss, or else after its TTL and the lock's delay.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -19,8 +22,8 @@
 
 struct options {
     const char *path;
-    uint64_t token;  /* 0: all */
-    int64_t wait_ms; /* negative: it depends on the TTL */
+    uint64_t token;  /* the claim to break; 0 means all */
+    int64_t wait_ms; /* --timeout; if negative, it is derived from the TTL */
     bool force;
     bool dead;
 };
@@ -66,33 +69,33 @@ const struct syntax break_syntax = {
 };
 
 enum {
-    /* How long a holder's machine has to confirm a revocation before --dead applies to it. */
+    /* How long a holder's node has to confirm a revocation before --dead declares it dead. */
     CONFIRM_MS = 1000,
     /* After this time the user is told what the command waits for. */
     REPORT_MS = 2000,
-    /* Without --timeout the command waits for a TTL and a delay of up to WAIT_MS_MAX. It always
-     * adds SLACK_MS, for a machine that is merely slow. */
+    /* Without --timeout, the command waits for the TTL and the delay if they add up to at most
+     * WAIT_MS_MAX. It always waits an extra SLACK_MS, for a node that is merely slow. */
     WAIT_MS_MAX = 60 * 1000,
     SLACK_MS = 5000,
     PAUSE_MS_MAX = 250,
 };
 
-/* The claims that are taken away. They are named by their tokens through `holders`, because a lock
- * on an ordinary file may have no name. */
+/* The claims being revoked. They are addressed by token, through the `holders` file, because a
+ * locked ordinary file may have been unlinked. */
 struct breaking {
     const struct options *options;
     struct lock_path lock_path;
     int holders;
     uint64_t *tokens; /* in ascending order */
     size_t count;
-    size_t manual_count; /* so many of them have no process */
+    size_t manual_count; /* how many are manual claims, which have no process */
     struct break_report report;
-    uint64_t lockfile; /* the inode number of a revoked lockfile; 0: none */
-    uint64_t ttl_ms;   /* the longest of their TTLs */
+    uint64_t lockfile; /* the inode number of a revoked lockfile, or 0 */
+    uint64_t ttl_ms;   /* the longest TTL among the revoked claims */
     bool is_delayed;
-    const char *advice; /* about the ordinary file at PATH that was not removed; NULL: none */
-    char node[80];      /* where one of them is still held; empty: all have ended */
-    char holder[400];   /* its command and its user */
+    const char *advice; /* what to do about an ordinary file that was not removed, or NULL */
+    char node[80];      /* a node that still has a revoked claim; empty if all have ended */
+    char holder[400];   /* the command and user of that claim */
 };
 
 /* Prints the message for a negative errno, and returns the exit code. */
@@ -122,7 +125,8 @@ static int revoke_claim(struct breaking *breaking, uint64_t token)
 {
     __u64 argument = token;
 
-    /* A caller who may not use --dead is refused here, before anything is revoked. */
+    /* Try LOCKFS_IOC_DEAD first, so that a caller who may not use --dead is refused before anything
+     * is revoked. */
     if (breaking->options->dead && ioctl(breaking->holders, LOCKFS_IOC_DEAD, &argument) == 0)
         return 0;
     if ((breaking->options->dead && errno != EBUSY) ||
@@ -220,8 +224,8 @@ static int revoke_claims(struct breaking *breaking)
         error = -ENOMEM;
     else if ((breaking->holders = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)) < 0)
         error = -errno;
-    /* The caller may be allowed to break only their own claims. Those of others come first, so that
-     * a refusal leaves all as it was. */
+    /* The caller may only be allowed to break their own claims. Start with those of other users, so
+     * that a refusal leaves everything unchanged. */
     if (rows.count > 1)
         qsort(rows.rows, rows.count, sizeof *rows.rows, compare_others_first);
     for (size_t i = 0; i < rows.count && error == 0; i++) {
@@ -249,7 +253,8 @@ static int revoke_claims(struct breaking *breaking)
     return error == 0 && breaking->count == 0 ? -ENODATA : error;
 }
 
-/* The next holder's lockfile has another inode number. */
+/* Whether the row is the lockfile that we revoked. The next holder's lockfile would have a
+ * different inode number. */
 static bool is_revoked_lockfile(const struct breaking *breaking, const struct row *row)
 {
     uint64_t inode = breaking->lockfile;
@@ -264,7 +269,7 @@ static int look(struct breaking *breaking)
     struct lock_path lock = breaking->lock_path;
     struct rows rows;
 
-    lock.file[0] = '\0'; /* a locked file may have been renamed */
+    lock.file[0] = '\0'; /* read all rows, since a locked file may have been renamed */
     int error = rows_read(&lock, "holders", &rows);
     if (error != 0)
         return error;
@@ -294,10 +299,11 @@ static int wait_until(struct breaking *breaking, int64_t end_ms)
          pause_ms = 2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX) {
         const int error = look(breaking);
         if (error == -ENOENT || error == -ESTALE)
-            return 0; /* only a free lock can be removed */
+            return 0; /* the lock was removed, so it must have been free */
         if (error == 0 && breaking->node[0] == '\0' && !breaking->is_delayed)
             return 0;
-        /* The holder's machine may have been the leader, so an election is no reason to give up. */
+        /* Keep trying after a timeout: the holder's node may have been the leader, which causes an
+         * election. */
         if (error != 0 && error != -ETIMEDOUT)
             return error;
         if (now_ms() >= end_ms)
@@ -306,8 +312,8 @@ static int wait_until(struct breaking *breaking, int64_t end_ms)
     }
 }
 
-/* A machine that still answers gets time to notify its holders, so that a mistaken --dead does no
- * harm. */
+/* Implements --dead. A node that still responds first gets time to notify its holders, so that a
+ * mistaken --dead does no harm. */
 static int end_as_dead(struct breaking *breaking)
 {
     const int error = wait_until(breaking, now_ms() + CONFIRM_MS);
@@ -323,13 +329,14 @@ static int end_as_dead(struct breaking *breaking)
     return 0;
 }
 
-/* The longest time for which the lock stays closed, unless the leader changes or .delay has. */
+/* Returns the longest time until the lock is free, provided that neither the leader nor `.delay`
+ * changes. */
 static uint64_t longest_wait_ms(const struct breaking *breaking)
 {
     char text[32];
     uint64_t delay_ms;
 
-    /* The lifetime of a lockfile includes the delay. */
+    /* For a lockfile, `ttl_ms` already includes the delay. */
     if (breaking->lockfile != 0 ||
         setting_read(&breaking->lock_path, "delay", text, sizeof text) != 0 ||
         !text_parse_duration((struct span){text, strlen(text)}, &delay_ms))
@@ -358,7 +365,7 @@ static void print_how_long(const struct breaking *breaking)
                       breaking->options->path, duration);
 }
 
-/* Returns the exit code. */
+/* Waits until the revoked claims and any delay have ended, and returns the exit code. */
 static int wait_for_end(struct breaking *breaking)
 {
     const int64_t start_ms = now_ms();

@@ -1,4 +1,7 @@
-/* See break_report.h. */
+/*
+ * Polls `.lockfs/history` after `lockfs break`, and prints which processes fencing has killed or
+ * left running.
+ */
 #include "break_report.h"
 
 #include <poll.h>
@@ -9,8 +12,9 @@
 #include "client-tools/control/record_lines.h"
 #include "client-tools/control/settings.h"
 
-/* The end of a killed process can free the lock before its node has logged the kill. A holder that
- * is not fenced, or that `lockfs run` ends, is never reported, so the wait must be short. */
+/* The exit of a killed process can free the lock before its node has logged the kill, so we wait
+ * for the event. The wait must be short, because there is no event for a holder that is not fenced
+ * or that `lockfs run` terminates. */
 enum { WAIT_MS = 1000, PAUSE_MS = 20 };
 
 static const struct record_kind kinds[] = {{"event", {"seq", "event"}}, {0}};
@@ -52,7 +56,8 @@ void break_report_begin(const char *name, const struct lock_path *lock_path,
     free(text);
 }
 
-/* A slow cluster takes about as long to log the report as it has taken to log the revocation. */
+/* Sets how long to wait for the report, based on how long the revocation took. A slow cluster needs
+ * about the same time to log each of them. */
 void break_report_revoked(struct break_report *report)
 {
     report->wait_ms = WAIT_MS + 2 * (now_ms() - report->began_ms);
@@ -87,7 +92,7 @@ static void print_event(const struct break_report *report, const struct fields *
     else
         snprintf(words, sizeof words, "spared %s[%s] on %s: %s", fields_text(event, "command", ""),
                  fields_text(event, "pid", ""), node, why);
-    /* A process chooses its own name, which must not control the terminal. */
+    /* Replace control characters, since a process can choose any name for itself. */
     for (char *c = words; *c != '\0'; c += printable_length(c))
         if (printable_length(c) == 0)
             *c = '?';
@@ -110,7 +115,7 @@ void break_report_print(struct break_report *report, size_t holders, const uint6
                 !(is_about_path(report, &event) || is_among(token, tokens, token_count)))
                 continue;
             print_event(report, &event);
-            reported += token != last_token; /* one kill can have both events */
+            reported += token != last_token; /* one holder can have both kinds of event */
             last_token = token;
         }
         free(text);

@@ -1,4 +1,7 @@
-/* lockfs check: is the claim with this token held? */
+/*
+ * lockfs check: tests whether the claim with a given token is still held, by writing the token to
+ * the lock's `token` file.
+ */
 #include <errno.h>
 #include <unistd.h>
 
@@ -16,9 +19,10 @@ const struct syntax check_syntax = {
              "unavailable, 77 permission denied.\n",
 };
 
-/* Checks that the token belongs to a claim on this very file. In an unlimited directory `token`
- * accepts those of all files. A token never moves to another file, so the two checks cannot race.
- * Returns 0, -ESTALE if there is no such claim, or another negative errno. */
+/* Checks that the token belongs to a claim on this particular file. Where each file is a separate
+ * lock, the directory's `token` file accepts the tokens of all of them. A token never moves to
+ * another file, so the two checks cannot race. Returns 0, -ESTALE if there is no such claim, or
+ * another negative errno. */
 static int find_claim(const struct lock_path *lock_path, uint64_t token)
 {
     struct rows rows;

@@ -1,4 +1,4 @@
-/* lockfs create: makes a lock, with settings. */
+/* lockfs create: creates a lock directory with the given settings. */
 #include <stdlib.h>
 #include <unistd.h>
 

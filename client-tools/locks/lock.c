@@ -1,4 +1,7 @@
-/* lockfs lock: takes a lock by hand. It waits as `lockfs run` does, and leaves a manual claim. */
+/*
+ * lockfs lock: takes a manual lock, which stays held after the command exits. It waits for the lock
+ * with the same code as `lockfs run`.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -144,7 +147,7 @@ int lock_main(int argc, char *argv[])
     options->verbose = true;
     strcpy(options->label.command, MANUAL_COMMAND);
     snprintf(options->label.reason, sizeof options->label.reason, "%s", claim.reason);
-    signal(SIGPIPE, SIG_IGN); /* a reader that has gone must not hide that the lock is held */
+    signal(SIGPIPE, SIG_IGN); /* a closed pipe must not kill us before we report the lock */
     signals_catch(&signals);
     code = acquire_or_retry(&acquisition);
     if (code >= 0)

@@ -1,4 +1,4 @@
-/* lockfs set: changes settings of a lock. */
+/* lockfs set: changes the settings of a lock directory. */
 #include <string.h>
 #include <unistd.h>
 

@@ -1,4 +1,4 @@
-/* lockfs token: the token of a descriptor that this process has inherited. */
+/* lockfs token: prints the fencing token of the lock held through an inherited file descriptor. */
 #include <errno.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
@@ -40,7 +40,7 @@ int token_main(int argc, char *argv[])
                 argv[optind]);
         }
         if (error == EINVAL || error == ENOSYS)
-            error = ENOTTY; /* the error of other filesystems and devices */
+            error = ENOTTY; /* how other filesystems and devices reject the ioctl */
         if (error == ENOTCONN || error == ECONNABORTED)
             return print_fatal(
                 EXIT_LOST,

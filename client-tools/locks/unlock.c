@@ -1,4 +1,4 @@
-/* lockfs unlock: gives back what `lockfs lock` has taken. */
+/* lockfs unlock: releases a manual lock that was taken with `lockfs lock`. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -46,7 +46,8 @@ const struct syntax unlock_syntax = {
     .argument = "lock",
 };
 
-/* Returns 0 or a positive errno. The lock path names a file, which is opened with `flags`. */
+/* Opens the lock path's file with the extra `flags`, and releases the manual claim. Returns 0 or a
+ * positive errno. */
 static int give_back(const struct lock_path *lock_path, struct lockfs_manual claim, int flags)
 {
     const int fd = lock_path_open(lock_path, lock_path->file, flags);
@@ -57,7 +58,7 @@ static int give_back(const struct lock_path *lock_path, struct lockfs_manual cla
     return error;
 }
 
-/* The same for a claim that `holders` shows, whatever its user and its file. */
+/* Releases the manual claim that a row of `holders` describes, whichever user and file it has. */
 static int give_back_row(struct lock_path lock_path, const struct row *row,
                          struct lockfs_manual claim)
 {
@@ -86,7 +87,7 @@ static int warn_of_others(const char *path, const struct lockfs_manual *claim,
     char text[ROWS_WORDS_BYTES];
 
     if (holders->count == 0) {
-        /* After a mistyped name the lock that was meant is still held. */
+        /* Point out a missing file: if the name was mistyped, the intended lock is still held. */
         return print_fatal(EXIT_NOT_HELD, "%s: nothing to unlock: it is free%s", path,
                            stat_by_lookup(AT_FDCWD, path, &(struct stat){.st_ino = 0}) == 0
                                ? ""
@@ -106,8 +107,8 @@ static int warn_of_others(const char *path, const struct lockfs_manual *claim,
     return EXIT_NOT_ACQUIRED;
 }
 
-/* The caller's own claim of this holder. Failing that, with `of_any_user`, the only one there is.
- */
+/* Finds the caller's own manual claim with the given token or holder name. Failing that, and with
+ * `of_any_user`, accepts another user's claim if it is the only match. */
 static const struct row *find_claim(const struct rows *holders, const struct lockfs_manual *claim,
                                     bool of_any_user)
 {
@@ -133,12 +134,13 @@ static int unlock(const char *path, const struct lock_path *lock_path,
     struct lock_path named = *lock_path;
     struct rows holders;
 
-    /* The request is made even if no claim is visible, so that it follows a `lockfs lock` that has
-     * timed out. A name in a lock with a limit ends with its descriptor. */
+    /* Send the request even if no claim is visible, so that it also undoes a `lockfs lock` that
+     * timed out but may still take effect. O_CREAT leaves nothing behind, since a file in a lock
+     * with a limit disappears when it is closed. */
     manual_name_file(claim, &named);
     int error = give_back(&named, *claim, lock_path->unlimited ? 0 : O_CREAT);
-    /* `holders` is read only now, since claiming needs no read permission. A full disk takes
-     * only the end of a claim that this node knows of. */
+    /* `holders` is only a fallback, because locking does not require read permission. It also helps
+     * after ENOSPC: with a full disk, a node can only release a claim that it knows about. */
     if (error != ENODATA && error != ENOSPC && error != EACCES)
         return error == 0 ? 0 : print_error(path, error);
     error = -rows_read_holders(lock_path, &holders);

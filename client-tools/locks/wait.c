@@ -1,4 +1,4 @@
-/* lockfs wait: returns when nobody holds the lock, and does not acquire it. */
+/* lockfs wait: polls until nobody holds the lock, without acquiring it. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -33,8 +33,8 @@ const struct syntax wait_syntax = {
  * limit. */
 enum { PAUSE_MS_MIN = 20, PAUSE_MS_MAX = 500 };
 
-/* The claim of a silent machine on an ordinary file stays beyond its TTL until somebody asks for
- * it, as F_GETLK does. */
+/* When a node is down, its claim on an ordinary file remains beyond the TTL until somebody asks for
+ * the lock. F_GETLK counts as asking. */
 static void ask_for(const char *path)
 {
     struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
@@ -46,7 +46,7 @@ static void ask_for(const char *path)
     close(file);
 }
 
-/* Returns how many claims and delays there are, or a negative errno. */
+/* Returns the number of lines in `holders` for this lock, or a negative errno. */
 static int count_holders(const struct lock_path *lock_path)
 {
     struct rows rows;
@@ -59,7 +59,8 @@ static int count_holders(const struct lock_path *lock_path)
     return count;
 }
 
-/* The file is open only for the check, since some files last as long as they are open. */
+/* Checks whether one of our own ancestors holds the lock. The file is closed again at once, since
+ * some files exist for as long as they are open. */
 static enum nesting_verdict check_nesting(const struct lock_path *lock_path,
                                           struct nesting *nesting)
 {
@@ -87,7 +88,7 @@ static int wait_until_free(const char *path, const struct lock_path *lock_path, 
         }
         have_answers();
         int64_t left_ms = end_ms - now_ms();
-        /* Like flock(2), it keeps waiting while no majority answers. */
+        /* Like flock(2), keep waiting while there is no quorum. */
         if (count < 0 && (count != -ETIMEDOUT || left_ms <= 0))
             return print_errno(path, -count);
         if (count == 0)

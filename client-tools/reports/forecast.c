@@ -1,4 +1,8 @@
-/* See forecast.h, and fs/control/fence_pages.c for what the daemon tells. */
+/*
+ * Predicts which processes fencing would stop for each holder of a lock. It reads the daemon's
+ * records about the holders ("fences", written by fs/control/fence_pages.c) from extended
+ * attributes, and searches /proc with the same code as the daemon.
+ */
 #include "forecast.h"
 
 #include <fcntl.h>
@@ -64,7 +68,8 @@ char *forecast_read(const struct lock_path *lock_path)
         }
         text = grown;
         text[len + got] = '\0';
-        /* A quote in a name has a backslash before it, so this can only be the key. */
+        /* Find the name of the next page. Quotes in file names are escaped, so only the key can
+         * match. */
         const char *next = strstr(text + len, ",\"next\":\"");
         if (next == NULL ||
             sscanf(next, ",\"next\":\"%30[^\"]", name + strlen(NAMES_XATTR_FENCES)) != 1)
@@ -104,7 +109,7 @@ static bool describes(const struct fields *line, const struct row *row)
     return fields_has(line, "file", file);
 }
 
-/* The id of a job's fence is the position of its holder. */
+/* The search for the holders' process trees. A fence's `id` is the index of its holder plus one. */
 struct search {
     struct rows *holders;
     size_t last_holder; /* the daemon's lines come in the order of the holders */
@@ -146,7 +151,7 @@ static void take_result(const struct finder_job *job, struct forecast *forecast)
                                          [SPARED_SYSTEM] = "system"};
 
     *forecast = (struct forecast){.count = job->count, .named = job->named};
-    if (job->why_spared == SPARED_HIDDEN) { /* the daemon may see more */
+    if (job->why_spared == SPARED_HIDDEN) { /* the daemon may see more processes than we do */
         forecast->count = forecast->named = 0;
         set_reason(forecast, "hidden");
         return;

@@ -1,4 +1,7 @@
-/* What `lockfs jobs` prints. See job_report.h. */
+/*
+ * Formats the output of `lockfs jobs`: the table of jobs, a job's runs, and its "strip", which is a
+ * timeline with one cell for each period.
+ */
 #include "job_report.h"
 
 #include <inttypes.h>
@@ -26,7 +29,7 @@ static const struct {
 
 static const struct {
     const char *key;
-    const char *note; /* NULL: the report needs none */
+    const char *note; /* shown after the job in the table, unless NULL */
 } states[] = {[JOB_WELL] = {"well", NULL},
               [JOB_PAUSED] = {"paused", "paused"},
               [JOB_OVERDUE] = {"overdue", "OVERDUE"},
@@ -111,7 +114,8 @@ void jobs_print(FILE *out, const struct jobs *jobs, int64_t now_ms)
     list_jobs(&table, jobs, now_ms);
 }
 
-/* The beginning of a cell, as exact as its length asks for. */
+/* Formats the start time of a cell as a date, or to the minute or second, depending on the length
+ * of its period. */
 static struct words label_of(const struct strip_cell *cell)
 {
     const int64_t length = cell->end - cell->begin;
@@ -123,7 +127,8 @@ static struct words label_of(const struct strip_cell *cell)
     return display_time(format, cell->begin * 1000);
 }
 
-/* Prints a line for each series of gaps from cell `*next` on that has ended by `until`. */
+/* Prints a line for each sequence of periods without a run, starting at cell `*next` and up to the
+ * time `until`. */
 static void print_gaps(FILE *out, const struct strip *strip, int64_t until, size_t *next)
 {
     while (*next < strip->count && strip->cells[*next].end <= until) {

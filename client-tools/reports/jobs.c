@@ -1,4 +1,4 @@
-/* lockfs jobs: whether the jobs ran, where, and how they ended. */
+/* lockfs jobs: shows when and where each job ran, and how it ended. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -101,7 +101,7 @@ static void show_all(const struct jobs *jobs, int64_t now, bool as_json)
     }
 }
 
-/* It also makes the time zone of the job that of this process. */
+/* Builds the job's timeline. As a side effect, this process switches to the job's time zone. */
 static void make_strip(const struct job *job, int64_t now, struct strip *ret_strip)
 {
     const char *time_zone = fields_text(&job->line, "zone", NULL);
@@ -171,7 +171,8 @@ static int show(const struct mount_path *where, const struct options *options)
         }
     }
     code = code != 0 ? code : finish_output();
-    /* A job that seems to be missing may be in the lines that are. */
+    /* Damaged or stale data take precedence in the exit code, since they may explain a missing
+     * job. */
     const int flaw = record_lines_print(&jobs.lines, "jobs");
     jobs_free(&jobs);
     free(text);

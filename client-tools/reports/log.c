@@ -1,4 +1,7 @@
-/* lockfs log: who held what and when, who lost it, and what was changed. */
+/*
+ * lockfs log: prints or follows the cluster's history, which records who held or lost each lock and
+ * what was changed.
+ */
 #include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -55,8 +58,8 @@ const struct syntax log_syntax = {
 
 enum { FOLLOW_EVERY_MS = 250 };
 
-/* Reads the history behind event `after`, and shows nothing yet. The caller frees the text. Returns
- * 0 or a negative errno. */
+/* Reads the events after sequence number `after`, without printing them. The caller frees the text.
+ * Returns 0 or a negative errno. */
 static int fetch(const char *mount, uint64_t after, char **ret_text,
                  struct log_reading *ret_reading)
 {
@@ -81,7 +84,7 @@ static void print_reach(const struct log_reading *reading, int64_t since_ms)
                       display_time(DISPLAY_SECOND, reading->notable_ms).text);
 }
 
-/* Waits for the next reading. Returns false if nobody reads the output any more. */
+/* Sleeps until the next poll. Returns false if the reader of our output has gone. */
 static bool pause_while_read(void)
 {
     struct pollfd output = {.fd = STDOUT_FILENO};
@@ -89,14 +92,16 @@ static bool pause_while_read(void)
     return poll(&output, 1, FOLLOW_EVERY_MS) <= 0;
 }
 
-/* The time of event 1, which every user may see, in a whole history; 0 if it was dropped. */
+/* Returns the time of event 1, which every user may see and which identifies a history, or 0 if
+ * that event was dropped. */
 static int64_t origin_of(const struct log_reading *whole)
 {
     return whole->first_seq == 1 ? whole->first_ms : 0;
 }
 
-/* Whether a whole history that lacks the last known event is not the one that was followed. In the
- * same history that event was dropped, or an ordinary user may see it no more. */
+/* Called when the last event that we saw is missing from the whole history. Returns whether the
+ * history was replaced. Otherwise the event was merely dropped, or an ordinary user may no longer
+ * see it. */
 static bool is_another(const struct log_reading *whole, const struct log_reading *last,
                        int64_t origin_ms)
 {
@@ -107,11 +112,9 @@ static bool is_another(const struct log_reading *whole, const struct log_reading
            (geteuid() == 0 && !may_be_dropped);
 }
 
-/*
- * Reads the last known event again, and shows those behind it. If it is gone, its number may be of
- * another cluster, and everything is read. The file is opened anew each time, so that it keeps no
- * mount busy, and is that of the present daemon.
- */
+/* Rereads the last known event, and prints the events after it. If it is gone, its sequence number
+ * may stem from another cluster, so the whole history is read. The file is reopened each time, so
+ * that it does not keep the mount busy and always belongs to the current daemon. */
 static int read_news(const char *mount, struct log_reader *reader, struct log_reading *last,
                      int64_t *origin_ms, struct log_reading *ret_reading)
 {
@@ -127,7 +130,7 @@ static int read_news(const char *mount, struct log_reader *reader, struct log_re
         if ((error = fetch(mount, 0, &text, ret_reading)) != 0)
             return error;
     }
-    /* A node without a majority may merely be behind. */
+    /* A node without a quorum may lack the event only because it is lagging. */
     const bool is_usable = continues || !ret_reading->lines.is_stale;
     if (!continues && is_usable && is_another(ret_reading, last, *origin_ms)) {
         print_message(
@@ -144,7 +147,8 @@ static int read_news(const char *mount, struct log_reader *reader, struct log_re
     return 0;
 }
 
-/* The first two arguments are the times of the latest dropped event, before and now. */
+/* Warns if events newer than `known_ms` were dropped before we read them. The first two arguments
+ * are the time of the latest dropped event at the previous poll and now. */
 static void print_missed(int64_t before_ms, int64_t dropped_ms, int64_t known_ms)
 {
     if (dropped_ms > before_ms && dropped_ms > known_ms)
@@ -162,7 +166,8 @@ static int follow(const char *mount, struct log_reader *reader, struct log_readi
     while (code == 0 && pause_while_read()) {
         struct log_reading next;
         const int64_t now = clock_wall_ms();
-        /* For other users than root, the latest event that they may see can be much older. */
+        /* For ordinary users, use the time of the last poll: the latest event that they may see can
+         * be much older. */
         const int64_t known_ms = geteuid() == 0 ? reader->time_ms : asked_ms;
         const int error = read_news(mount, reader, &last, &origin_ms, &next);
         code = finish_output();
@@ -190,7 +195,7 @@ static int follow(const char *mount, struct log_reader *reader, struct log_readi
     return code;
 }
 
-/* Says why nothing was shown, and returns the exit code. */
+/* Prints why nothing was shown, and returns the exit code. */
 static int print_nothing(const struct mount_path *where, const struct log_reader *reader)
 {
     char path[2 * PATH_MAX];
@@ -247,7 +252,8 @@ int log_main(int argc, char *argv[])
     reader.adds_words = options.for_web;
     if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
         return failure_print(&failure);
-    if (options.since != NULL) /* events have the cluster's date */
+    /* Parse again, relative to the cluster's clock, which dates events. */
+    if (options.since != NULL)
         log_parse_since(options.since, clock_wall_ms() - cluster_date_ahead_ms(where.mount),
                         &reader.since_ms);
     return show(&where, &reader, options.follows);

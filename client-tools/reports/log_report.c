@@ -1,4 +1,6 @@
-/* The events of the history in words. See log_report.h. */
+/*
+ * Filters the events of `.lockfs/history` for `lockfs log`, and formats them as sentences or JSON.
+ */
 #include "log_report.h"
 
 #include <stdlib.h>
@@ -9,7 +11,7 @@
 #include "client-tools/base/tool.h"
 #include "fs/base/limits.h"
 
-/* --since */
+/* Parsing --since */
 
 static bool is_same_clock(const struct tm *a, const struct tm *b)
 {
@@ -17,7 +19,7 @@ static bool is_same_clock(const struct tm *a, const struct tm *b)
            a->tm_hour == b->tm_hour && a->tm_min == b->tm_min;
 }
 
-/* Reads UTC, Z, +02, +0200 or +02:00. The %z of strptime(3) would, but musl lacks it. */
+/* Parses UTC, Z, +02, +0200 or +02:00. The %z of strptime(3) would do that, but musl lacks it. */
 static bool parse_offset(const char *zone, long *ret_offset_s)
 {
     struct tm offset = {.tm_min = 0};
@@ -34,7 +36,8 @@ static bool parse_offset(const char *zone, long *ret_offset_s)
     return true;
 }
 
-/* `zone` is empty, an offset such as +02:00, UTC, or a name that local time has then. */
+/* Converts a date and time to a Unix time. `zone` is empty for local time, an offset such as
+ * +02:00, UTC, or the abbreviation of the local zone at that time. */
 static bool time_of(const struct tm *wanted, const char *zone, time_t *ret_time)
 {
     struct tm tried = *wanted;
@@ -47,7 +50,7 @@ static bool time_of(const struct tm *wanted, const char *zone, time_t *ret_time)
         *ret_time = in_utc - offset_s;
         return true;
     }
-    /* The offset is that of the day before or that of the day after. */
+    /* The UTC offset may change on this date, so try those from the day before to the day after. */
     for (time_t near = in_utc - 86400; near <= in_utc + 86400; near += 86400) {
         if (localtime_r(&near, &tried) == NULL)
             return false;
@@ -56,7 +59,8 @@ static bool time_of(const struct tm *wanted, const char *zone, time_t *ret_time)
             (zone[0] == '\0' || strcmp(zone, tried.tm_zone) == 0))
             return true;
     }
-    /* The clock has skipped this time. The offset of the day after gives an earlier one. */
+    /* Daylight saving time has skipped this time. The last offset tried yields a slightly earlier
+     * one. */
     return zone[0] == '\0';
 }
 
@@ -88,7 +92,7 @@ bool log_parse_since(const char *text, int64_t now_ms, int64_t *ret_ms)
     const time_t now = (time_t)(now_ms / 1000);
     uint64_t ms;
 
-    /* A bare number may be meant as a year, an hour or a date. */
+    /* A duration needs a unit, since a bare number might be meant as a year, an hour or a date. */
     if (strpbrk(text, "smhd") != NULL &&
         text_parse_duration((struct span){text, strlen(text)}, &ms)) {
         *ret_ms = now_ms - (int64_t)ms;
@@ -100,7 +104,7 @@ bool log_parse_since(const char *text, int64_t now_ms, int64_t *ret_ms)
         time_t at;
         if (zone == NULL || wanted.tm_year < 70 || !time_of(&wanted, zone + strspn(zone, " "), &at))
             continue;
-        /* A time of day means the last one that has come. */
+        /* A time of day that is still in the future today refers to yesterday. */
         if (forms[i].format[1] == 'H' && at > now) {
             wanted = day_of(now, 1);
             strptime(text, forms[i].format, &wanted);
@@ -112,16 +116,14 @@ bool log_parse_since(const char *text, int64_t now_ms, int64_t *ret_ms)
     return false;
 }
 
-/* Sentences */
+/* Formatting events as sentences */
 
-/*
- * The first entry whose event and detail fit gives the word and the sentence of a line. In a
- * sentence, {key} is the value of that key or one of the phrases of print_phrase(). A part in
- * brackets is left out unless its phrase is known.
- */
+/* Templates for log lines. The first entry whose event and detail match supplies the keyword and
+ * the sentence. In a sentence, {key} expands to the value of that key, or to a phrase that
+ * print_phrase() computes. A part in brackets is omitted if its placeholder has no value. */
 static const struct sentence {
     const char *event;
-    const char *detail; /* the cause, mode or value; NULL: any */
+    const char *detail; /* must equal the event's cause, mode or value; NULL matches all */
     const char *word;
     const char *text;
 } sentences[] = {
@@ -163,8 +165,8 @@ static const struct sentence {
 #undef HELD
 };
 
-/* Prints "cp (root on web1, pid 7)" from the keys that begin with `prefix`, as far as they are
- * there. Returns false if none is. If `out` is NULL it prints nothing. */
+/* Prints "cp (root on web1, PID 7)" from the keys that begin with `prefix`, omitting missing parts.
+ * Returns false if all are missing. If `out` is NULL, prints nothing. */
 static bool print_actor(FILE *out, const struct fields *event, const char *prefix)
 {
     enum { COMMAND, HOLDER, UID, NODE, PID, COUNT };
@@ -178,7 +180,8 @@ static bool print_actor(FILE *out, const struct fields *event, const char *prefi
         snprintf(key, sizeof key, "%s%s", prefix, keys[i]);
         values[i] = fields_text(event, key, "");
     }
-    /* This tool's own name and process would not identify its user. */
+    /* If the action was done with `lockfs` itself, its name and PID say nothing about who did
+     * it. */
     if (prefix[0] != '\0' && strcmp(values[COMMAND], "lockfs") == 0)
         values[COMMAND] = values[PID] = "";
     const char *name = values[HOLDER][0] != '\0' ? values[HOLDER] : values[COMMAND];
@@ -202,7 +205,8 @@ static bool print_actor(FILE *out, const struct fields *event, const char *prefi
     return true;
 }
 
-/* Explains the cause of a loss or a kill, or the change of a member. Many need no other words. */
+/* Explains the keyword for the cause of a loss or a kill, or for a membership change.
+ * Self-explanatory keywords are returned unchanged. */
 static const char *in_words(const char *value)
 {
     static const char *const texts[][2] = {
@@ -230,7 +234,8 @@ static const char *in_words(const char *value)
     return record_spared_text(value);
 }
 
-/* The text of a phrase or of a key, which may be in `words`. It is empty if it is not known. */
+/* Returns the text for the placeholder `name`, or "" if it has no value. `words` serves as a
+ * buffer. */
 static const char *phrase_of(const struct fields *event, const char *name, struct words *words)
 {
     const char *path = fields_text(event, "path", NULL);
@@ -266,8 +271,8 @@ static const char *phrase_of(const struct fields *event, const char *name, struc
     return words->text;
 }
 
-/* Prints the phrase whose name follows the brace at `brace`, unless `out` is NULL. Returns whether
- * it is known. */
+/* Prints the placeholder that starts at `brace`, unless `out` is NULL. Returns whether it has a
+ * value. */
 static bool print_phrase(FILE *out, const struct fields *event, const char *brace)
 {
     char name[FIELD_KEY_MAX + 1];
@@ -295,7 +300,7 @@ static void print_sentence(FILE *out, const struct fields *event, const char *te
     }
 }
 
-/* An event of a later version is shown as it is. */
+/* Prints the raw fields of an event that this version does not know. */
 static void print_unknown(FILE *out, const struct fields *event)
 {
     fputs("unknown  ", out);
@@ -317,7 +322,7 @@ static bool fits(const struct sentence *sentence, const struct fields *event)
             fields_has(event, "mode", detail) || fields_has(event, "value", detail));
 }
 
-/* The column has room for both names of the zone, such as CET and CEST. */
+/* Pads the time so that both of the zone's abbreviations fit, such as CET and CEST. */
 static void print_time(FILE *out, int64_t ms)
 {
     const struct words time = display_time(DISPLAY_SECOND, ms);
@@ -363,7 +368,7 @@ static void print_words_json(struct json *json, const struct fields *event)
     free(words);
 }
 
-/* Reading */
+/* Selecting events */
 
 static bool is_selected(const struct fields *event, const char *selected)
 {
@@ -372,16 +377,17 @@ static bool is_selected(const struct fields *event, const char *selected)
 
     if (strcmp(selected, "/") == 0 || lock == NULL)
         return strcmp(selected, "/") == 0;
-    /* The name of a file that is set aside is unique, and its directory may have been renamed. */
+    /* Match a lockfile that was set aside by its new name alone. That name is unique, and its
+     * directory may have been renamed. */
     if (fields_has(event, "event", "lockfile_removed") &&
         fields_has(event, "value", strrchr(selected, '/') + 1))
         return true;
-    /* Of a long path, an event may have only the beginning. */
+    /* A long path may be truncated in the event, so compare only its beginning. */
     const size_t known = strlen(lock);
     if (known > LIMIT_FENCE_PATH_BYTES && strcmp(lock + known - 3, "...") == 0 &&
         strncmp(lock, selected, known - 3) == 0)
         return true;
-    /* A claim may be selected by the name that it has in its lock. */
+    /* The selection may also name a claim's file within its lock directory. */
     snprintf(path, sizeof path, "%s/%s", lock[1] != '\0' ? lock : "",
              fields_text(event, "file", ""));
     return path_is_within(path, selected);

@@ -1,4 +1,7 @@
-/* Selects the events of `.lockfs/history` that `lockfs log` shows, and puts them into words. */
+/*
+ * Selects the events of `.lockfs/history` that `lockfs log` shows, and formats them as sentences or
+ * JSON.
+ */
 #ifndef LOG_REPORT_H
 #define LOG_REPORT_H
 
@@ -6,40 +9,43 @@
 
 #include "client-tools/control/record_lines.h"
 
-/* Parses a duration before now, "today", "yesterday", a date, a time of day, or both with an
- * optional zone. If a local time occurs twice, the first counts. Returns false for any other text.
- */
+/* Parses the value of --since: a duration before now, "today", "yesterday", a date, a time of day,
+ * or a date and time with an optional zone. An ambiguous local time means its first occurrence.
+ * Returns false for any other text. */
 bool log_parse_since(const char *text, int64_t now_ms, int64_t *ret_ms);
 
-/* A reader of the history. Its inputs may overlap, and it shows no event twice. */
+/* The state of a reader of the history. Successive reads may overlap, but no event is shown
+ * twice. */
 struct log_reader {
     FILE *out;
-    const struct json *json; /* a writer for each line; NULL: sentences go to `out` */
-    bool adds_words;         /* JSON also has the sentence of each event, under "words" */
+    const struct json *json; /* copied for each JSON line; if NULL, sentences go to `out` */
+    bool adds_words;         /* add each event's sentence to its JSON, as "words" */
     const char *path;        /* selects this subtree; "/" includes the events of the cluster */
     int64_t since_ms;
 
-    /* The number and the time of the newest event that was read. Both are needed, because the
-     * numbers begin anew in a new cluster. */
+    /* The sequence number and time of the newest event read so far. Both are needed, because
+     * sequence numbers restart in a new cluster. */
     uint64_t seq;
     int64_t time_ms;
-    size_t matches; /* events of `path`, also those before `since_ms` */
+    size_t matches; /* events that match `path`, including those before `since_ms` */
     size_t shown;
 };
 
-/* A summary of one text of the history. */
+/* A summary of one read of the history. */
 struct log_reading {
     struct record_lines lines;
-    uint64_t first_seq; /* of its events; 0: it has none */
+    uint64_t first_seq; /* the first event's sequence number; 0 if there are no events */
     int64_t first_ms;
     uint64_t last_seq;
     int64_t last_ms;
-    int64_t plain_ms; /* from when grants and releases are complete; 0: nothing was dropped */
+    /* The times since which the history is complete: for grants and releases, and (`notable_ms`)
+     * for losses, breaks and changes. 0 if nothing was dropped. */
+    int64_t plain_ms;
     int64_t notable_ms;
 };
 
-/* Shows the events of `text` that are new and selected, unless `reader` is NULL. It changes the
- * text. */
+/* Parses `text` in place, and prints the events that are new and selected. If `reader` is NULL,
+ * only returns the summary. */
 struct log_reading log_read(struct log_reader *reader, char *text);
 
 #endif

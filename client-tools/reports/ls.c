@@ -1,4 +1,4 @@
-/* lockfs ls: all locks below a path, one on each line. */
+/* lockfs ls: lists all locks below a path with their holders, one per line. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -37,7 +37,7 @@ const struct syntax ls_syntax = {
 struct listing {
     bool as_json;
     struct json json;
-    int code; /* of the last lock that could not be read */
+    int code; /* the exit code for the last lock that could not be read */
 };
 
 static void list(struct listing *listing, const struct lock_path *lock_path);
@@ -102,7 +102,8 @@ static void print_lock(struct listing *listing, const char *path, const struct r
     printf(": %s\n", text);
 }
 
-/* Prints the files at and below the lock path that have rows, and returns how many. */
+/* Prints the files at and below the lock path that have holders or waiters, and returns their
+ * number. */
 static size_t print_files(struct listing *listing, const struct lock_path *lock_path,
                           const struct rows *holders, const struct rows *waiters)
 {
@@ -128,7 +129,8 @@ static size_t print_files(struct listing *listing, const struct lock_path *lock_
     return count;
 }
 
-/* Skips ordinary directories, whose locks were listed, and those removed meanwhile. */
+/* Lists a subdirectory, unless it has just been removed or is an ordinary directory, whose locks
+ * were listed with its parent. */
 static void list_directory(struct listing *listing, const char *path)
 {
     struct failure failure = {.code = 0};
@@ -163,7 +165,7 @@ static void list_below(struct listing *listing, const char *directory)
         char path[PATH_MAX];
         int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
         free(entries[i]);
-        if (length < (int)sizeof path) /* no lock is deeper */
+        if (length < (int)sizeof path) /* no lock has a longer path */
             list_directory(listing, path);
     }
     if (count >= 0)
@@ -175,7 +177,7 @@ static bool may_read(const char *directory)
     return faccessat(AT_FDCWD, directory, R_OK, AT_EACCESS) == 0 || errno != EACCES;
 }
 
-/* Prints a lock, or each held file of an unlimited directory. */
+/* Prints a lock or, for a directory in which each file is a lock, each file that is in use. */
 static void print_lock_path(struct listing *listing, const char *path,
                             const struct lock_path *lock_path, const struct rows *holders,
                             const struct rows *waiters, const struct presence *presence)
@@ -188,8 +190,9 @@ static void print_lock_path(struct listing *listing, const char *path,
         print_lock(listing, path, &none, &none, presence);
 }
 
-/* Lists a lock path and then its subdirectories. It takes many requests for each, but needs neither
- * `.lockfs` nor the daemon's view of the permissions. */
+/* The slow way of listing: reads the control files of the lock and then of each subdirectory. It
+ * takes many requests, but depends neither on `.lockfs` nor on the daemon's own permission
+ * checks. */
 static void list_by_control_files(struct listing *listing, const struct lock_path *lock_path)
 {
     struct rows holders = {.text = NULL};
@@ -202,7 +205,7 @@ static void list_by_control_files(struct listing *listing, const struct lock_pat
     if (!is_file)
         strcpy(path, lock_path->directory);
     if (presence.is_directory)
-        lock.file[0] = '\0'; /* the rows of what is in an ordinary directory are wanted, too */
+        lock.file[0] = '\0'; /* also list the locked files inside an ordinary directory */
     int error = is_file && !lock_path_join(lock_path, lock_path->file, path, sizeof path)
                     ? -ENAMETOOLONG
                     : 0;
@@ -215,12 +218,12 @@ static void list_by_control_files(struct listing *listing, const struct lock_pat
         print_lock_path(listing, path, lock_path, &holders, &waiters, &presence);
     rows_free(&holders);
     rows_free(&waiters);
-    /* One message is enough for a lock that may not be read. */
+    /* Do not descend into an unreadable lock, which would only repeat the error message. */
     if (!is_file && (error != -EACCES || may_read(path)))
         list_below(listing, path);
 }
 
-/* A slash comes before all other characters, so that "a/b" comes before "a-b". */
+/* A slash sorts before all other characters, so that "a/b" comes before "a-b". */
 static int rank_of(char c)
 {
     return c == '\0' ? 0 : c == '/' ? 1 : 1 + (unsigned char)c;
@@ -238,8 +241,9 @@ static int compare_locks(const void *a_lock, const void *b_lock)
     return rank_of(*a) - rank_of(*b);
 }
 
-/* The kernel may allow more than the daemon, which knows no capabilities. So it is asked about a
- * closed lock, unless it has just refused one with the same owner, group and mode. */
+/* Prints the locks from `.lockfs/locks`. The daemon does not know about capabilities, so the kernel
+ * may let us read a lock that the daemon has withheld (`closed`). Such a lock is tried directly,
+ * unless one with the same owner, group and mode was just refused. */
 static void list_tree(struct listing *listing, const struct lock_path *top, struct lock_list *tree)
 {
     const char *above = strcmp(top->directory, "/") == 0 ? "" : top->directory;
@@ -255,12 +259,12 @@ static void list_tree(struct listing *listing, const struct lock_path *top, stru
     for (struct listed_lock *lock = tree->locks; lock < tree->locks + tree->count; lock++) {
         struct lock_path lock_path = {.unlimited = lock->is_unlimited};
         if (lock > tree->locks && strcmp(lock->path, lock[-1].path) == 0)
-            continue; /* it was removed and made again between two reads */
+            continue; /* a duplicate: the lock was recreated between two reads */
         if (snprintf(lock_path.directory, sizeof lock_path.directory, "%s%s",
                      lock > tree->locks ? above : top->directory,
                      lock > tree->locks ? lock->path + top_length : "") >=
             (int)sizeof lock_path.directory)
-            continue; /* no lock is so deep */
+            continue; /* no lock has such a long path */
         if (lock->closed == NULL) {
             const struct presence presence = lock_path_presence(&lock_path);
             rows_mark_ended(&lock->holders, &own);

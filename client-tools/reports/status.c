@@ -1,4 +1,4 @@
-/* lockfs status: shows a node, or a lock with its holders and waiters. */
+/* lockfs status: shows the state of this node, or the settings, holders and waiters of one lock. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -46,7 +46,8 @@ const struct syntax status_syntax = {
     .argument_is_optional = true,
 };
 
-/* `text` has the "KEY VALUE" lines of .lockfs/status. Without a summary, JSON is printed. */
+/* Prints the node's status. `text` has the "KEY VALUE" lines of .lockfs/status. If `summary` is
+ * NULL, the output is JSON. */
 static int show_node(const char *path, char *text, const struct summary *summary, bool verbose)
 {
     const bool as_json = summary == NULL;
@@ -78,13 +79,13 @@ static int show_node(const char *path, char *text, const struct summary *summary
 
 struct lock {
     char path[PATH_MAX];
-    /* Empty strings are not shown. That goes for the limit and `last` of a file, because they
+    /* Empty strings are not shown. For a file, the limit and `last` are left empty, because they
      * describe its whole directory. */
     char settings[SETTINGS_COUNT][64];
     char last[32];
-    char token[32]; /* of the only claim there can be */
+    char token[32]; /* the holder's token, for a file or a lock with limit 1 */
     struct presence presence;
-    const char *advice; /* NULL unless it exists, and is neither a lock nor held */
+    const char *advice; /* set only for an existing ordinary file that nobody holds */
     struct rows holders;
     struct rows waiters;
 };
@@ -117,8 +118,8 @@ static int read_lock(const struct lock_path *lock_path, struct lock *lock,
     lock->presence = lock_path_presence(lock_path);
     if (is_own_lock && lock->holders.count == 0 && setting_keeps_files(lock_path))
         lock->advice = lock_path_advice(lock_path, true);
-    /* The token comes from `holders`, because `token` answers differently for each caller. Of
-     * shared claims the last one is shown. */
+    /* Take the token from `holders`, because the content of the `token` file depends on who reads
+     * it. With shared claims, the last one's token is shown. */
     for (size_t i = 0; i < lock->holders.count; i++) {
         const struct row *row = &lock->holders.rows[i];
         bool single = lock_path->file[0] != '\0' || strcmp(lock->settings[0], "1") == 0;

@@ -1,4 +1,7 @@
-/* The summary of `lockfs status`. See summary.h. */
+/*
+ * Builds the summary that `lockfs status` prints: whether locking works, and an overview of nodes,
+ * holders, waiters and jobs.
+ */
 #include "summary.h"
 
 #include <errno.h>
@@ -29,7 +32,8 @@ say(struct summary *summary, enum summary_line line, const char *format, ...)
     va_end(args);
 }
 
-/* Returns a negative errno, or the number of lines, which it counts to a little over the limit. */
+/* Returns the number of holders in the cluster, or a negative errno. Counting stops soon after
+ * COUNTED_HOLDERS_MAX. */
 static int count_holders(const char *mount)
 {
     static char buffer[1 << 16];
@@ -127,7 +131,8 @@ void summary_read(const char *mount, char **status_text, struct summary *ret_sum
 
     node_status_parse(*status_text, &status);
     const bool may_ask = status.state != NODE_STALLED && status.state != NODE_NO_CLUSTER;
-    /* An idle node learns only by such a read that it has no quorum. */
+    /* An idle node only notices that it has no quorum when a read like this times out. The status
+     * is then read again. */
     const int holders = may_ask ? count_holders(mount) : -ENOTCONN;
     expect_more_answers();
     if (holders == -ETIMEDOUT && control_file_read(mount, "status", &later) == 0) {

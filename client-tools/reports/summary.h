@@ -1,4 +1,7 @@
-/* The summary that `lockfs status` prints for a node. */
+/*
+ * The summary at the top of `lockfs status`: whether locking works, and an overview of nodes, locks
+ * and jobs.
+ */
 #ifndef SUMMARY_H
 #define SUMMARY_H
 
@@ -13,13 +16,14 @@ enum summary_line {
 
 extern const char *const summary_keys[SUMMARY_LINES];
 
-/* The values name no lock and no job: scripts search the whole output for words like "leader". */
+/* The values never contain the names of locks or jobs, because scripts search the whole output for
+ * words such as "leader". */
 struct summary {
     char values[SUMMARY_LINES][256];
 };
 
-/* `status` has the text of `.lockfs/status`. It is replaced if the state turns out to be out of
- * date. */
+/* Builds the summary. `*status` is the text of `.lockfs/status`, and is replaced by a newer one if
+ * it turns out to be out of date. */
 void summary_read(const char *mount, char **status, struct summary *ret_summary);
 
 #endif

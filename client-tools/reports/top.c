@@ -1,4 +1,7 @@
-/* The frames of `lockfs top`. See top.h. */
+/*
+ * Builds the lines that `lockfs top` shows from the text of control files, and handles key presses.
+ * top_screen.c does the I/O.
+ */
 #include "top.h"
 
 #include <stdarg.h>
@@ -10,14 +13,14 @@
 #include "client-tools/base/display.h"
 #include "client-tools/control/member_list.h"
 
-/* ---- reading */
+/* ---- Parsing the control files */
 
 static const char *name_of(const struct row *row)
 {
     return row_is_manual(row) ? row->holder : row->command;
 }
 
-/* The holders of a lock, and then its waiters. */
+/* Returns row `i` of a lock, counting first its holders and then its waiters. */
 static const struct row *row_at(const struct top_lock *lock, size_t i)
 {
     return i < lock->holders.count ? &lock->holders.rows[i]
@@ -103,7 +106,7 @@ void top_free(struct top *top)
     *top = (struct top){.locks = NULL};
 }
 
-/* "/db/shard-1", or "/a.lock". */
+/* Writes the lock's path below the mount point, such as "/db/shard-1" or "/a.lock". */
 static void top_name(const struct top_lock *lock, char *ret_name, size_t size)
 {
     if (lock->file == NULL)
@@ -113,9 +116,9 @@ static void top_name(const struct top_lock *lock, char *ret_name, size_t size)
                  lock->file);
 }
 
-/* ---- drawing */
+/* ---- Drawing the screen */
 
-/* qsort has no context. */
+/* A global for compare_locks(), because qsort(3) has no context argument. */
 static enum top_sort sorted_by;
 
 static int compare_locks(const void *a_lock, const void *b_lock)
@@ -155,7 +158,7 @@ static bool is_shown(const struct top_view *view, const struct top_lock *lock)
     return false;
 }
 
-/* Locks that are shown come first; returns how many. */
+/* Moves the locks that pass the filter to the front, sorts them, and returns their number. */
 static size_t arrange(struct top *top, const struct top_view *view)
 {
     size_t shown = 0;
@@ -193,8 +196,9 @@ struct page {
     int name_width;
 };
 
-/* How many bytes of a text fit into so many columns, in whole characters. Without a locale their
- * widths are not known, but only those of three or four bytes can take two columns. */
+/* Returns how many bytes of `text` fit into `columns`, without splitting a character. Widths are
+ * unknown without a locale, so characters of three or four bytes are assumed to take two
+ * columns. */
 static size_t fitting_length(const char *text, int columns)
 {
     size_t at = 0;
@@ -210,7 +214,7 @@ static size_t fitting_length(const char *text, int columns)
     return at;
 }
 
-/* Cuts what is too long, and marks that with a +. */
+/* Adds a line to the page. A line that is too long is truncated and ends in "+". */
 __attribute__((format(printf, 3, 4))) static void add(struct page *page, enum top_look look,
                                                       const char *format, ...)
 {
@@ -275,7 +279,8 @@ static void add_head(struct page *page, const struct top *top, const char *probl
         add(page, TOP_PLAIN, "%s", "");
 }
 
-/* The names get the width that the longest one needs, as long as the holder keeps some. */
+/* Returns the width of the LOCK column: that of the longest name, but leaving room for the
+ * holder. */
 static int name_width(const struct top *top, size_t shown, int width)
 {
     const int most = width - 65 < 17 ? 17 : width - 65 > 80 ? 80 : width - 65;
@@ -289,7 +294,7 @@ static int name_width(const struct top *top, size_t shown, int width)
     return longest < most ? longest : most;
 }
 
-/* What stands before the holder of a manual claim; nothing for another row. */
+/* Writes the prefix for the holder of a manual claim, or "" for any other row. */
 static void print_manual(char *ret_text, size_t size, const struct row *row)
 {
     if (row->left_s != 0)
@@ -368,7 +373,7 @@ static size_t follow(const struct top *top, struct top_view *view, size_t shown,
 
     if (lock == NULL || at >= shown) {
         at = 0;
-        view->asking = false; /* the answer must not break the lock that takes its place */
+        view->asking = false; /* close the prompt, or "y" would break a different lock */
     } else if (view->asking && lock->token > view->asked) {
         view->asking = false;
         snprintf(view->message, sizeof view->message, "%.150s has another holder now",
@@ -434,7 +439,7 @@ size_t top_draw(struct top *top, struct top_view *view, const char *problem, int
     return page.count;
 }
 
-/* ---- keys */
+/* ---- Handling keys */
 
 static void move(const struct top *top, struct top_view *view, int by)
 {
@@ -490,7 +495,8 @@ enum top_action top_press(const struct top *top, struct top_view *view, int key)
     case 'b':
         view->asked = lock != NULL ? lock->token : 0;
         view->asking = view->asked != 0;
-        /* Without a token, the answer might remove a later lockfile than the one on the screen. */
+        /* A lockfile has no token to identify it, so breaking it from here might hit a newer one
+         * than that on the screen. */
         if (lock != NULL && row_is_lockfile(row_at(lock, 0)))
             snprintf(view->message, sizeof view->message,
                      "This is a lockfile: remove it with 'lockfs break'");

@@ -1,6 +1,6 @@
 /*
- * The frames of `lockfs top`: what they show is computed here, without a screen, a clock or a
- * mount. Names are printable ASCII, since the control files write everything else as \ooo.
+ * Computes what `lockfs top` shows and how it reacts to keys, without using a terminal, a clock or
+ * a mount. Lock names are printable ASCII, since the control files escape everything else as \ooo.
  * Commands, users and reasons may be UTF-8.
  */
 #ifndef TOP_H
@@ -12,21 +12,21 @@
 
 enum top_file { TOP_LOCKS, TOP_STATUS, TOP_MEMBERS, TOP_METRICS, TOP_FILES };
 
-/* The contents of these files of `.lockfs`. */
+/* The contents of the files in `.lockfs`, indexed by enum top_file. */
 struct top_texts {
-    char *of[TOP_FILES]; /* top_read() takes that of TOP_LOCKS over, and leaves NULL */
+    char *of[TOP_FILES]; /* top_read() takes ownership of TOP_LOCKS, and sets it to NULL */
 };
 
-/* A lock: a directory with a limit, or a file in an unlimited one. */
+/* One lock: a lock directory with a limit, or a file in a directory where each file is a lock. */
 struct top_lock {
     const char *directory;
-    const char *file; /* NULL: the lock is the directory */
+    const char *file; /* NULL if the directory itself is the lock */
     struct rows holders;
     struct rows waiters;
-    size_t standbys;   /* among the waiters */
-    uint64_t held_s;   /* the longest */
-    uint64_t waited_s; /* the longest, apart from those of standbys */
-    uint64_t token;    /* the largest of its holders */
+    size_t standbys;   /* how many of the waiters are standbys */
+    uint64_t held_s;   /* the age of the oldest claim */
+    uint64_t waited_s; /* the longest wait, not counting standbys */
+    uint64_t token;    /* the highest token among the holders */
     bool deadlock;
 };
 
@@ -39,7 +39,7 @@ struct top {
     uint64_t counters[TOP_COUNTERS];
     double rates[TOP_COUNTERS]; /* per second; negative if not known yet */
     struct node_status status;
-    char members[200]; /* in words */
+    char members[200]; /* a summary such as "3 voters; down: c" */
 };
 
 enum top_sort { TOP_BY_WAIT, TOP_BY_AGE, TOP_BY_QUEUE, TOP_BY_NAME, TOP_SORTS };
@@ -47,17 +47,17 @@ enum top_sort { TOP_BY_WAIT, TOP_BY_AGE, TOP_BY_QUEUE, TOP_BY_NAME, TOP_SORTS };
 struct top_view {
     enum top_sort sort;
     char filter[64];
-    char selected[600]; /* the name of a lock */
+    char selected[600]; /* the name of the selected lock */
     size_t first;       /* the first lock on the screen */
     bool queue;         /* the queue of the selected lock is shown */
-    bool filtering;     /* keys belong to the filter */
-    bool asking;        /* whether to break the selected lock */
-    uint64_t asked;     /* its token when the user was asked */
+    bool filtering;     /* the user is typing a filter */
+    bool asking;        /* the prompt to break the selected lock is open */
+    uint64_t asked;     /* that lock's token when the prompt was opened */
     char message[200];
 };
 
-/* Parses the texts, and changes them. Rates are computed against `before`, the reading of
- * `elapsed_ms` ago, which may be NULL. Returns false if memory is exhausted. */
+/* Parses the texts in place. Rates are computed relative to `before`, which was read `elapsed_ms`
+ * ago and may be NULL. Returns false if out of memory. */
 bool top_read(struct top *ret_top, struct top_texts *texts, const struct top *before,
               int64_t elapsed_ms);
 void top_free(struct top *top);
@@ -80,7 +80,7 @@ enum top_action { TOP_STAY, TOP_QUIT, TOP_BREAK };
 
 /* Handles a key. Returns TOP_BREAK if the caller is to break the selected lock. */
 enum top_action top_press(const struct top *top, struct top_view *view, int key);
-/* The selected lock; NULL: there is none. */
+/* Returns the selected lock, or NULL if there is none. */
 const struct top_lock *top_selected(const struct top *top, const struct top_view *view);
 
 #endif

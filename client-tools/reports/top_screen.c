@@ -1,4 +1,7 @@
-/* lockfs top: a live screen of all locks. top.c computes its contents. */
+/*
+ * lockfs top: a live display of all locks. This file reads the control files and drives the
+ * terminal with curses, and top.c computes what is shown.
+ */
 #include <curses.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -39,18 +42,16 @@ const struct syntax top_syntax = {
 
 enum { INTERVAL_MS = 1000, KEY_WAIT_MS = 100, LINES_MAX = 1000 };
 
-/*
- * A process of its own reads the files: any of them may hang with the daemon, and a process cannot
- * exit while the daemon has a request of it. A thread receives the texts. The main thread shows
- * what is there, and for how long there has been nothing new.
- */
+/* A separate process reads the control files, because a read blocks if the daemon hangs, and a
+ * process cannot exit while the daemon is handling one of its requests. A thread receives the texts
+ * through a pipe. The main thread shows the latest data, and their age if nothing new arrives. */
 struct reader {
     pthread_mutex_t mutex;
     const char *mount;
     FILE *pipe;
-    struct top_texts texts; /* NULL: taken */
-    int64_t read_ms;        /* the last time that all was read */
-    int error;              /* of the last reading */
+    struct top_texts texts; /* all NULL once the main thread has taken them */
+    int64_t read_ms;        /* when all files were last read successfully */
+    int error;              /* the negative errno of the last attempt, or 0 */
 };
 
 static void free_texts(struct top_texts *texts)
@@ -69,11 +70,12 @@ static int read_texts(const char *mount, struct top_texts *ret_texts)
     *ret_texts = (struct top_texts){.of = {NULL}};
     for (size_t i = 0; i < TOP_FILES && error == 0; i++)
         error = control_file_read(mount, names[i], &ret_texts->of[i]);
-    /* The root has a line unless it is closed to this user. */
+    /* The root is always listed, unless this user may not read it. */
     return error == 0 && strstr(ret_texts->of[TOP_LOCKS], "\nlock / ") == NULL ? -EACCES : error;
 }
 
-/* Sends the error of each reading, and if there is none the texts, each with its zero byte. */
+/* The reader process. For each round it writes an error code to stdout and, if that is 0, the
+ * NUL-terminated texts. */
 static _Noreturn void keep_reading(const char *mount)
 {
 
@@ -145,7 +147,8 @@ static int start_reader(struct reader *reader)
     close(ends[1]);
     if (pid < 0 || (reader->pipe = fdopen(ends[0], "r")) == NULL)
         return errno;
-    /* The handlers of curses must not interrupt the thread. */
+    /* Block all signals in the new thread, so that the signal handlers of curses do not interrupt
+     * it. */
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int error = pthread_create(&thread, NULL, keep_receiving, reader);
@@ -153,7 +156,7 @@ static int start_reader(struct reader *reader)
     return error;
 }
 
-/* Runs `lockfs break` for one claim. Returns its exit status, and its message in the view. */
+/* Runs `lockfs break` for one claim. Returns its exit status, and stores its message in `view`. */
 static int break_claim(const char *path, const char *token, struct top_view *view)
 {
     int ends[2];
@@ -190,7 +193,7 @@ static void break_lock(const char *mount, const struct top *top, struct top_view
     snprintf(path, sizeof path, "%s%s", mount, name);
     for (size_t i = 0; i < lock->holders.count; i++) {
         const struct row *row = &lock->holders.rows[i];
-        /* A delay has no token. */
+        /* Skip rows without a token, such as the delay after a lost holder. */
         int code =
             row->token == 0 ? EXIT_NO_LOCK : break_claim(path, row->columns[COLUMN_TOKEN], view);
         if (code == 0)
@@ -255,8 +258,9 @@ static const char *find_problem(const struct reader *reader, char *buffer, size_
     return buffer;
 }
 
-/* A terminal that understands what all of today do. `infocmp` shows it if TERMINFO has this value
- * and TERM is ansi, and `tic -Q2 -I` makes such a value. */
+/* A compiled terminfo entry with only the capabilities that all modern terminals have. To inspect
+ * it, run `infocmp` with TERMINFO set to this value and TERM=ansi. `tic -Q2 -I` generates such a
+ * value. */
 static const char plain_terminal[] =
     "b64:GgERAAUAAwCCAF4AYW5zaXxBTlNJIHN1YnNldAAAAQAAAVAA__8YAP____8AAP____8CAAkADQD_____EQAiAP"
     "__JAArAP__LQD__________________________zQAOQD_____________QgD__________0cASwD_____________"
@@ -265,7 +269,7 @@ static const char plain_terminal[] =
     "_________________________________________1wADQAbW0gbW0oAG1tLABtbSgAbWyVpJXAxJWQ7JXAyJWRIAA"
     "oAG1s_MjVsAAgAG1s_MjVoABtbMW0AG1s_MTA0OWgAG1s3bQAbW20AG1s_MTA0OWwAG1tCABtbQQAKAA==";
 
-/* The machine may have no description of the user's terminal, or no terminfo at all. */
+/* Falls back to the built-in entry if this machine has no terminfo for the user's terminal. */
 static bool open_terminal(void)
 {
     return newterm(NULL, stdout, stdin) != NULL ||
@@ -281,7 +285,7 @@ static int run_screen(struct reader *reader, struct top *top)
 
     if (error != 0)
         return print_fatal(EXIT_SYSTEM, "cannot start a process: %s", strerror(error));
-    /* Curses shows UTF-8 only in such a locale, and the user's may not be installed. */
+    /* curses only shows UTF-8 in a UTF-8 locale, and the user's locale may not be installed. */
     if (setlocale(LC_CTYPE, "") == NULL)
         setlocale(LC_CTYPE, "C.UTF-8");
     if (!open_terminal())
@@ -370,6 +374,6 @@ int top_main(int argc, char *argv[])
         top_free(&top);
         return code;
     }
-    /* The thread still uses `reader`. */
+    /* Exit without returning, because the receiving thread still uses `reader` on our stack. */
     _exit(run_screen(&reader, &top));
 }

@@ -1,4 +1,4 @@
-/* lockfs web: finds the mount, and executes the server, which is in client-tools/web/. */
+/* lockfs web: finds the mount and executes lockfs-web, the HTTP server in client-tools/web/. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,8 +34,7 @@ const struct syntax web_syntax = {
              "Exit status: 64 usage error, 69 lockfs unavailable or cannot listen.\n",
 };
 
-/* The server lies beside the tool where both were built, and in libexec where they are installed.
- */
+/* The web server is next to the tool in the build directory, and in libexec once installed. */
 static int execute_server(const struct options *options)
 {
     static const char *const places[] = {"lockfs-web", "../libexec/lockfs/lockfs-web"};

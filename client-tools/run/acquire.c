@@ -1,4 +1,8 @@
-/* How a subcommand gets a lock. See acquire.h. */
+/*
+ * Acquires a lock for `lockfs run` and `lockfs lock`, with timeouts and retries. The calls that may
+ * block in the mount are made by the keeper, a child process that requests and then holds the lock.
+ * This file is the parent's side: it starts the keeper, follows its messages, and handles signals.
+ */
 #include "acquire.h"
 
 #include <errno.h>
@@ -26,15 +30,16 @@ static const char no_answer[] =
 static const char busy[] =
     "timed out because lockfsd is busy with other requests; try again, or allow more time";
 
-/* A shorter --timeout shortens ANSWER_MS, though not so far that a busy machine looks like a daemon
- * that hangs. */
+/* A short --timeout also shortens the wait for a reply from the daemon (ANSWER_MS), but not below
+ * this, so that a busy machine is not mistaken for a hung daemon. */
 #define ANSWER_MS_MIN 2000
-/* How long a caller that does not wait for the lock may be queued behind other callers of a
- * responsive node. */
+/* With --try, how long our calls may be queued behind those of other processes while the node is
+ * responsive. */
 #define IN_LINE_MS (5 * 60 * 1000)
-/* How long the node may be silent when a caller asks who holds the lock, after its --timeout. */
+/* After --timeout has passed, how long to wait for an unresponsive node to report who holds the
+ * lock. */
 #define REPORT_MS 2000
-/* How often a waiter checks whether its period is over, since the wall clock may leap. */
+/* How often a waiter checks whether its period is over, since the wall clock may jump. */
 #define PERIOD_POLL_MS 1000
 /* How often a job that was started early checks whether its period has begun. */
 #define EARLY_POLL_MS 50
@@ -47,8 +52,8 @@ static int warn_of_doubt(const struct acquisition *acquisition)
                        acquisition->options.lock);
 }
 
-/* Removes the directory that was made for --slots, unless somebody has used or changed it since. A
- * child does that, because the mount may hang. */
+/* Removes the lock directory that we created for --slots, unless somebody has used or changed it
+ * since. A child process does that, because the mount may hang. */
 static void remove_new_lock(struct acquisition *acquisition)
 {
     if (acquisition->new_lock.text[0] == '\0')
@@ -125,8 +130,8 @@ static bool is_period_over(const struct acquisition *acquisition)
     return acquisition->period_end != 0 && period_now() >= acquisition->period_end;
 }
 
-/* The keeper's next message. False when it does not come in time or within the period, or the
- * keeper has ended. */
+/* Waits for the keeper's next message. Returns false at `end_ms`, at the end of the job's period,
+ * or if the keeper has exited. */
 static bool next_message(struct acquisition *acquisition, int64_t end_ms,
                          struct keeper_message *ret_message)
 {
@@ -154,8 +159,8 @@ static int fail_for_lateness(const struct acquisition *acquisition, enum timeout
     return ret_failure->code;
 }
 
-/* Like next_message(), for a message that waits for the daemon but not for a lock. Returns 0 or an
- * exit code. */
+/* Like next_message(), for a message that should come promptly because the keeper is not waiting
+ * for a lock. Returns 0 or an exit code. */
 static int next_answer(struct acquisition *acquisition, struct timeouts *timeouts,
                        struct keeper_message *ret_message, struct failure *ret_failure)
 {
@@ -175,7 +180,8 @@ static int next_answer(struct acquisition *acquisition, struct timeouts *timeout
     return got > 0 ? 0 : fail_for_lateness(acquisition, verdict, ret_failure);
 }
 
-/* Returns false if a job with a period has decided not to proceed after this message. */
+/* Passes a message from the keeper process to the --once-per logic. Returns false if that decides
+ * not to proceed. Always returns true without --once-per. */
 static bool proceeds(struct acquisition *acquisition, enum once_per_event event,
                      const struct keeper_message *message)
 {
@@ -202,7 +208,7 @@ static struct timeouts timeouts_to_acquire(const struct acquisition *acquisition
     return timeouts_begin(options->lock, silence_ms, MAX(acquisition->end_ms, least_ms));
 }
 
-/* Takes the last message of a keeper, and returns its exit code. */
+/* Handles the final message of a keeper that did not get the lock, and returns the exit code. */
 static int take_miss(struct acquisition *acquisition, const struct keeper_message *message,
                      struct failure *ret_failure)
 {
@@ -220,7 +226,8 @@ static int take_miss(struct acquisition *acquisition, const struct keeper_messag
     return ret_failure->code;
 }
 
-/* The lock is held, so --timeout no longer applies. Returns 0 or an exit code. */
+/* Tells the keeper to record the run or to create the manual claim. The lock is held by now, so
+ * --timeout no longer applies. Returns 0 or an exit code. */
 static int begin(struct acquisition *acquisition, struct keeper_message *ret_message,
                  struct failure *ret_failure)
 {
@@ -231,7 +238,7 @@ static int begin(struct acquisition *acquisition, struct keeper_message *ret_mes
         return fail_for_lateness(acquisition, TIMEOUTS_NO_ANSWER, ret_failure);
     const bool may_have_held = acquisition->may_hold;
     acquisition->may_hold = acquisition->options.manual != NULL;
-    /* If the answer is lost, the next try must recognize the claim that this one has made. */
+    /* Remember the token, so that a retry recognizes this manual claim if the reply is lost. */
     if (acquisition->may_hold && acquisition->options.renewal == RENEWAL_NEVER)
         acquisition->options.manual->token = ret_message->token;
     const int code = next_answer(acquisition, &timeouts, ret_message, ret_failure);
@@ -240,8 +247,9 @@ static int begin(struct acquisition *acquisition, struct keeper_message *ret_mes
     return code;
 }
 
-/* A start just before a period counts for it (period_due()), so the command must not run earlier,
- * or it would do the work of the old date again. Returns whether it has waited. */
+/* Waits for the period to begin. A job started just before a period counts for that period, so its
+ * command must not run earlier, or it would repeat the work of the previous date. Returns whether
+ * it waited. */
 static bool await_period(struct acquisition *acquisition, time_t begin)
 {
     const int64_t from_ms = now_ms();
@@ -258,7 +266,8 @@ static bool await_period(struct acquisition *acquisition, time_t begin)
     return true;
 }
 
-/* Another user's file may be read only, which is enough for flock(2). */
+/* Opens for writing if permitted. Another user's file may be read-only, which is enough for
+ * flock(2). */
 static int open_as_allowed(const char *path, int flags, mode_t mode)
 {
     flags |= O_CLOEXEC | O_NOCTTY | O_NOFOLLOW;
@@ -267,19 +276,22 @@ static int open_as_allowed(const char *path, int flags, mode_t mode)
     return fd < 0 && errno == EACCES ? open(path, flags | O_RDONLY, mode) : fd;
 }
 
-/* With fs.protected_regular the kernel refuses O_CREAT on another user's file, even to root. */
+/* Also tries without O_CREAT, because with fs.protected_regular the kernel refuses that flag on
+ * another user's file, even to root. */
 static int open_or_create(const char *path, bool may_exist, mode_t mode)
 {
     int fd = may_exist ? open_as_allowed(path, 0, 0) : -1;
 
     if (fd >= 0 || (may_exist && errno != ENOENT))
         return fd;
-    /* A file that a failure left behind would keep out whoever uses its name as a lockfile. */
+    /* In the top directory of the mount, LOCKFS_O_UNNAMED creates the file without a name. If we
+     * failed and left a named file behind, it would block programs that use the name as a
+     * lockfile. */
     fd = may_exist ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
                    : open_as_allowed(path, O_CREAT, mode);
     if (fd >= 0 || errno != EACCES)
         return fd;
-    fd = open_as_allowed(path, 0, 0); /* somebody may have made it meanwhile */
+    fd = open_as_allowed(path, 0, 0); /* somebody may have created it meanwhile */
     if (fd < 0 && errno == ENOENT)
         errno = EACCES;
     return fd;
@@ -343,14 +355,14 @@ static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failu
     if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", acquisition->options.lock,
                     explain(ENAMETOOLONG));
-    /* The sticky bit lets a new file go with its manual claim (rule C27). */
+    /* The sticky bit tells lockfsd to remove a new file when its manual claim ends (rule C27). */
     const bool is_sticky = lock_path->unlimited && acquisition->options.manual != NULL;
     *ret_fd = open_or_create(path, lock_path->unlimited, is_sticky ? S_ISVTX | 0666 : 0666);
     return *ret_fd >= 0 ? 0 : fail_to_open(acquisition, path, errno, ret_failure);
 }
 
-/* Opens the next lock of --also, which the keeper has found at `lock_path`, and passes it on.
- * Returns false after a failure. */
+/* Opens the next --also lock, which the keeper has resolved to `lock_path`, and sends the
+ * descriptor to the keeper. Returns false on failure. */
 static bool pass_also(struct acquisition *acquisition, const struct lock_path *lock_path,
                       struct failure *ret_failure)
 {
@@ -404,12 +416,12 @@ static int acquire_by_keeper(struct acquisition *acquisition, struct failure *re
     acquisition->period_end = options->schedule.is_by_hand ? 0 : message.job.facts.period.end;
     if (await_period(acquisition, message.job.facts.period.begin))
         timeouts = timeouts_to_acquire(acquisition);
-    /* This process opens the file, and not the keeper, so that COMMAND descends from the opener and
-     * reads its own token from `token` (rule A4). The mount has just answered, so a hang is
-     * unlikely. */
+    /* Open the file here rather than in the keeper, so that the command is a descendant of the
+     * opener and can read its own token from the `token` file (rule A4). The mount has just
+     * answered, so a hang is unlikely. */
     if (open_claim(acquisition, &fd, ret_failure) != 0)
         return ret_failure->code;
-    ioctl(fd, LOCKFS_IOC_LABEL, &options->label); /* if this fails, locking fails too */
+    ioctl(fd, LOCKFS_IOC_LABEL, &options->label); /* an error here recurs in flock(2) */
     bool sent = keeper_lock(&acquisition->keeper, fd);
     close(fd);
     if (!sent || next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
@@ -448,8 +460,8 @@ static int acquire_by_keeper(struct acquisition *acquisition, struct failure *re
     return -1;
 }
 
-/* The same, but asks for another attempt if this one has failed because the caller that created the
- * directory for --slots has removed it again. */
+/* Like acquire_by_keeper(), but requests a retry if another process had created the lock directory
+ * for --slots and has removed it again. */
 static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
 {
     const int code = acquire_by_keeper(acquisition, ret_failure);
@@ -461,8 +473,8 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     return code;
 }
 
-/* Waits for the process of who_print_in_child(), and returns its exit status. If it does not exit
- * in time, prints that and returns an exit code for that. */
+/* Waits for the child that prints the holders, and returns its exit status. On a timeout, prints a
+ * message and returns EXIT_UNAVAILABLE. */
 static int reporter_ended(struct acquisition *acquisition)
 {
     const int64_t silence_ms = acquisition->options.wait_ms == WAIT_NOT ? ANSWER_MS : REPORT_MS;
@@ -490,7 +502,7 @@ static int reporter_ended(struct acquisition *acquisition)
     return failure_print(&failure);
 }
 
-/* Returns the exit status of who_print_in_child(). */
+/* Prints the holders from a child process, and returns that child's exit status. */
 static int print_who(struct acquisition *acquisition, enum who_detail detail)
 {
     acquisition->reporter =
@@ -500,12 +512,9 @@ static int print_who(struct acquisition *acquisition, enum who_detail detail)
     return code;
 }
 
-/*
- * Reports why the lock was not acquired, and returns the exit code. With --try or --timeout a held
- * lock is normal, and cron would mail each message, so the holder is named only on a terminal or
- * with --verbose. Obstacles that may last for days are always reported: see
- * client-tools/control/who.h.
- */
+/* Reports why the lock was not acquired, and returns the exit code. With --try or --timeout a held
+ * lock is normal, and cron would mail every message, so the holder is named only on a terminal or
+ * with --verbose. Obstacles that may last for days, such as a manual claim, are always reported. */
 static int give_up(struct acquisition *acquisition, const struct failure *failure)
 {
     const struct options *options = &acquisition->options;
@@ -518,8 +527,9 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
         failure_print(failure);
         return options->wait_ms == WAIT_FOREVER ? failure->code : options->held_code;
     }
-    /* Another user's file may exist only because of that user's manual claim. A wait without a
-     * timeout is refused by a lockfile, whose holder may have ended. */
+    /* Name a long-lived holder in two more cases. A permission error may be due to a file that
+     * exists only for another user's manual claim. And an unlimited wait is refused by a lockfile,
+     * whose holder may have exited. */
     if (awaited_lock_path(acquisition)->unlimited &&
         (failure->code == EXIT_NO_PERMISSION ||
          (failure->code == EXIT_NOT_ACQUIRED && options->wait_ms == WAIT_FOREVER)))
@@ -530,7 +540,8 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
     return code == EXIT_NOT_ACQUIRED ? options->held_code : code;
 }
 
-/* A pause between attempts follows the wall clock, which may leap forward. */
+/* Sleeps for the time that once_per_decide() has chosen. The pause between attempts is measured on
+ * the wall clock, so it also ends if that jumps forward. */
 static void sleep_as_decided(struct acquisition *acquisition)
 {
     const struct job_start *job = acquisition->job;
@@ -544,7 +555,7 @@ static void sleep_as_decided(struct acquisition *acquisition)
     }
 }
 
-/* Says why a job sleeps, unless it has said the same before. */
+/* Prints why a job is going to sleep, unless the reason is the same as `before`. */
 static void warn_of_sleep(struct acquisition *acquisition, enum once_per_reason before,
                           const struct failure *failure)
 {
@@ -561,7 +572,8 @@ static void warn_of_sleep(struct acquisition *acquisition, enum once_per_reason 
             acquisition->options.lock, acquisition->job->state.attempt,
             acquisition->job->state.rules.attempts,
             display_duration(decision->sleep_ms + 500).text);
-    /* A lockfile stays for ever if its holder has ended. */
+    /* Check on a lockfile even without --verbose, because it stays forever if its holder has
+     * exited. */
     else if (decision->reason != REASON_NONE &&
              (verbose || acquisition->job->report.facts.holder == HOLDER_LOCKFILE))
         warn_of_waiting(acquisition, verbose);
@@ -622,8 +634,8 @@ static int acquire_with_retries(struct acquisition *acquisition)
     for (;;) {
         struct failure failure = {.code = 0};
         int code = acquire(acquisition, &failure);
-        /* --retry-every applies to a missing daemon, a missing majority, or a name that a lockfile
-         * has taken. */
+        /* --retry-every applies if the daemon is not running, there is no quorum, or a lockfile is
+         * in the way. */
         const int64_t pause_ms =
             code == EXIT_UNAVAILABLE || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
         const int64_t next_ms = now_ms() + pause_ms;
@@ -634,7 +646,8 @@ static int acquire_with_retries(struct acquisition *acquisition)
         keeper_stop(&acquisition->keeper);
         if (acquisition->miss == MISS_OUTDATED)
             continue;
-        /* The same holder may have got the lock since the keeper's last check. */
+        /* Try once more without waiting: another `lockfs lock` with the same holder name may have
+         * got the lock since the keeper last checked. */
         if (options->manual != NULL && options->wait_ms > 0 && code == EXIT_NOT_ACQUIRED &&
             now_ms() >= acquisition->end_ms) {
             options->wait_ms = WAIT_NOT;
@@ -649,7 +662,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
         if (options->verbose && strcmp(told, failure.text) != 0)
             print_message("%s; retrying", failure.text);
         strcpy(told, failure.text);
-        /* A lockfile has the name, and stays for ever if its holder has ended. */
+        /* A lockfile is in the way. Warn if its holder exits, because it then stays forever. */
         if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
             acquisition->reporter == 0)
             warn_of_waiting(acquisition, false);
@@ -660,8 +673,9 @@ static int acquire_with_retries(struct acquisition *acquisition)
     }
 }
 
-/* Root may be trying the command line of a user, who must be able to lock what that leaves behind.
- * So only the umask of a script or service that records no job keeps a new lock private. */
+/* Root may be trying out a user's command line, and that user must later be able to lock the file
+ * that root leaves behind. In such a possible trial, the new file is made readable by all. Root's
+ * umask is kept with --slots, and in a script or service that records no job. */
 int acquire_or_retry(struct acquisition *acquisition)
 {
     const struct options *options = &acquisition->options;

@@ -1,6 +1,7 @@
 /*
- * How a subcommand gets a lock. It starts a keeper, opens the file for it, and waits for the grant.
- * Meanwhile it obeys signals and timeouts, also if the mount hangs, and prints who holds the lock.
+ * Acquires a lock for `lockfs run` and `lockfs lock`. The caller starts the keeper (a child process
+ * that requests and holds the lock), opens the file for it, and waits for the grant. Meanwhile it
+ * handles signals and timeouts, even if the mount hangs, and prints who holds the lock.
  */
 #ifndef ACQUIRE_H
 #define ACQUIRE_H
@@ -14,8 +15,8 @@
 /* Why the last attempt did not get the lock, which decides whether there is another one. */
 enum miss {
     MISS_FAILED,
-    MISS_DECIDED,  /* once_per_decide() has decided not to proceed */
-    MISS_ENDLESS,  /* a caller of this process holds the lock */
+    MISS_DECIDED,  /* the rules of --once-per say to sleep or to give up */
+    MISS_ENDLESS,  /* an ancestor of this process holds the lock, so waiting would deadlock */
     MISS_OUTDATED, /* the file was removed or the period is over, so a new keeper tries again */
 };
 
@@ -25,12 +26,13 @@ struct also_claims {
     uint64_t tokens[KEEPER_ALSO_MAX];
 };
 
-/* The caller fills in the first four members. */
+/* The state of acquiring one lock, with those of --also. The caller fills in the first four
+ * members. */
 struct acquisition {
     struct options options;
     const struct signals *signals;
-    const struct launch *launch; /* NULL for `lockfs lock` */
-    struct job_start *job;       /* NULL without a period */
+    const struct launch *launch; /* the command to run; NULL for `lockfs lock` */
+    struct job_start *job;       /* NULL without --once-per */
 
     struct keeper keeper;
     struct lock_path lock_path;
@@ -39,19 +41,19 @@ struct acquisition {
     int64_t lease_ms;
     struct also_claims also;
 
-    pid_t reporter;               /* the process that prints who holds the lock; 0: none */
+    pid_t reporter;               /* the child that prints who holds the lock, or 0 */
     int64_t report_ms;            /* when the holders are printed next */
     int64_t end_ms;               /* deadline for acquiring the lock */
-    time_t period_end;            /* on the wall clock; 0: there is no period */
-    struct lock_summary new_lock; /* see struct keeper_message */
-    size_t awaited;               /* the lock that was requested last, as in keeper_message */
+    time_t period_end;            /* when the job's period ends, as a Unix time, or 0 */
+    struct lock_summary new_lock; /* set if we created the lock directory for --slots */
+    size_t awaited;               /* the lock requested last: 0 is the main one, N the Nth --also */
     enum miss miss;
     bool renewed;  /* the holder had the manual claim already */
-    bool may_hold; /* a manual claim was asked for, and the outcome is not known */
+    bool may_hold; /* a manual claim was requested, and the outcome is unknown */
 };
 
-/* Returns -1 if the keeper has got the lock. Otherwise prints why not, and returns the exit code. A
- * signal may end the process. */
+/* Returns -1 once the keeper holds the lock. Otherwise prints why not, and returns the exit code. A
+ * signal may terminate the process during the wait. */
 int acquire_or_retry(struct acquisition *acquisition);
 
 #endif

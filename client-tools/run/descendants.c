@@ -1,4 +1,8 @@
-/* The processes that a command has started. See descendants.h. */
+/*
+ * Finds, signals and reaps the processes that a command has started, mostly through /proc. It also
+ * checks whether the fencer, the process of lockfsd that pauses holders with ptrace(2), has paused
+ * them all.
+ */
 #include "descendants.h"
 
 #include <errno.h>
@@ -19,7 +23,7 @@ struct search {
     struct descendants found;
     pid_t after;
     bool (*skips)(pid_t pid);
-    bool lacks_child; /* one could not be translated */
+    bool lacks_child; /* a child's PID could not be translated into our namespace */
 };
 
 bool descendants_are_visible(void)
@@ -36,7 +40,8 @@ bool descendants_include(const struct descendants *descendants, pid_t pid)
     return false;
 }
 
-/* Linux lists children in the order in which a process has got them. */
+/* Adds a process to the result. Linux lists children in the order in which they were forked or
+ * adopted, so clearing the list at `after` drops the older ones. */
 static void add(void *context, uint32_t pid)
 {
     struct search *search = context;
@@ -50,11 +55,12 @@ static void add(void *context, uint32_t pid)
         return;
     found->pids = array_grow(found->pids, found->count, sizeof *found->pids);
     if (found->pids == NULL)
-        abort(); /* of `run` and its keeper, the survivor kills the command */
+        abort(); /* safe: if `run` or its keeper child dies, the other kills the command */
     found->pids[found->count++] = (pid_t)pid;
 }
 
-/* The /proc of an outer PID namespace lists our children by other PIDs than ours. */
+/* Adds a child that was listed by the /proc of an outer PID namespace, by its PID in our
+ * namespace. */
 static void translate(void *context, uint32_t shown)
 {
     struct search *search = context;
@@ -68,7 +74,8 @@ static void translate(void *context, uint32_t shown)
         search->lacks_child = true;
 }
 
-/* Without a list in /proc, only waitid(2) knows our children. This can take seconds. */
+/* Finds our children without /proc, by calling waitid(2) for every possible PID. This can take
+ * seconds. */
 static void probe_children(struct search *search)
 {
     const pid_t of_any_kernel = 1 << 22;
@@ -94,8 +101,8 @@ static void add_children(struct search *search, pid_t parent)
     search->after = 0;
 }
 
-/* Finds the children of hidden processes. All keepers of a machine search at the same moment in an
- * outage, so they read the whole of /proc only if they must. */
+/* Finds the children of hidden processes by scanning all of /proc. This is a last resort, because
+ * in an outage every `lockfs run` on the machine searches at the same moment. */
 static void add_by_parents(struct search *search)
 {
     struct proc_status status;
@@ -189,8 +196,9 @@ struct threads {
     size_t running;
 };
 
-/* A tracer that a container or hidepid hides is taken for the fencer while its thread is stopped. A
- * thread that the fencer has interrupted in the kernel stops before it returns from there. */
+/* Counts a thread as paused or running. If a container or hidepid hides the tracer of a stopped
+ * thread, it is assumed to be the fencer. A thread that the fencer has interrupted in the kernel
+ * counts as paused, since it stops before returning to user space. */
 static void count_thread(struct threads *threads, uint32_t thread)
 {
     struct proc_status status;

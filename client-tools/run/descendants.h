@@ -1,11 +1,11 @@
 /*
- * Finds, signals and reaps the processes that a command has started, including those that have
- * detached themselves, as daemons do. That works for a subreaper, which adopts their orphans: see
- * PR_SET_CHILD_SUBREAPER in prctl(2).
+ * Finds, signals and reaps all processes that a command has started, including those that have
+ * detached themselves, as daemons do. The caller must be a subreaper, so that it adopts orphans:
+ * see PR_SET_CHILD_SUBREAPER in prctl(2).
  *
- * A process can have children that do not belong to the command, such as the `tee` in
- * `lockfs run ... > >(tee log)`. So these functions take the PID `after`. If that is a child, it is
- * left out, and so are the older children and their descendants.
+ * A process can have children that do not belong to the command, such as the `tee` in `lockfs run
+ * ... > >(tee log)`. Some functions therefore take a PID `after`. If that is a child, it is skipped
+ * together with all older children and their descendants.
  */
 #ifndef DESCENDANTS_H
 #define DESCENDANTS_H
@@ -14,37 +14,40 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-/* How often SIGKILL is repeated while no child ends. */
+/* The interval at which SIGKILL is repeated while no child exits. */
 #define DESCENDANTS_KILL_MS 50
 
 struct descendants {
-    pid_t *pids; /* with zombies; parents come before their children */
+    pid_t *pids; /* includes zombies; parents come before their children */
     size_t count;
-    bool is_complete; /* /proc has shown the children of all */
+    bool is_complete; /* /proc listed the children of every process */
 };
 
 /* Whether /proc lists children, and belongs to the caller's PID namespace. */
 bool descendants_are_visible(void);
 bool descendants_include(const struct descendants *descendants, pid_t pid);
-/* Lists those of the calling process, without any for which `skips` is true, and without what is
- * below them. `skips` may be NULL. The caller frees `pids`. */
+/* Lists the descendants of the calling process. If `skips` is not NULL, processes for which it
+ * returns true are omitted with their subtrees. The caller frees `pids`. */
 struct descendants descendants_find(bool (*skips)(pid_t pid));
-/* Whether this is the keeper or the witness of a nested run. They get no signals, since that run
- * passes signals on by itself, and its keeper must outlast its command. */
+/* Whether `pid` is a helper process (keeper or signal probe) of a nested `lockfs run`. Helpers get
+ * no signals from us, since that run forwards signals itself, and its keeper must hold the lock
+ * until its command is gone. */
 bool descendant_is_helper(pid_t pid);
-/* Sends SIGKILL to all but the helpers. Repeat it, since they may fork meanwhile. */
+/* Sends SIGKILL to all descendants of `ancestor` except such helpers. Call this repeatedly, since
+ * they may fork meanwhile. */
 void descendants_kill(pid_t ancestor, pid_t after);
 /* Reaps the children that have ended, and returns whether any is left. */
 bool descendants_reap(pid_t after);
 
-/* Writes a text such as "2 processes, such as git (1234)" about the descendants of any process. */
+/* Describes the descendants of `ancestor`, as in "2 processes, such as git (1234)". */
 void descendants_describe(pid_t ancestor, pid_t after, char *ret_text, size_t size);
 
+/* How far lockfsd's fencer has got with pausing the descendants of the calling process. */
 enum pause_state {
     PAUSE_NOT_BEGUN,
     PAUSE_BEGUN, /* the fencer of lockfsd has paused some threads */
     PAUSE_COMPLETE,
-    PAUSE_IMPOSSIBLE, /* the fencer would spare a process, or fail on it, or it cannot be seen */
+    PAUSE_IMPOSSIBLE, /* the fencer would skip or fail on a process, or we cannot see one */
 };
 
 enum pause_state descendants_pause_state(void);

@@ -1,4 +1,7 @@
-/* `lockfs run --check`. See health_check.h. */
+/*
+ * Implements `lockfs run --check`. A child process, the checker, runs the check periodically, and
+ * exits with a non-zero status when the command is unhealthy.
+ */
 #include "health_check.h"
 
 #include <fcntl.h>
@@ -16,7 +19,7 @@
 #include "fs/os/compat.h"
 #include "signals.h"
 
-/* How long the processes of a check get to be gone after SIGKILL. */
+/* How long to wait for the processes of a check to exit after SIGKILL. */
 #define KILLED_MS 1000
 
 static _Noreturn void keep_checking(const struct health_request *request);
@@ -62,7 +65,7 @@ void health_check_end(struct health_check *check)
     check->checker = 0;
 }
 
-/* ---- in the checker */
+/* ---- The rest runs in the checker process */
 
 static sigset_t awaited_signals(void)
 {
@@ -72,7 +75,7 @@ static sigset_t awaited_signals(void)
     return set;
 }
 
-/* Kills the check and all that it has started. */
+/* Kills the health check and every process that it has started. */
 static void end_check(void)
 {
     const int64_t end_ms = now_ms() + KILLED_MS;
@@ -109,7 +112,8 @@ static _Noreturn void execute(const char *command)
     _exit(EXIT_NO_COMMAND);
 }
 
-/* Returns the exit status of one check, EXIT_OVERTIME, or -1 if it says nothing of the command. */
+/* Runs one check. Returns its exit status, EXIT_OVERTIME if it timed out, or -1 if it could not be
+ * started. */
 static int check_once(const struct health_request *request)
 {
     const int64_t end_ms = now_ms() + request->every_ms;
@@ -126,7 +130,8 @@ static int check_once(const struct health_request *request)
     return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL_BASE + WTERMSIG(status);
 }
 
-/* A check has only the standard error of the command, and cannot speak for it to systemd. */
+/* Isolates the checker. Checks share only stderr with the command, and cannot send notifications to
+ * systemd on its behalf. */
 static void detach(void)
 {
     const sigset_t awaited = awaited_signals();
@@ -141,7 +146,7 @@ static void detach(void)
     unsetenv("NOTIFY_SOCKET");
 }
 
-/* Exits with the status of the last check if the command is sick. */
+/* The checker's main loop. If the command is unhealthy, exits with the status of the last check. */
 static _Noreturn void keep_checking(const struct health_request *request)
 {
     const int64_t started_ms = now_ms() + request->start_up_ms;

@@ -1,9 +1,9 @@
 /*
- * `lockfs run --check`: a process of its own, the checker, runs a shell command again and again,
- * and exits when that has failed HEALTH_FAILURES times in a row.
+ * Implements `lockfs run --check`. A separate process, the checker, runs a shell command
+ * periodically, and exits when that has failed HEALTH_FAILURES times in a row.
  *
- * It adopts and kills what a check leaves behind. There is no checker while the command is paused,
- * since all checks would fail.
+ * The checker adopts and kills any processes that a check leaves behind. No checker runs while
+ * lockfsd has paused the main command, since all checks would fail.
  */
 #ifndef HEALTH_CHECK_H
 #define HEALTH_CHECK_H
@@ -15,12 +15,12 @@
 #define HEALTH_FAILURES     3
 #define HEALTH_EVERY_MS     10000
 #define HEALTH_EVERY_MS_MIN 100
-/* That of systemd's TimeoutStartSec=. */
+/* The default of --start-up, which equals that of systemd's TimeoutStartSec=. */
 #define HEALTH_START_UP_MS 90000
 
 struct health_request {
-    const char *command; /* NULL: there are no checks */
-    int64_t every_ms;    /* the time between two checks, and the most that one may take */
+    const char *command; /* the shell command; NULL disables checks */
+    int64_t every_ms;    /* the interval between checks, and also the timeout of each */
     int64_t start_up_ms; /* failures count after this time, or after the first success */
 };
 
@@ -34,14 +34,15 @@ enum health_state {
 struct health_check {
     const struct health_request *request;
     enum health_state state;
-    pid_t checker; /* 0: there is none */
-    int status;    /* for HEALTH_SICK: that of the last check, or EXIT_OVERTIME */
+    pid_t checker; /* the checker's PID, or 0 */
+    int status;    /* if HEALTH_SICK: the last check's exit status, or EXIT_OVERTIME */
 };
 
-/* Call this after each SIGCHLD, which must be blocked, and when `is_paused` changes. It starts a
- * checker if none runs. */
+/* Returns whether the command has been found unhealthy, and starts a checker if none is running.
+ * Call this after each SIGCHLD, which must be blocked, and when `is_paused` changes. */
 bool health_check_finds_sick(struct health_check *check, bool is_paused);
-/* Ends the checks without waiting, since a command that is being ended would fail them. */
+/* Stops the checks without waiting. Call this when terminating the command, which would then fail
+ * them. */
 void health_check_stop(struct health_check *check);
 /* Ends the checks, and waits until their processes are gone. */
 void health_check_end(struct health_check *check);

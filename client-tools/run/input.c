@@ -1,4 +1,4 @@
-/* The standard input of a command that is run again. See input.h. */
+/* Records and restores the position of standard input, so that a failed command can be retried. */
 #include "input.h"
 
 #include <poll.h>
@@ -6,7 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* cron closes its end of the pipe only after it has started the job. */
+/* How long to wait for the writer to close a pipe. cron closes its end only after it has started
+ * the job. */
 #define CLOSE_MS 100
 
 static off_t bytes_left(void)

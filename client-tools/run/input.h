@@ -1,4 +1,4 @@
-/* Whether a command that is run again gets the same standard input as before. */
+/* Makes sure that a failed command gets the same standard input when it is retried. */
 #ifndef INPUT_H
 #define INPUT_H
 
@@ -8,18 +8,19 @@
 enum input_kind {
     INPUT_DEVICE, /* a terminal, /dev/null, or none at all */
     INPUT_FILE,
-    INPUT_CLOSED_PIPE, /* its writer is gone, as under cron */
+    INPUT_CLOSED_PIPE, /* a pipe whose writer has closed it, as under cron */
     INPUT_STREAM,
 };
 
 struct input {
     enum input_kind kind;
-    off_t position; /* in a file; for a closed pipe, how many bytes are left */
+    off_t position; /* a file's offset, or the number of bytes left in a closed pipe */
 };
 
-/* Call this before the command starts. */
+/* Records the state of standard input. Call this before the command starts. */
 struct input input_mark(void);
-/* Returns false if the command may have consumed some of the input for good. */
+/* Restores standard input to `mark`. Returns false if the command may have consumed input that
+ * cannot be read again. */
 bool input_rewind(const struct input *mark);
 
 #endif

@@ -1,4 +1,7 @@
-/* One start of a job with a period. See job_start.h. */
+/*
+ * Feeds this machine's clocks into the decisions of `lockfs run --once-per`, and turns the results
+ * into messages, exit codes and environment variables.
+ */
 #include "job_start.h"
 
 #include <errno.h>
@@ -65,14 +68,15 @@ bool job_start_is_outage(const struct job_start *job, const struct options *opti
     case ENOLCK:
     case ESTALE:
         return true;
-    case ENOTTY: /* a daemon without a guard leaves an ordinary directory when it stops */
+    case ENOTTY: /* a daemon with --unguarded leaves an ordinary directory when it stops */
         return job->state.period.end != 0 || options->retry_ms != 0;
     default:
         return failure->code == EXIT_UNAVAILABLE && options->retry_ms != 0;
     }
 }
 
-/* With -E, the two statuses that mean "nothing is wrong" are free for the command. */
+/* The exit statuses 75 and 80 mean that the job was skipped and nothing is wrong, so a command that
+ * fails with one of them is reported as 76. With -E, they are free for the command to use. */
 void job_start_note_failure(struct job_start *job, const struct options *options, int status)
 {
     const bool is_ambiguous = options->held_code == EXIT_NOT_ACQUIRED &&

@@ -1,36 +1,41 @@
-/* One start of a job with a period: its decisions by this machine's clocks, and what it says. */
+/*
+ * Connects the pure decisions of once_per.h to this machine's clocks, and prints the messages about
+ * them. A "start" is one invocation of `lockfs run --once-per`, which may make several attempts to
+ * run the job.
+ */
 #ifndef JOB_START_H
 #define JOB_START_H
 
 #include "run_options.h"
 
-/* It outlasts the acquisition of each attempt. */
+/* The state that is kept across all attempts of one invocation. */
 struct job_start {
     struct once_per state;
-    struct job_report report; /* the latest one */
-    struct decision decision; /* the latest one */
+    struct job_report report; /* what the cluster last reported about the job */
+    struct decision decision; /* the latest result of once_per_decide() */
     struct moment decided;
-    int status; /* of this start's latest attempt */
+    int status; /* the exit status of our latest attempt */
 };
 
-/* The state of a start that has just begun. */
+/* Returns the initial state for an invocation with these options. */
 struct job_start job_start_begin(const struct options *options);
 /* Passes an event to once_per_decide(), and returns whether the decision is `action`. */
 bool job_start_decides(struct job_start *job, enum once_per_event event,
                        enum once_per_action action);
 
-/* After the first report, says if the start counts for another period than the user may expect. */
+/* After the first report, prints a notice if the run counts for a different period than the user
+ * may expect. */
 void job_start_explain_period(const struct job_start *job, const struct options *options);
 bool job_start_may_queue(const struct job_start *job);
-/* Whether a failure may pass by itself, as opposed to a wrong path or a machine without a
- * cluster. */
+/* Whether a failure is temporary, as opposed to a wrong path or a machine without a cluster. */
 bool job_start_is_outage(const struct job_start *job, const struct options *options,
                          const struct failure *failure);
 /* Prints why the latest decision was to give up, unless it is silent, and returns the exit status.
  * `path` is the lock that was requested last, and `failure` describes an outage. */
 int job_start_give_up(const struct job_start *job, const struct options *options, const char *path,
                       const struct failure *failure);
-/* Sets `status` after an attempt has failed here with this one. */
+/* Records in `job->status` that an attempt on this node has failed with the exit status
+ * `status`. */
 void job_start_note_failure(struct job_start *job, const struct options *options, int status);
 /* Puts the due time, the attempt and the last success into the environment. */
 bool job_start_export(const struct job_start *job);

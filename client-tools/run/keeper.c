@@ -1,4 +1,8 @@
-/* The keeper of `lockfs run`. See keeper.h. */
+/*
+ * Starts the keeper, the child process of `lockfs run` that holds the lock. The first half of this
+ * file is how `run` talks to it, and the second half is the keeper's main function. The launcher is
+ * the keeper's child that will execute the command.
+ */
 #include "keeper.h"
 
 #include <errno.h>
@@ -50,7 +54,8 @@ static void unpin(struct keeper *keeper)
         munmap(keeper->pins[--keeper->pin_count], 1);
 }
 
-/* The launcher dies with the keeper, and `run` adopts it. Either may hang in the mount. */
+/* The launcher dies with the keeper, and `run` adopts it. Either may hang in the mount, so the wait
+ * for them is limited. */
 void keeper_stop(struct keeper *keeper)
 {
     const int64_t end_ms = now_ms() + 1000;
@@ -109,7 +114,7 @@ bool keeper_begin(const struct keeper *keeper)
 
 void keeper_start_command(const struct keeper *keeper, const char *override)
 {
-    kill(keeper->command, SIGCONT); /* somebody may have stopped the group, and continued only us */
+    kill(keeper->command, SIGCONT); /* in case the group was stopped and only we were continued */
     if (order(keeper, (struct order){.type = ORDER_START}))
         launcher_start(keeper->launcher, override);
 }
@@ -125,7 +130,7 @@ void keeper_release(struct keeper *keeper, uint32_t end)
     order(keeper, (struct order){.type = ORDER_RELEASE, .end = end});
 }
 
-/* ---- in the keeper */
+/* ---- The rest runs in the keeper process */
 
 static void take_over(int socket, pid_t parent);
 
@@ -171,8 +176,8 @@ static _Noreturn void keep(int socket, int launcher, pid_t parent,
     _exit(0);
 }
 
-/* `holders` shows the keeper's pid, so users send it signals that are meant for the command. The
- * keeper forwards them to `run`, which passes them on. */
+/* The `holders` file shows the keeper's PID, so users send it signals that are meant for the
+ * command. The keeper relays them to `run`, which decides how to deliver them. */
 static volatile pid_t run_pid;
 
 static void pass_on(int number)
@@ -181,10 +186,8 @@ static void pass_on(int number)
         signal_relay(run_pid, number);
 }
 
-/*
- * Detaches from the job's terminal and descriptors, so that a reader of the job's output gets end
- * of file even if the keeper hangs.
- */
+/* Detaches the keeper from the terminal and the descriptors of `run`, so that a reader of the
+ * command's output sees end of file even if the keeper hangs. */
 static void take_over(int socket, pid_t parent)
 {
     const struct sigaction passing = {.sa_handler = pass_on, .sa_flags = SA_RESTART};
@@ -201,7 +204,7 @@ static void take_over(int socket, pid_t parent)
     }
     sigprocmask(SIG_SETMASK, &blocked, NULL);
 
-    /* The socket becomes descriptor 0; 1 and 2 lead nowhere. */
+    /* The socket becomes descriptor 0, and 1 and 2 are redirected to /dev/null. */
     int nowhere = open("/dev/null", O_RDWR | O_CLOEXEC);
     if (nowhere < 0 || dup2(socket, 0) < 0 || dup2(nowhere, 1) < 0 || dup2(nowhere, 2) < 0 ||
         close_from(3) != 0)

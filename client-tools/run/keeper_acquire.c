@@ -1,4 +1,8 @@
-/* How the keeper finds its lock and acquires it. See keeper_internal.h. */
+/*
+ * Finds, checks and acquires one lock. This code runs in the keeper, the child process of `lockfs
+ * run` or `lockfs lock` that holds the lock. On failure, a function sends a message to the parent
+ * (`run`) and exits. "The root" is the top directory of the mount.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -22,13 +26,13 @@
 /* An ENOLCK after a wait this long is retried, because lockfsd ends waits before the kernel's
  * request timeout. If it had another cause, the retry fails at once. */
 #define ASK_AGAIN_MS 5000
-/* A waiting `lockfs lock` checks whether its holder has got the lock by another request. Each check
- * costs a round trip, so the pause doubles. */
+/* A waiting `lockfs lock` polls whether another request with the same holder name has got the lock.
+ * Each poll costs a round trip, so the interval doubles between these bounds. */
 #define POLL_MS_MIN 20
 #define POLL_MS_MAX 1000
 
-/* Outside the root a new ordinary file has its name at once, and removing it again could give two
- * holders. So a request that is bound to fail is refused before it makes one. */
+/* Refuses a request that is bound to fail, before it creates a file. Outside the root, a new
+ * ordinary file gets its name at once, and removing it again could lead to two holders. */
 static int refuse_early(const struct keeper_request *request, const struct lock_path *lock_path,
                         struct failure *ret_failure)
 {
@@ -77,7 +81,7 @@ static int check_slots(const struct keeper_request *request, const struct lock_p
     }
 }
 
-/* The keeper leaves its working directory, and checks the path again after that. */
+/* The keeper needs an absolute path, because it checks the path again after changing to "/". */
 static int make_absolute(const char *path, char *ret_path, size_t size, struct failure *ret_failure)
 {
     char directory[PATH_MAX] = "";
@@ -94,7 +98,8 @@ static enum trust trust_of(const struct keeper_request *request)
     return request->options->manual != NULL && geteuid() == 0 ? TRUST_TO_FREEZE : TRUST_OWN;
 }
 
-/* This early check keeps `run` from waiting for another user's lock, and from making one in it. */
+/* Resolves the lock's path and checks who owns it. This early check keeps `run` from waiting for an
+ * untrusted user's lock, and from creating a lock inside it. */
 static int find_trusted(struct watch *watch, const struct keeper_request *request,
                         struct failure *ret_failure)
 {
@@ -104,7 +109,8 @@ static int find_trusted(struct watch *watch, const struct keeper_request *reques
         code = make_absolute(request->path, watch->path, sizeof watch->path, ret_failure);
     if (code != 0 || request->options->any_owner)
         return code;
-    /* With --slots a file is not what will be locked, so only the way to it matters. */
+    /* With --slots, a file at this path is not what will be locked, so check only the directories
+     * above it. */
     struct lock_path checked = watch->lock_path;
     checked.unlimited = checked.unlimited && request->slots == 0;
     return trust_check(request->slots == 0 ? trust_of(request) : TRUST_OWN, watch->path, &checked,
@@ -122,7 +128,7 @@ static int find_or_create(struct watch *watch, const struct keeper_request *requ
         return code;
     if (lock_path->file[0] != '\0') {
         snprintf(limit, sizeof limit, "%llu", (unsigned long long)request->slots);
-        /* A new lock has one slot. Setting that again would cost a commit. */
+        /* A new lock already has the limit 1. Setting that again would cost a commit. */
         const struct new_lock lock = {.lock = request->path,
                                       .settings = {request->slots > 1 ? limit : NULL}};
         code = lock_create(&lock, ret_failure);
@@ -138,8 +144,8 @@ static int find_or_create(struct watch *watch, const struct keeper_request *requ
     return code != 0 ? code : check_slots(request, lock_path, ret_failure);
 }
 
-/* A caller that has created the directory for --slots removes it again if it fails. That can happen
- * between another caller's mkdir and its lookup, which then finds no lock. */
+/* Finds or creates the lock, with retries. Another process that has created the directory for
+ * --slots removes it again if it fails, which can happen between our mkdir and our lookup. */
 static int find_lock(struct watch *watch, const struct keeper_request *request,
                      struct failure *ret_failure)
 {
@@ -178,8 +184,8 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
     exit_with(watch, &message);
 }
 
-/* Whether the file was made by LOCKFS_O_UNNAMED, and still stands for its name without having it.
- * The answer is at least as new as the grant. */
+/* Whether the file was created with LOCKFS_O_UNNAMED and still locks its name without appearing in
+ * the directory. The answer is at least as recent as the grant. */
 static bool is_unnamed(const struct watch *watch)
 {
     uint32_t role = LOCKFS_ROLE_OTHER;
@@ -188,7 +194,8 @@ static bool is_unnamed(const struct watch *watch)
            ioctl(watch->lock, LOCKFS_IOC_ROLE, &role) == 0 && role == LOCKFS_ROLE_UNNAMED;
 }
 
-/* A run leaves its file behind, as flock(1) does. The name is locked even if this fails. */
+/* Makes an unnamed file appear in its directory, so that `run` leaves its file behind as flock(1)
+ * does. The name is locked even if this fails. */
 void keeper__give_name(const struct watch *watch)
 {
     if (!is_unnamed(watch))
@@ -198,8 +205,9 @@ void keeper__give_name(const struct watch *watch)
         close(fd);
 }
 
-/* Whether the file at `path` has inherited the lock of the open one (rule C22), and is no lockfile.
- * A run that began again would lose its turn. */
+/* Whether the file at `path` was recreated, has inherited the lock of our open file (rule C22), and
+ * is not a lockfile. We can then keep the lock, instead of starting over at the end of the
+ * queue. */
 static bool has_same_lock(const struct watch *watch, const char *path)
 {
     static const char attribute[] = "user.lockfs.token";
@@ -211,8 +219,8 @@ static bool has_same_lock(const struct watch *watch, const char *path)
            strcmp(named, opened) == 0 && !file_has_role(path, -1, "lockfile");
 }
 
-/* Exits if the file was removed or replaced since it was opened, as by a script that ends with rm.
- * The name is then not locked, and `run` begins again. */
+/* Exits if the file was removed or replaced since it was opened, for example by a script that ends
+ * with rm. Our claim then does not lock the name, so `run` starts over. */
 static void check_name(const struct watch *watch)
 {
     char path[PATH_MAX];
@@ -222,7 +230,7 @@ static void check_name(const struct watch *watch)
     if (!watch->lock_path.unlimited || is_unnamed(watch) ||
         !lock_path_join(&watch->lock_path, watch->lock_path.file, path, sizeof path))
         return;
-    /* Elsewhere the kernel may have cached the name, so that a lookup would prove nothing. */
+    /* A cheap lookup is enough only in the root. Elsewhere the kernel may have cached the name. */
     const bool are_found = watch->lock_path.is_in_root
                                ? stat_by_lookup(AT_FDCWD, path, &named) == 0 &&
                                      stat_by_lookup(watch->lock, "", &opened) == 0
@@ -235,7 +243,8 @@ static void check_name(const struct watch *watch)
     keeper__begin_again(watch);
 }
 
-/* An ordinary file also answers ESTALE if its name was given to another one. */
+/* An ordinary file also reports ESTALE if its name now belongs to another file. In that case `run`
+ * starts over instead of failing. */
 _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error)
 {
     if (error == ESTALE &&
@@ -244,7 +253,8 @@ _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path,
     fail_to_acquire(watch, path, error);
 }
 
-/* The attribute costs a round trip. It only confirms that the file is still a lockfile. */
+/* Asks the local node first. The extended attribute costs a round trip, and is read only to confirm
+ * that the file is still a lockfile. */
 static bool is_lockfile(int lock)
 {
     uint32_t role = LOCKFS_ROLE_OTHER;
@@ -253,7 +263,7 @@ static bool is_lockfile(int lock)
            file_has_role(NULL, lock, "lockfile");
 }
 
-/* Exits if the claim cannot have the TTL of the request. */
+/* Applies --ttl to the claim, and exits if lockfsd refuses it. */
 static void choose_ttl(const struct watch *watch, const struct keeper_request *request)
 {
     const uint32_t ttl_ms = (uint32_t)request->options->ttl_ms;
@@ -275,7 +285,8 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
     keeper__fail_to_lock(watch, request->path, errno);
 }
 
-/* A job, too, waits only to take over from another machine. */
+/* Marks the wait as one that is expected to be long. That includes a job with a period, which waits
+ * only to take over from another node. */
 static void mark_standby(const struct watch *watch, const struct keeper_request *request)
 {
     const uint32_t is_standby = 1;
@@ -284,7 +295,7 @@ static void mark_standby(const struct watch *watch, const struct keeper_request 
         ioctl(watch->lock, LOCKFS_IOC_STANDBY, &is_standby);
 }
 
-/* Exits if the lock that was granted is not one that `run` trusts. */
+/* Exits if an untrusted user owns the granted lock or a part of its path. */
 static void check_trust(const struct watch *watch, const struct keeper_request *request)
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
@@ -295,7 +306,8 @@ static void check_trust(const struct watch *watch, const struct keeper_request *
         exit_with(watch, &message);
 }
 
-/* Returns 0 if the claim has no slot number. Exits if it has one that CMD does not expect. */
+/* Returns the claim's slot number, or 0 if it has none. Exits if the number is above --slots, which
+ * the command does not expect. */
 uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_request *request)
 {
     uint32_t slot = 0;
@@ -310,8 +322,8 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
         request->path, (unsigned long long)request->slots);
 }
 
-/* Sends a message with the job's record. Exits if that cannot be read, since only the record tells
- * this job from another one on the same lock. */
+/* Adds the job's record to `message` and sends it. Exits if the record cannot be read, since
+ * nothing else distinguishes this job from another one on the same lock. */
 static void report_grant(const struct watch *watch, struct keeper_message *message)
 {
     const int code =
@@ -324,7 +336,8 @@ static void report_grant(const struct watch *watch, struct keeper_message *messa
         _exit(EXIT_SYSTEM);
 }
 
-/* This takes the parent's PID from /proc, since that may belong to an outer PID namespace. */
+/* The parent's PID is read from /proc instead of getppid(2), because /proc may belong to an outer
+ * PID namespace. */
 static bool is_parent_stopped(void)
 {
     struct proc_status status;
@@ -337,15 +350,16 @@ void keeper__pass_if_suspended(const struct watch *watch)
 {
     if (!is_parent_stopped())
         return;
-    /* An exit would not release them, since `run` has pinned the files. */
+    /* Unlock explicitly. Exiting would not release the locks, since `run` keeps the files
+     * mapped. */
     flock(watch->lock, LOCK_UN);
     for (size_t i = 0; i < watch->also_count; i++)
         flock(watch->also[i], LOCK_UN);
     keeper__begin_again(watch);
 }
 
-/* What outlasts the keeper begins only by an order. So a caller whose --timeout ends at this moment
- * wastes no attempt, and leaves no manual claim. */
+/* Waits for the go-ahead from `run` before doing anything that outlives the keeper. If --timeout
+ * expires at this moment, no attempt is wasted and no manual claim is left behind. */
 static void await_begin(const struct watch *watch, uint64_t token)
 {
     struct keeper_message message = {.news = KEEPER_HOLDS, .token = token};
@@ -357,7 +371,7 @@ static void await_begin(const struct watch *watch, uint64_t token)
     assert(data.type == ORDER_BEGIN);
 }
 
-/* Exits unless the run may begin. */
+/* Exits if the cluster does not allow the job's run to begin. */
 void keeper__begin_run(struct watch *watch)
 {
     static const enum keeper_news news[] = {[SCHEDULE_DONE] = KEEPER_DONE,
@@ -387,7 +401,7 @@ static void check_file(const struct watch *watch, const char *path)
      * local. */
     if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &token) == 0 || errno != ENODATA)
         keeper__fail_to_lock(watch, path, errno == ENOSYS || errno == EINVAL ? ENOTTY : errno);
-    /* The maker of a lockfile holds the name without flock, so flock would succeed. */
+    /* The creator of a lockfile holds the name without flock(2), so our flock would succeed. */
     if (watch->lock_path.unlimited && is_lockfile(watch->lock))
         keeper__refuse(watch, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
 }
@@ -437,7 +451,8 @@ static int name_manual(struct watch *watch, const struct keeper_request *request
     return 0;
 }
 
-/* Reports the outcome of LOCKFS_IOC_KEEP, which is `news` if there is no error. */
+/* Reports the result of creating or renewing a manual claim, and exits. On success, the message has
+ * the type `news`. */
 static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_news news, int error,
                                      uint64_t token)
 {
@@ -454,11 +469,12 @@ static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_news
     exit_with(watch, &message);
 }
 
-/* Held by the one thread that may end the keeper, so that it does not exit with an order unread. */
+/* Only the thread that holds this mutex may exit the keeper, so that it never exits while a message
+ * from `run` is unread. */
 static pthread_mutex_t deciding = PTHREAD_MUTEX_INITIALIZER;
 
-/* The queue does not know holders. So this thread ends the wait if another `lockfs lock` of the
- * same holder is granted first. */
+/* The lock's queue knows nothing about holder names. This thread therefore ends our wait if another
+ * `lockfs lock` with the same holder name gets the lock first. */
 static void *await_same_holder(void *context)
 {
     const struct watch *watch = context;
@@ -475,7 +491,7 @@ static void *await_same_holder(void *context)
     return NULL;
 }
 
-/* Exits if the holder has a manual claim already. */
+/* If the holder already has a manual claim, renews it and exits. */
 static void renew_manual(const struct watch *watch)
 {
     struct lockfs_manual claim = watch->manual;
@@ -547,7 +563,8 @@ void keeper__prepare(const struct watch *watch, const struct keeper_request *req
     choose_ttl(watch, request);
     mark_standby(watch, request);
     keeper__declare(watch, request);
-    /* This comes before the grant, so that the keeper is never fenced. */
+    /* Request the loss signal before the grant, so that lockfsd never pauses or kills the keeper
+     * itself. */
     keeper__ask_for_signal(watch->lock, 0);
 }
 
@@ -570,11 +587,12 @@ void keeper__grant(struct watch *watch, const struct keeper_request *request,
     if (error != 0)
         fail_to_acquire(watch, request->path, error);
 
-    /* From here on the parent's end is seen on the socket, and CMD is ended first. */
+    /* From now on the keeper must survive its parent, in order to kill the command first. It
+     * notices the parent's exit on the socket. */
     prctl(PR_SET_PDEATHSIG, 0);
     if (getppid() != watch->run)
         _exit(0);
-    prctl(PR_SET_NAME, KEEPER_NAME); /* so that killall lockfs spares it */
+    prctl(PR_SET_NAME, KEEPER_NAME); /* so that `killall lockfs` misses the keeper */
     message.lease_ms = watch->ttl_ms;
     send_news(watch->socket, &message);
 }

@@ -1,11 +1,12 @@
 /*
- * How the keeper gets all the locks of a run, or none. See keeper_internal.h.
+ * Acquires all locks of a `lockfs run` (the main one and those of --also), or none. This code runs
+ * in the keeper, the child process that holds the locks.
  *
- * While it holds one, it waits only for locks that come later in an order which is the same on all
- * machines, so such runs cannot deadlock. It also waits only for a limited time. Then it releases
- * what it holds, keeps its place in the queue, and after that grant tries the others without
- * waiting. If one of them is held, the next round begins with a longer limit, so that the run does
- * not starve where the queues are never empty.
+ * To avoid deadlocks, the locks are taken in an order that is the same on all nodes. The keeper
+ * holds locks only for a limited time while it waits for the next one. After that it releases them
+ * but keeps its place in the queue, and once it is granted that lock, it tries the others without
+ * waiting. If one of them is held, a new round begins with a longer time limit, so that the run
+ * does not starve where the queues are never empty.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -24,20 +25,21 @@
 #define HOLD_MS_FIRST 1000
 #define HOLD_GROWTH   4
 
-/* What names a lock whatever the spelling of its path. Inode numbers are the same on all nodes. */
+/* Identifies a lock however its path is spelled. Inode numbers are the same on all nodes. */
 struct identity {
     dev_t device;
     ino_t directory;
-    const char *name; /* empty: the lock is the directory */
+    const char *name; /* empty if the directory itself is the lock */
     ino_t file;       /* 0 if the lock is the directory */
     bool has_links;
 };
 
+/* One of the locks on the command line. */
 struct member {
     struct watch *watch;
     struct keeper_request request;
     struct identity identity;
-    const struct member *same; /* an earlier member that is the same lock, or NULL */
+    const struct member *same; /* an earlier entry that refers to the same lock, or NULL */
     uint64_t token;
 };
 
@@ -64,7 +66,7 @@ void keeper__find_all(struct watch *watch, const struct keeper_request *request)
             member->request.schedule = request->schedule->has_period ? &beside_job : &no_job;
         }
         keeper__find(member->watch, &member->request);
-        /* `run` opens the file, unless it has given up. */
+        /* `run` now opens the file and sends us the descriptor, unless it has given up. */
         if (datagram_receive(watch->socket, text, sizeof text, files) != 1)
             _exit(0);
         member->watch->lock = files[0];
@@ -85,7 +87,8 @@ static void identify(struct member *member)
         (lock_path->unlimited && fstat(member->watch->lock, &file) != 0))
         keeper__fail_to_lock(member->watch, member->request.path, errno);
     const char *name = slash != NULL ? slash + 1 : lock_path->file;
-    /* All machines must lock in one order, also those whose mount shows whole ids. */
+    /* Fold the inode numbers to 32 bits, so that a node whose mount shows full IDs uses the same
+     * order. */
     member->identity = (struct identity){.device = directory.st_dev,
                                          .directory = ino_of_id(directory.st_ino),
                                          .name = lock_path->unlimited ? name : "",
@@ -93,7 +96,8 @@ static void identify(struct member *member)
                                          .has_links = file.st_nlink > 1};
 }
 
-/* A file may be removed and made again with its old lock, so the name decides where it can. */
+/* The locking order. Files are ordered by name unless they have several, because a file can be
+ * recreated with a new inode number and keep its lock. */
 static int compare(const void *first, const void *second)
 {
     const struct identity *a = &(*(struct member *const *)first)->identity;
@@ -119,8 +123,8 @@ static _Noreturn void refuse(const struct member *a, const struct member *b, con
     keeper__refuse(a->watch, EXIT_USAGE, "%s and %s %s", a->request.path, b->request.path, why);
 }
 
-/* Returns the earlier member that is the same lock, or NULL. Two runs that each wanted two slots of
- * a pool could wait for each other. */
+/* Returns the earlier entry that refers to the same lock, or NULL. A lock with several slots may
+ * not be named twice, because two runs that each want two slots could deadlock. */
 static const struct member *find_same(const struct member *member)
 {
     const struct lock_path *lock_path = &member->watch->lock_path;
@@ -141,7 +145,7 @@ static const struct member *find_same(const struct member *member)
     return NULL;
 }
 
-/* Lists each lock once, in the order of acquiring. Returns their number. */
+/* Lists the distinct locks in the order in which they are acquired, and returns their number. */
 static size_t sort_members(struct member **ret_sorted)
 {
     size_t count = 0;
@@ -159,7 +163,8 @@ static size_t sort_members(struct member **ret_sorted)
     return count;
 }
 
-/* Tries all but `held`, which is held already. If that fails, it leaves nothing held. */
+/* Tries to take all locks besides `held` without waiting. If that fails, releases everything,
+ * including `held`. */
 static bool try_others(struct member *const *sorted, size_t count, const struct member *held)
 {
     struct holding holding = {.locks = {held->watch->lock}, .count = 1};
@@ -176,7 +181,7 @@ static bool try_others(struct member *const *sorted, size_t count, const struct 
     return true;
 }
 
-/* Returns true if all are held, and false if none is. */
+/* Makes one attempt to get all locks. Returns true if all are held, and false if none is. */
 static bool run_round(struct member *const *sorted, size_t count, int64_t hold_ms)
 {
     struct holding holding = {.end_ms = INT64_MAX};

@@ -1,4 +1,7 @@
-/* The keeper as the parent of CMD: it signals and reaps its processes. See keeper_internal.h. */
+/*
+ * Signals and reaps the processes of the user's command (CMD). This code runs in the keeper, the
+ * child of `lockfs run` that holds the lock, is the parent of CMD, and adopts its orphans.
+ */
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/wait.h>
@@ -11,9 +14,10 @@
 static struct keeper_signal latest;
 static struct descendants signalled;
 
-/* Before CMD has ended, a signal for the caller's group must not reach a daemon that CMD has
- * started: Ctrl-C may only interrupt a query. But CMD itself may have made a group, as timeout(1)
- * does, and would then miss the signal. */
+/* Whether the keeper should send `signal` to `pid`. While CMD runs, a signal for the process group
+ * of `run` must not reach a daemon that CMD has started: Ctrl-C may only be meant to interrupt a
+ * query. But CMD itself may have created a new group, as timeout(1) does, and would then miss the
+ * signal. */
 static bool is_addressed(const struct watch *watch, struct keeper_signal signal, pid_t pid)
 {
     const bool runs = watch->progress == COMMAND_RUNS;
@@ -21,7 +25,8 @@ static bool is_addressed(const struct watch *watch, struct keeper_signal signal,
 
     if (signal.was_for_group && getpgid(pid) == watch->caller_group)
         return false;
-    /* A service that has forked has a child of the keeper for its main process. */
+    /* Once a service has forked into the background, its main process is an adopted child of the
+     * keeper. */
     if (signal.is_for_main_process)
         return runs ? pid == watch->child
                     : proc_read_status((uint32_t)pid, &status) != 0 ||
@@ -71,8 +76,9 @@ static bool needs_no_signal(pid_t pid)
     return descendants_include(&signalled, pid) || descendant_is_helper(pid);
 }
 
-/* If CMD has died of a signal, the processes that it leaves get that too, unless they have had it.
- * They may be in another process group, or may have been forked just as the signal was sent. */
+/* Reports the exit of CMD. If it died of the signal that we forwarded, any remaining processes that
+ * have not had that signal get it now. They may be in another process group, or may have been
+ * forked just as it was sent. */
 static void note_end(struct watch *watch, const siginfo_t *end)
 {
     const bool has_exited = end->si_code == CLD_EXITED;
@@ -85,8 +91,8 @@ static void note_end(struct watch *watch, const siginfo_t *end)
         free(send_signal(watch, latest, needs_no_signal).pids);
 }
 
-/* Returns whether a process is left. CMD stays a zombie where /proc shows that, because a nested
- * run recognizes it as the keeper's first child. */
+/* Reaps exited children, and returns whether any process is left. If /proc lists children, CMD is
+ * kept as a zombie, because a nested `lockfs run` identifies it as the keeper's first child. */
 static bool reap(struct watch *watch)
 {
     siginfo_t end = {.si_pid = 0};

@@ -1,4 +1,8 @@
-/* What the keeper looks after while it waits for a lock. See keeper_internal.h. */
+/*
+ * A thread that runs while the keeper (the child of `lockfs run` that takes the locks) is blocked
+ * in flock(2). It releases the locks already held if the wait takes too long, and detects that the
+ * awaited lock is held by an ancestor of `run`.
+ */
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
@@ -10,7 +14,8 @@
 #include "client-tools/control/nesting.h"
 #include "keeper_internal.h"
 
-/* A script that ends by starting its successor in the background is gone before this is said. */
+/* Report a wait for an ancestor only after this many checks. A script whose last action is to start
+ * its successor in the background has exited by then. */
 #define REPORT_AFTER_CHECKS 10
 #define NESTING_WAITS       "waiting for a process that started this command to release the lock"
 
@@ -19,7 +24,7 @@ struct wait {
     const char *path;
     struct holding *holding;
     struct nesting nesting;
-    uint64_t checks; /* that have found a caller in the way */
+    uint64_t checks; /* how many checks have found an ancestor holding the lock */
     int over;        /* an eventfd, which is written when the wait is over */
     pthread_t thread;
 };
@@ -32,7 +37,7 @@ void keeper__give_up(const struct watch *watch, struct holding *holding)
 
     while (holding->count > 0) {
         const int lock = holding->locks[--holding->count];
-        /* A descriptor whose claim was lost cannot get another one. */
+        /* A descriptor whose claim was lost cannot be locked again, so `run` has to start over. */
         if (ioctl(lock, LOCKFS_IOC_TOKEN, &token) != 0 && errno == ESTALE)
             keeper__begin_again(watch);
         flock(lock, LOCK_UN);

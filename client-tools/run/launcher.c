@@ -1,4 +1,7 @@
-/* The process that executes the command. See launcher.h. */
+/*
+ * The launcher: a process that is forked before the lock is requested, waits for its environment
+ * from `lockfs run`, and then executes the command.
+ */
 #include "launcher.h"
 
 #include <errno.h>
@@ -16,7 +19,8 @@ static _Noreturn void execute(const struct launch *launch)
 {
     char **command = launch->command;
 
-    /* These signals were meant for the standby, which ignores them. */
+    /* Discard reload signals that arrived while the service was still a standby, which ignores
+     * them. */
     for (int number = 1; launch->is_standby && number < SIGRTMIN; number++) {
         if (signal_reloads(number))
             signal_take_pending(number);

@@ -1,9 +1,10 @@
 /*
  * The launcher is the process that executes the command of `lockfs run`.
  *
- * The command must be a child of the keeper, but have the descriptors, the process group and the
- * terminal of `run`. So the keeper forks the launcher first, and only then gives all those up. The
- * launcher sleeps until the lock is held and `run` sends it the environment, which has the token.
+ * The command must be a child of the keeper (the process that holds the lock), but have the
+ * descriptors, process group and terminal of `run`. The keeper therefore forks the launcher first,
+ * and only then detaches from those. The launcher sleeps until the lock is held and `run` sends it
+ * the environment, which contains the token.
  */
 #ifndef LAUNCHER_H
 #define LAUNCHER_H
@@ -20,7 +21,8 @@ struct launch {
     bool is_standby;
 };
 
-/* The launcher itself. It exits if `socket` is closed early. */
+/* The main function of the launcher. It exits if `socket` is closed before the environment has
+ * arrived. */
 _Noreturn void launcher_main(const struct launch *launch, int socket);
 /* Lets the launcher execute the command with the caller's environment. `override` is one more
  * assignment, such as "NAME=value", or empty. */

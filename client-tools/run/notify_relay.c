@@ -1,4 +1,7 @@
-/* Passes on what a service tells its service manager. See notify_relay.h. */
+/*
+ * Receives a service's sd_notify(3) messages on a socket of `lockfs run`, filters them, and
+ * forwards them to the service manager.
+ */
 #include "notify_relay.h"
 
 #include <stdalign.h>
@@ -14,7 +17,8 @@
 
 /* The most descriptors that Linux passes in one message. */
 #define FILES_MAX 253
-/* Anybody can send to the socket, and must not keep `run` from its other work. */
+/* Limits the messages per call, because anybody can send to the socket and could otherwise keep
+ * `run` from its other work. */
 #define MESSAGES_AT_ONCE 16
 
 struct message {
@@ -78,7 +82,8 @@ static bool receive(int relay, struct message *ret_message)
     return true;
 }
 
-/* A service may have changed its user, and a sender of the same user may have ended already. */
+/* Accepts our own user and our descendants. Both tests are needed: a service may have changed its
+ * user, and a sender with our UID may already have exited. */
 static bool is_trusted(const struct ucred *sender)
 {
     struct proc_status process = {.parent = (uint32_t)sender->pid};
@@ -92,8 +97,8 @@ static bool is_trusted(const struct ucred *sender)
     return false;
 }
 
-/* Notes the status, and removes it if it is hidden. Also removes the lines that name a main
- * process. Returns whether there is a line READY=1. */
+/* Stores a STATUS= line in `status`, and removes it from `text` if the status is hidden. Also
+ * removes MAINPID lines. Returns whether there is a line READY=1. */
 static bool filter(char *text, struct service_status *status)
 {
     bool is_ready = false;
@@ -115,7 +120,8 @@ static bool filter(char *text, struct service_status *status)
     return is_ready;
 }
 
-/* Many descriptors take several messages. */
+/* Forwards a message. If it has more than DATAGRAM_FILES_MAX descriptors, it is sent several times,
+ * each time with some of them. */
 static void send_on(const struct message *message)
 {
     size_t sent = 0;

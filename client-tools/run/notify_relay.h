@@ -1,8 +1,9 @@
 /*
- * Passes on what a service tells its service manager by sd_notify(3), apart from MAINPID=.
+ * Forwards a service's sd_notify(3) messages to the service manager, with MAINPID= removed.
  *
- * Many services send that together with READY=1. systemd would then signal the service instead of
- * `lockfs run`, and at a stop kill both at once, since it waits only for a child of its own.
+ * Many services send MAINPID= together with READY=1. systemd would then signal the service instead
+ * of `lockfs run`. When stopping the unit it would kill both at once, because it only waits for a
+ * main process that is its own child.
  */
 #ifndef NOTIFY_RELAY_H
 #define NOTIFY_RELAY_H
@@ -12,14 +13,15 @@
 /* The latest STATUS= of a service. */
 struct service_status {
     char text[DATAGRAM_TEXT_BYTES];
-    bool is_hidden; /* a new one is only noted here, and not passed on */
+    bool is_hidden; /* a new STATUS= is only stored here, and not forwarded */
 };
 
-/* Returns a socket, or -1 if no service manager listens or none can be made. */
+/* Returns the socket that the service should send to, or -1 if there is no service manager or the
+ * socket cannot be created. */
 int notify_relay_open(void);
-/* Writes the assignment that makes NOTIFY_SOCKET name that socket, or nothing if there is none. */
+/* Writes "NOTIFY_SOCKET=..." with the address of `relay`, or "" if `relay` is -1. */
 void notify_relay_assignment(int relay, char *ret_text, size_t size);
-/* Passes waiting messages on. Returns whether one of them has READY=1. */
+/* Forwards pending messages. Returns whether one of them contained READY=1. */
 bool notify_relay_pass_on(int relay, struct service_status *status);
 
 #endif

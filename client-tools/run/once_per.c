@@ -1,4 +1,8 @@
-/* The decisions of `lockfs run --once-per`. See once_per.h. */
+/*
+ * Decides whether a "start", which is one invocation of `lockfs run --once-per`, runs the job,
+ * sleeps or gives up. Usually every node starts the job at the same time. One of them runs it, and
+ * the others wait so that they can take over if that attempt fails.
+ */
 #include "once_per.h"
 
 #include <sys/param.h>
@@ -6,17 +10,20 @@
 #include "fs/base/exit_codes.h"
 
 enum {
-    /* The default pause is this part of the period, which is a minute for a day. */
+    /* The default pause between attempts is 1/PAUSE_PARTS of the period: a minute for a daily
+     * job. */
     PAUSE_PARTS = 24 * 60,
     PAUSE_MS_MIN = 1000,
     PAUSE_MS_MAX = 5 * 60 * 1000,
-    /* A start that cannot wait in the lock's queue looks again after this part of its period. */
+    /* A start that cannot wait in the lock's queue polls every 1/POLL_PARTS of its period. */
     POLL_PARTS = 40,
     POLL_MS_MIN = 200,
     POLL_MS_MAX = 2000,
-    /* The machine of a failed attempt pauses so much longer, so that any other one goes first. */
+    /* The node whose attempt failed pauses up to this much longer, so that any other node goes
+     * first. */
     YIELD_MS_MAX = POLL_MS_MAX + 1000,
-    /* How long a start of the same job may hold the lock before its run is recorded. */
+    /* How long another start of the same job may hold the lock before its run appears in the
+     * record. */
     SETTLE_MS = 10000,
 };
 
@@ -68,14 +75,15 @@ static bool is_over(const struct once_per *start, struct moment now)
     return start->period.end != 0 && now.wall_ms >= ms_of(start->period.end);
 }
 
-/* A start leaves the queue when its period ends. So a namesake that it finds there afterwards
- * belongs to a later period. A run by hand may be for a period that is over. */
+/* Every start leaves the queue when its period ends, so a waiter with our label that is seen after
+ * that belongs to a later period. A run with --by-hand is exempt, since it may be for a past
+ * period. */
 bool once_per_may_queue(const struct once_per *start, struct moment now)
 {
     return now.steady_ms < start->timeout_ms && (start->rules.is_by_hand || !is_over(start, now));
 }
 
-/* Decisions */
+/* Building decisions */
 
 static const struct decision proceed = {.action = ACTION_PROCEED};
 
@@ -103,7 +111,8 @@ static int status_of(enum once_per_reason reason)
 static struct decision give_up(const struct once_per *start, enum once_per_reason reason)
 {
     const int status = status_of(reason);
-    /* A failed attempt speaks for itself, but does not reveal a second job. */
+    /* After our own failed attempt no further message is needed, unless a different job turns out
+     * to share the lock. */
     const bool is_silent = start->failed != 0
                                ? reason != REASON_OTHER_JOB && reason != REASON_OTHER_LENGTH
                                : status == EXIT_NOT_ACQUIRED || status == EXIT_FROZEN;
@@ -114,7 +123,8 @@ static struct decision give_up(const struct once_per *start, enum once_per_reaso
                              .is_silent = is_silent && !start->rules.is_by_hand};
 }
 
-/* Leaves the job to the recorded run, for `reason`, provided that it is a run of this very job. */
+/* Gives up for `reason`, leaving the work to the recorded run. If that run belongs to a different
+ * job, reports this instead. */
 static struct decision rely_on_record(const struct once_per *start, const struct job_facts *facts,
                                       enum once_per_reason reason)
 {
@@ -127,7 +137,7 @@ static struct decision rely_on_record(const struct once_per *start, const struct
     return give_up(start, reason);
 }
 
-/* Events */
+/* Handling events */
 
 static struct decision after_outage(const struct once_per *start, struct moment now)
 {
@@ -140,15 +150,16 @@ static struct decision after_outage(const struct once_per *start, struct moment 
     return sleep_for(retry_ms, REASON_OUTAGE);
 }
 
-/* A start whose period has had an attempt may take over after the period, too. Without news of that
- * attempt it stays for the length of one more period. */
+/* Extends the deadline. Once the period has had an attempt, a start may take over even after the
+ * period's end. Without news of that attempt, it stays for one more period. */
 static void stay_for_takeover(struct once_per *start, struct moment now)
 {
     start->last_chance_ms =
         MAX(start->last_chance_ms, now.wall_ms + pause_of(start) + length_ms(start));
 }
 
-/* The pause is not taken here, but when the record shows that the attempt has ended. */
+/* Handles the failure of our own attempt. The pause before the next one begins later, when the
+ * record shows that this attempt has ended. */
 static struct decision after_failure(struct once_per *start, bool is_repeatable, struct moment now)
 {
     start->failed = start->attempt;
@@ -161,7 +172,8 @@ static struct decision after_failure(struct once_per *start, bool is_repeatable,
     return sleep_for(0, REASON_NONE);
 }
 
-/* Returns the record if it tells of this start's period, and else an empty one. */
+/* Returns the job's record if it is ours and describes our period, and otherwise an empty
+ * record. */
 static const struct job_record *own_record(const struct job_facts *facts)
 {
     static const struct job_record none = {.attempts = 0};
@@ -173,12 +185,13 @@ static const struct job_record *own_record(const struct job_facts *facts)
                : &none;
 }
 
-/* The clocks of machines differ, so a start times the pause itself if it has seen the attempt
- * end. When the record has gone on to another period, all attempts in this one have ended. */
+/* Updates the state from new facts. Clocks differ between nodes, so if we saw an attempt end, we
+ * time the pause by our own clock. If the record has moved on to another period, all attempts in
+ * ours have ended. */
 static void take_facts(struct once_per *start, const struct job_facts *facts, struct moment now)
 {
     const struct job_record *record = own_record(facts);
-    /* The period changes if the job gets its time zone from another machine. */
+    /* Our period can also change later, if another node sets the job's time zone. */
     const bool is_first =
         start->period.begin != facts->period.begin || start->period.end != facts->period.end;
 
@@ -217,16 +230,19 @@ static struct decision check_attempts(const struct once_per *start, enum once_pe
         return proceed;
     if (!record->is_running)
         return give_up(start, REASON_USED_UP);
-    /* A start without an attempt of its own stays to report how the last one ends. */
+    /* The last attempt is running elsewhere. Unless we have failed ourselves, stay to report how it
+     * ends. */
     return start->failed != 0 ? give_up(start, REASON_RUNNING) : proceed;
 }
 
-/* Returns `proceed` if a start whose period is over may still take over. */
+/* Decides whether this invocation may still take over the job although its period has ended.
+ * Returns `proceed` if so. */
 static struct decision check_lateness(struct once_per *start, const struct job_facts *facts,
                                       struct moment now)
 {
     const struct job_record *record = &facts->record;
-    /* The request that this start has just cancelled may be listed once more. */
+    /* A later start must be seen waiting twice, because our own cancelled request may still be
+     * listed once. */
     const bool is_replaced = start->saw_successor && facts->namesake_waits;
 
     start->saw_successor = facts->namesake_waits;

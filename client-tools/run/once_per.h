@@ -1,13 +1,16 @@
 /*
- * The decisions of `lockfs run --once-per`: whether one start of a job requests the lock, begins an
- * attempt, sleeps, or gives up, and with which status. Pure: times and facts arrive as arguments.
+ * The decisions of `lockfs run --once-per`. A "start" is one invocation of that command on one
+ * node. This module decides whether a start requests the lock, attempts to run the job, sleeps, or
+ * gives up, and with which exit status. It does no I/O: times and facts arrive as arguments.
  *
  * The caller repeats these steps, and reports the result of each to once_per_decide():
  * 1. Find the lock, and read the job's record.
  * 2. Request the lock. Wait for it only if once_per_may_queue() allows that, and only until the
  *    period or the timeout ends; then go back to step 1.
- * 3. Ask the lock table to begin the run. Only the table keeps runs apart (rule C25).
+ * 3. Ask the cluster's lock table to begin the run. Only this step prevents duplicate runs (rule
+ *    C25).
  * 4. Run the command.
+ *
  * Before it sleeps, the caller releases the lock. Afterwards it goes back to step 1.
  */
 #ifndef ONCE_PER_H
@@ -19,31 +22,33 @@
 
 struct once_per_rules {
     uint32_t attempts;
-    int64_t pause_ms; /* between attempts, or PAUSE_NOT_GIVEN */
-    int64_t wait_ms;  /* 0: --try; negative: there is no --timeout */
-    int64_t retry_ms; /* 0: there is no --retry-every */
+    int64_t pause_ms; /* the delay between attempts, or PAUSE_NOT_GIVEN */
+    int64_t wait_ms;  /* --timeout; 0 for --try, and negative for no limit */
+    int64_t retry_ms; /* --retry-every, or 0 if not given */
     bool is_by_hand;
 };
 
-/* What the cluster knows of the period of the job's latest attempt. All is 0 if there was none. */
+/* The cluster's record of the period in which the job was last attempted. All zero if it never
+ * was. */
 struct job_record {
     struct interval period;
     uint32_t attempts;
-    uint32_t attempts_used; /* without the runs by hand */
-    uint32_t identity;      /* 0: it is not known */
-    int64_t last_stop_ms;   /* by the clock of another machine; 0: it is not known */
+    uint32_t attempts_used; /* like `attempts`, but without the runs with --by-hand */
+    uint32_t identity;      /* a hash that identifies the job's command; 0 if unknown */
+    int64_t last_stop_ms;   /* when the last attempt ended, by another node's clock, or 0 */
     int64_t last_success_ms;
     bool is_running;
     bool is_broken;
     bool is_done;
-    bool is_done_early;    /* the present period was done before it began */
-    bool has_other_length; /* it was made with another --once-per */
-    bool is_foreign;       /* another user has made it, so only the table can judge it */
+    bool is_done_early;    /* the current period was recorded as done before it began */
+    bool has_other_length; /* the record is for a different value of --once-per */
+    bool is_foreign;       /* another user's record, which only the lock table can evaluate */
 };
 
-/* A namesake has the label of this start. */
+/* Who holds the job's lock. HOLDER_NAMESAKE has the same label as we do, so it is probably another
+ * start of this job. */
 enum job_holder {
-    HOLDER_UNKNOWN, /* there is none, or the holders were not read */
+    HOLDER_UNKNOWN, /* nobody holds the lock, or the holders were not read */
     HOLDER_NAMESAKE,
     HOLDER_MANUAL,
     HOLDER_LOCKFILE,
@@ -51,29 +56,30 @@ enum job_holder {
 };
 
 struct job_facts {
-    struct interval period; /* of this start */
-    uint32_t identity;      /* of this start */
+    struct interval period; /* the period that this start belongs to */
+    uint32_t identity;      /* a hash that identifies this start's command */
     struct job_record record;
-    /* These two are needed only when the lock was refused, or the period is over. */
+    /* The holder, and whether a waiter has our label. These are needed only if the lock was refused
+     * or the period is over. */
     enum job_holder holder;
     bool namesake_waits;
 };
 
 enum once_per_event {
-    /* These come with facts. */
+    /* These events come with a struct job_facts. */
     ONCE_PER_FOUND,
     ONCE_PER_GRANTED,
-    ONCE_PER_HELD,    /* the lock was refused, or the table knows of a run under way */
-    ONCE_PER_DONE,    /* the table has refused the run, since the period is done */
-    ONCE_PER_USED_UP, /* the table has refused the run, since no attempt is left */
-    /* These come without. */
-    ONCE_PER_OUTAGE,       /* no daemon runs, or no majority answers */
+    ONCE_PER_HELD,    /* the lock was refused, or another run is in progress */
+    ONCE_PER_DONE,    /* the cluster refused the run: the period already has a success */
+    ONCE_PER_USED_UP, /* the cluster refused the run: no attempts are left */
+    /* These events come without facts. */
+    ONCE_PER_OUTAGE,       /* the daemon is not running, or there is no quorum */
     ONCE_PER_FAILED,       /* the command has failed here, or has lost its lock */
-    ONCE_PER_UNREPEATABLE, /* the same, and it cannot be run here again */
+    ONCE_PER_UNREPEATABLE, /* like ONCE_PER_FAILED, but we cannot retry the command */
 };
 
 enum once_per_action {
-    ACTION_PROCEED, /* to the next step */
+    ACTION_PROCEED, /* continue with the next step */
     ACTION_SLEEP,
     ACTION_GIVE_UP,
 };
@@ -82,7 +88,7 @@ enum once_per_reason {
     REASON_NONE,
     REASON_DONE,
     REASON_RUNNING,
-    REASON_SUPERSEDED, /* the run of a later period is under way, or has succeeded */
+    REASON_SUPERSEDED, /* the run of a later period is in progress, or has succeeded */
     REASON_FROZEN,
     REASON_OTHER_JOB,
     REASON_OTHER_LENGTH,
@@ -95,42 +101,46 @@ enum once_per_reason {
     REASON_OUTAGE,
 };
 
-/* The status of a start whose own attempt has failed is that of the attempt. */
+/* A value of `status`: exit with the status of this start's own failed attempt. */
 #define STATUS_OF_ATTEMPT (-1)
 
 struct decision {
     enum once_per_action action;
     enum once_per_reason reason;
-    int64_t sleep_ms; /* ACTION_SLEEP */
-    int status;       /* ACTION_GIVE_UP */
-    bool is_silent;   /* ACTION_GIVE_UP: cron has nothing to mail */
+    int64_t sleep_ms; /* for ACTION_SLEEP: how long */
+    int status;       /* for ACTION_GIVE_UP: the exit status */
+    bool is_silent;   /* for ACTION_GIVE_UP: print nothing, so that cron sends no mail */
 };
 
 struct moment {
     int64_t wall_ms;
-    int64_t steady_ms; /* never leaps */
+    int64_t steady_ms; /* a monotonic clock */
 };
 
-/* One start of a job. */
+/* The state of one invocation of `lockfs run --once-per`. */
 struct once_per {
     struct once_per_rules rules;
-    struct interval period;  /* all 0 until the first facts come */
-    int64_t last_chance_ms;  /* on the wall clock; no attempt begins later */
-    int64_t timeout_ms;      /* on the steady clock; INT64_MAX: there is none */
-    int64_t settled_ms;      /* on the steady clock, see ONCE_PER_HELD; 0: not set */
-    uint32_t attempts_begun; /* in its period, as far as this start has seen */
+    struct interval period; /* zero until the first facts arrive */
+    int64_t last_chance_ms; /* on the wall clock; no attempt begins later */
+    int64_t timeout_ms;     /* the --timeout deadline on the monotonic clock, or INT64_MAX */
+    /* Until this time on the monotonic clock, we wait for a holder with our label to record its
+     * run. 0 if not set. */
+    int64_t settled_ms;
+    uint32_t attempts_begun; /* attempts in our period, as far as we have seen */
     uint32_t attempts_ended;
-    int64_t pause_from_ms; /* on the wall clock; when the last of them has ended */
-    uint32_t attempt;      /* the number of the attempt that the latest facts allow */
-    uint32_t failed;       /* the number of this start's latest failed attempt; 0: none */
-    bool saw_successor;    /* in the facts before */
+    int64_t pause_from_ms; /* when the last attempt ended, on the wall clock */
+    uint32_t attempt;      /* the number that the next attempt would have */
+    uint32_t failed;       /* the number of our latest failed attempt, or 0 */
+    bool saw_successor;    /* the previous facts showed a later start waiting for the lock */
 };
 
-/* `latest_end` bounds an outage that keeps the start from learning its period. */
+/* Returns the initial state. If an outage keeps the start from learning its period, it gives up at
+ * `latest_end`. */
 struct once_per once_per_begin(const struct once_per_rules *rules, time_t latest_end,
                                struct moment now);
+/* Whether the start may wait in the lock's queue, instead of only trying the lock. */
 bool once_per_may_queue(const struct once_per *start, struct moment now);
-/* `facts` is not read for an event that comes without. */
+/* Decides what to do after `event`. `facts` is ignored for events that come without facts. */
 struct decision once_per_decide(struct once_per *start, enum once_per_event event,
                                 const struct job_facts *facts, struct moment now);
 

@@ -1,4 +1,4 @@
-/* The command line of `lockfs run`. See run_options.h. */
+/* Parses and checks the command line of `lockfs run`. */
 #include "run_options.h"
 
 #include <stdlib.h>
@@ -235,7 +235,7 @@ static const struct option_row option_rows[] = {
     {"start-up", 0, "TIME", "ignore failed checks for TIME at first (default 90s)",
      SETS_DURATION(struct options, check.start_up_ms)},
 
-    /* The rest are the spellings of flock(1). */
+    /* The remaining options are unlisted aliases, for compatibility with flock(1). */
     {"nonblock", .take = take_try},
     {"nb", .take = take_try},
     {"wait", 0, "TIME", SETS_DURATION(struct options, wait_ms)},
@@ -334,7 +334,8 @@ static void complete_service(struct options *options)
         options->check.start_up_ms = HEALTH_START_UP_MS;
 }
 
-/* In `--once-per 30 3 * * *` the period is 30 seconds and the lock is "3", which is valid. */
+/* Warns about an unquoted crontab expression. `--once-per 30 3 * * *` parses without error, as a
+ * period of 30 seconds and a lock named "3". */
 static void warn_of_missing_quotes(const struct options *options, int words_left)
 {
     const time_t seconds = options->schedule.period.seconds;
@@ -349,8 +350,8 @@ static bool is_shell_option(const char *word)
     return strcmp(word, "-c") == 0 || strcmp(word, "--command") == 0;
 }
 
-/* getopt takes a "--" that stands where the lock should. The next word is the lock all the same if
- * a command follows it. */
+/* getopt(3) consumes a "--" that comes before the lock. The next word still counts as the lock if a
+ * command follows it. */
 static bool is_lock_missing(int argc, char *argv[])
 {
     if (optind == argc || strcmp(argv[optind - 1], "--") != 0)

@@ -1,4 +1,4 @@
-/* The command line of `lockfs run`. */
+/* The options of `lockfs run`, some of which `lockfs lock` shares. */
 #ifndef RUN_OPTIONS_H
 #define RUN_OPTIONS_H
 
@@ -13,17 +13,18 @@ enum wait_limit {
 };
 
 #define GRACE_NOT_GIVEN (-1)
-/* From SIGTERM to SIGKILL without --grace: while the lock is held, and with `--on-loss stop`. */
+/* The default of --grace, the time from SIGTERM to SIGKILL. It applies while the lock is held, and
+ * with `--on-loss stop`. */
 #define DEFAULT_GRACE_MS 10000
 
 struct options {
     const char *lock;
     struct also_locks also;
-    const char *name; /* NULL: HOST.PID */
+    const char *name; /* the file to create in a lock directory; NULL means HOST.PID */
     char **command;
     struct lockfs_label label;
-    bool has_label;  /* label.command is from --label, and not the name of the program */
-    int64_t wait_ms; /* or enum wait_limit */
+    bool has_label;  /* label.command comes from --label, not from the program's name */
+    int64_t wait_ms; /* --timeout, or a value of enum wait_limit */
     int held_code;   /* the exit status if somebody else holds the lock */
     bool shared;
     bool verbose;
@@ -32,12 +33,13 @@ struct options {
     bool standby;
     bool repeats; /* --attempts is given, so this process may run a failed command again */
     enum on_loss on_loss;
-    int64_t retry_ms;      /* 0: do not retry */
-    int64_t max_ms;        /* 0: the command may run for ever */
-    int64_t grace_ms;      /* or GRACE_NOT_GIVEN */
-    int64_t loss_grace_ms; /* the same for a loss, where only `--on-loss stop` has a default */
-    int64_t ttl_ms;        /* 0: that of the lock */
-    uint64_t slots;        /* 0: as many as the lock has */
+    int64_t retry_ms; /* --retry-every; 0 means no retries */
+    int64_t max_ms;   /* --max-time; 0 means no limit */
+    int64_t grace_ms; /* from SIGTERM to SIGKILL, or GRACE_NOT_GIVEN */
+    /* Like `grace_ms`, when the lock is lost. Only `--on-loss stop` gives it a default. */
+    int64_t loss_grace_ms;
+    int64_t ttl_ms; /* --ttl; 0 means the lock's own TTL */
+    uint64_t slots; /* --slots; 0 accepts whatever limit the lock has */
     struct schedule_request schedule;
     struct health_request check;
     /* These two are only for `lockfs lock`. */
@@ -45,7 +47,7 @@ struct options {
     enum renewal renewal;
 };
 
-/* `lockfs lock` shares some of the options. */
+/* Returns the default options. `lockfs lock` uses this and the next two functions, too. */
 struct options run_options_default(void);
 /* Applies an option such as "--try". Prints a message and returns false if the value is wrong. */
 bool run_options_take(const char *option, const char *value, struct options *options);

@@ -1,4 +1,7 @@
-/* The record of a job of `lockfs run`. See schedule.h. */
+/*
+ * Reads the cluster's record of a job, computes the period that this `lockfs run` belongs to, and
+ * asks the cluster to record the start of the run.
+ */
 #include "schedule.h"
 
 #include <errno.h>
@@ -18,15 +21,16 @@
 #include "fs/base/reserved_names.h"
 #include "schedule_record.h"
 
-/* What the cluster remembers of a job. All is zero if it has none that the caller may see. */
+/* The cluster's record of a job. All zero if there is none that the caller may see. */
 struct record {
     char time_zone[sizeof((struct lockfs_run *)NULL)->zone];
     char period[LIMIT_EXPRESSION_BYTES + 1];
-    char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
+    /* The label of the period's successful run, or "" if unknown. */
+    char done_by[sizeof((struct lockfs_label *)NULL)->command];
     struct job_record job;
     uid_t owner;
     bool is_trial;
-    bool is_own; /* only this user, or its group, has made the attempts of its period */
+    bool is_own; /* all attempts in the period were made by this user, or by the lock's group */
 };
 
 static bool parse_record(char *line, struct record *ret_record)
@@ -71,7 +75,8 @@ bool schedule_parse_record(char *line, struct job_record *ret_record)
     return is_parsed;
 }
 
-/* Returns 0 or a positive errno. */
+/* Reads the job's record from an extended attribute of its directory. Returns 0 or a positive
+ * errno. */
 static int read_record(const struct schedule *schedule, struct record *ret_record)
 {
     const struct lock_path *lock_path = schedule->lock_path;
@@ -80,7 +85,8 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
     char line[LIMIT_CONTROL_LINE_BYTES];
 
     *ret_record = (struct record){.is_own = false};
-    /* A lock is asked itself, since its parent is out of reach where only the lock is mounted. */
+    /* For a lock directory, use its own attribute: its parent is unreachable if only the lock is
+     * bind-mounted. */
     if (!lock_path_join(lock_path, lock_path->unlimited ? lock_path->file : ".", path, sizeof path))
         return ENAMETOOLONG;
     char *name = strrchr(path, '/') + 1;
@@ -88,14 +94,15 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
              schedule->any_owner ? NAMES_XATTR_JOB : NAMES_XATTR_OWN_JOB, name);
     *name = '\0';
     const ssize_t length = getxattr(path, attribute, line, sizeof line - 1);
-    /* ERANGE: the name is too long for that of an attribute. */
+    /* ERANGE means that the file name is too long to be part of an attribute name. */
     if (length < 0)
         return errno == ENODATA || errno == EACCES || errno == ERANGE ? 0 : errno;
     line[length] = '\0';
     return parse_record(line, ret_record) ? 0 : EBADMSG;
 }
 
-/* Returns 0 or an exit code. */
+/* Switches to the zone of --time-zone, or else the job's recorded zone, or else this machine's.
+ * Returns 0 or an exit code. */
 static int choose_time_zone(struct schedule *schedule, const struct record *record,
                             struct failure *ret_failure)
 {
@@ -127,8 +134,8 @@ static bool has_just_become_due(const struct schedule *schedule)
     return period_around(&schedule->period, due).begin > due - LATE_S;
 }
 
-/* Whether cron seems to have read the expression in another zone than the job's. It follows
- * /etc/localtime, even if the crontab sets TZ. */
+/* Whether cron seems to have evaluated the expression in a different time zone than the job's. cron
+ * uses /etc/localtime, even if the crontab sets TZ. */
 static bool is_due_in_other_time_zone(const struct schedule *schedule)
 {
     if (!period_has_expression(&schedule->period) || schedule->request->time_zone != NULL ||
@@ -141,7 +148,8 @@ static bool is_due_in_other_time_zone(const struct schedule *schedule)
     return is_due;
 }
 
-/* Such as "the period from 2026-12-23 00:00:00 CET". It is valid until the next call. */
+/* Returns a phrase such as "the period from 2026-12-23 00:00:00 CET", which is valid until the next
+ * call. */
 static const char *period_words(const struct schedule *schedule)
 {
     static char words[80];
@@ -157,7 +165,9 @@ static uint64_t mix(uint64_t digest, const char *text)
     return hash_bytes(digest, text, strlen(text));
 }
 
-/* The rest of the path is left out, since machines may mount the lockfs in different places. */
+/* Returns a hash that distinguishes jobs on the same lock: of the label, or of the command line and
+ * the file name within a lock directory. The rest of the path is omitted, since nodes may mount the
+ * lockfs in different places. */
 static uint32_t identity_of(const struct schedule *schedule)
 {
     const uint32_t most = UINT32_MAX >> LOCKFS_RUN_IDENTITY_SHIFT;
@@ -209,7 +219,7 @@ static bool namesake_waits(const struct schedule *schedule)
     return waits;
 }
 
-/* Returns 0 or an exit code. */
+/* Fills in the failure "PATH: WHAT: ERROR", and returns its exit code. */
 static int fail_to(const struct schedule *schedule, const char *what, int error,
                    struct failure *ret_failure)
 {
@@ -218,7 +228,7 @@ static int fail_to(const struct schedule *schedule, const char *what, int error,
     return ret_failure->code;
 }
 
-/* Returns 0 or an exit code. */
+/* Like read_record(), but returns 0 or an exit code. */
 static int load_record(const struct schedule *schedule, struct record *ret_record,
                        struct failure *ret_failure)
 {
@@ -251,8 +261,8 @@ static bool is_over(const struct schedule *schedule)
     return period_now() >= schedule->run.period_end;
 }
 
-/* Reading the holders costs a round trip, so it is left out where no decision depends on them. That
- * read also brings the record up to date. */
+/* The holders are read only if a decision depends on them, because that costs a round trip. Reading
+ * them also brings this node's copy of the record up to date. */
 int schedule_report(const struct schedule *schedule, enum lock_state lock,
                     struct job_report *ret_job, struct failure *ret_failure)
 {
@@ -274,8 +284,9 @@ int schedule_report(const struct schedule *schedule, enum lock_state lock,
     return 0;
 }
 
-/* Root's run by hand would not count for a user's job. It would turn root's try into a second job,
- * which is soon overdue. Returns 0 or an exit code. */
+/* Refuses --by-hand from root if the job belongs to another user. The run would not count for that
+ * job, and would turn root's trial run into a second job that soon becomes overdue. Returns 0 or an
+ * exit code. */
 static int refuse_users_job(const struct schedule *schedule, const struct record *own,
                             struct failure *ret_failure)
 {
@@ -294,8 +305,9 @@ static int refuse_users_job(const struct schedule *schedule, const struct record
                 schedule->path, user_name(record.owner));
 }
 
-/* A run by hand makes up for the latest period if that has failed or was missed. If it counted for
- * the present one, the regular run of this evening would be left out. */
+/* Returns a time in the period that this run counts for. A run with --by-hand makes up for the
+ * latest period if that failed or was missed. If it counted for the current period, that period's
+ * regular run would be skipped. */
 static time_t due_time(const struct schedule *schedule, const struct record *record)
 {
     const time_t due = period_due(&schedule->period, schedule->request->started);
@@ -349,7 +361,8 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   (request->is_by_hand ? LOCKFS_RUN_BY_HAND : 0);
     period_write(&schedule->period, run->period, sizeof run->period);
     *ret_job = (struct job_report){.facts.holder = HOLDER_UNKNOWN};
-    /* A late start needs the holders too, and a record that is no older than they are. */
+    /* If the period is already over, the decision also needs the holders, and a record that was
+     * read after them. */
     if (!is_over(schedule))
         report_record(schedule, &record, ret_job);
     else if (schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job, ret_failure) != 0)
@@ -420,7 +433,8 @@ static int ask_to_begin(const struct schedule *schedule, int fd)
     return ioctl(fd, LOCKFS_IOC_BEGIN_CRON_RUN, &asked) == 0 ? 0 : errno;
 }
 
-/* After a start or a takeover, a node may grant a lock before it knows the date (rule C29). */
+/* Retries after ETIME for a while: after a start or a live restart, a node may grant a lock before
+ * it has confirmed the date with the voters (rule C29). */
 static int ask_until_date_is_known(const struct schedule *schedule, int fd)
 {
     enum { PAUSE_MS = 200 };

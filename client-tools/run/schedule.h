@@ -1,8 +1,10 @@
 /*
- * What the cluster knows of a job of `lockfs run`, and the recording of its run. The cluster has no
- * calendar, so the tool computes the period and passes it. once_per.h decides what is done.
+ * Reads the cluster's record of a job of `lockfs run`, and records the start of a run. The cluster
+ * knows no calendar, so the tool computes the period and passes it along. once_per.h decides
+ * whether the job should run.
  *
- * The keeper calls these functions, since they use the mount and change TZ.
+ * These functions may block in the mount and they change TZ, so only the keeper (the child process
+ * that holds the lock) calls them.
  */
 #ifndef SCHEDULE_H
 #define SCHEDULE_H
@@ -14,22 +16,22 @@
 
 struct schedule_request {
     bool records;
-    bool has_period;   /* only with `records` */
-    bool takes_period; /* `period` is that of the job's record */
+    bool has_period;   /* the job runs once per period; implies `records` */
+    bool takes_period; /* use the period from the job's record instead of `period` */
     bool is_by_hand;
-    bool is_beside_job; /* the lock is one of --also, and the main lock has a period */
+    bool is_beside_job; /* this is an --also lock of a job that has a period */
     struct period period;
     uint32_t attempts;
-    int64_t pause_ms;      /* or PAUSE_NOT_GIVEN */
-    char **arguments;      /* what tells this job from others; NULL: the label */
-    const char *time_zone; /* NULL: the one that the job remembers, else that of the machine */
+    int64_t pause_ms;      /* the delay between attempts, or PAUSE_NOT_GIVEN */
+    char **arguments;      /* the command line that identifies the job; NULL to use the label */
+    const char *time_zone; /* if NULL, the job's recorded zone, or else this machine's */
     time_t started;        /* when `lockfs run` was started */
 };
 
 struct schedule {
     const struct schedule_request *request;
-    const char *path;    /* for messages */
-    const char *command; /* as in the label */
+    const char *path;    /* the lock's path, for messages */
+    const char *command; /* the command name in the claim's label */
     const struct lock_path *lock_path;
     bool any_owner;
     /* schedule_plan() fills these in. */
@@ -37,23 +39,25 @@ struct schedule {
     struct lockfs_run run;
 };
 
-/* The facts for once_per_decide(), and the words that its messages need. */
+/* The facts for once_per_decide(), and the strings for messages about its decisions. */
 struct job_report {
-    struct job_facts facts; /* its period is 0 in an empty report */
+    struct job_facts facts; /* `facts.period` is zero in an empty report */
     char period_words[80];  /* such as "the period from 2026-12-23 00:00:00 CET" */
     char recorded_length[LIMIT_EXPRESSION_BYTES + 1];
-    char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
-    bool shares_directory;          /* the path names a file in a lock that is a directory */
-    bool is_due_in_other_time_zone; /* this machine's, and not the job's; only from schedule_plan()
-                                     */
+    /* The label of the period's successful run, or "" if unknown. */
+    char done_by[sizeof((struct lockfs_label *)NULL)->command];
+    bool shares_directory; /* the path names a file in a lock that is a directory */
+    /* The job is due now in this machine's time zone, but not in its own. Only schedule_plan() sets
+     * this. */
+    bool is_due_in_other_time_zone;
 };
 
 enum schedule_verdict {
     SCHEDULE_BEGUN,
     SCHEDULE_DONE,
     SCHEDULE_USED_UP,
-    SCHEDULE_REPLANNED, /* the job has got another time zone meanwhile */
-    SCHEDULE_REFUSED,   /* with a failure, whose code is 75 if an attempt is under way */
+    SCHEDULE_REPLANNED, /* the job's time zone has changed meanwhile, so start over */
+    SCHEDULE_REFUSED,   /* see the failure, whose code is 75 if another attempt is in progress */
 };
 
 enum lock_state {
@@ -62,11 +66,12 @@ enum lock_state {
     LOCK_GRANTED,
 };
 
-/* Finds the period, and reports on the job. Returns 0 or an exit code. */
+/* Determines the period that this run belongs to, and reads the job's record into `ret_job`.
+ * Returns 0 or an exit code. */
 int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   struct failure *ret_failure);
-/* Reports on the job again. The report is empty if there is no period, apart from the holder
- * of a lock beside a job. Returns 0, or an exit code if the record cannot be read. */
+/* Reads the job's record again. Without a period the report is empty, except that it has the holder
+ * of a refused --also lock. Returns 0, or an exit code if the record cannot be read. */
 int schedule_report(const struct schedule *schedule, enum lock_state lock,
                     struct job_report *ret_job, struct failure *ret_failure);
 /* Asks the cluster to begin the run under the claim of `fd`. */

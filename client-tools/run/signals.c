@@ -1,4 +1,6 @@
-/* The signals of a subcommand that acquires a lock. See signals.h. */
+/*
+ * Receives signals through a signalfd(2) and classifies them, for `lockfs run` and `lockfs lock`.
+ */
 #include "signals.h"
 
 #include <errno.h>
@@ -26,17 +28,18 @@ void signals_catch(struct signals *ret_signals)
 
     sigemptyset(&caught);
     for (size_t i = 0; i < PASSED_ON_COUNT; i++) {
-        /* What our caller wants us to ignore (nohup) the command ignores, too. */
+        /* Signals that were ignored at startup, as under nohup(1), stay ignored for us and for the
+         * command. */
         sigaction(passed_on[i], NULL, &action);
         if (action.sa_handler != SIG_IGN)
             sigaddset(&caught, passed_on[i]);
     }
     sigaddset(&caught, SIGCHLD);
-    sigaddset(&caught, SIGRTMIN); /* see signal_relay() */
+    sigaddset(&caught, SIGRTMIN); /* carries the signals sent by signal_relay() */
     action = (struct sigaction){.sa_handler = SIG_DFL};
     sigaction(SIGCHLD, &action, &ret_signals->sigchld_before);
     ret_signals->fd = signalfd(-1, &caught, SFD_CLOEXEC | SFD_NONBLOCK);
-    sigaddset(&caught, SIGPIPE); /* a message that nobody reads must not end the run */
+    sigaddset(&caught, SIGPIPE); /* writing a message to a closed pipe must not kill us */
     sigprocmask(SIG_BLOCK, &caught, &ret_signals->mask_before);
     if (ret_signals->fd < 0)
         exit(print_fatal(EXIT_SYSTEM, "signalfd: %s", strerror(errno)));
@@ -138,5 +141,5 @@ _Noreturn void end_by_signal(int number)
     signal(number, SIG_DFL);
     raise(number);
     sigprocmask(SIG_UNBLOCK, &set, NULL);
-    exit(EXIT_SIGNAL_BASE + number); /* pid 1 of a container survives the signal */
+    exit(EXIT_SIGNAL_BASE + number); /* PID 1 of a container survives the signal */
 }

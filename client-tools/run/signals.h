@@ -1,4 +1,7 @@
-/* A subcommand that acquires a lock blocks its signals, and reads them from a descriptor. */
+/*
+ * Signal handling for `lockfs run` and `lockfs lock`, which block signals and read them from a
+ * signalfd(2).
+ */
 #ifndef SIGNALS_H
 #define SIGNALS_H
 
@@ -13,15 +16,17 @@ struct signals {
     struct sigaction sigchld_before;
 };
 
-/* Exits if it fails. */
+/* Blocks the signals and opens the signalfd. Exits on failure. */
 void signals_catch(struct signals *ret_signals);
-/* Returns the next pending signal, or 0. `ret_is_relayed` may be NULL. */
+/* Returns the next pending signal, or 0. `ret_is_relayed`, unless NULL, is set to whether it came
+ * from signal_relay(). */
 int signals_take(const struct signals *signals, bool *ret_is_relayed);
-/* Sends a signal to a process that uses signals_take(). It does not merge with one that is pending
- * there. A signal handler may call this. */
+/* Sends a signal to a process that uses signals_take(). It travels as a real-time signal, so it is
+ * not merged with one that is already pending. Safe to call from a signal handler. */
 void signal_relay(pid_t pid, int number);
 /* Discards this blocked signal, and returns whether it was pending. */
 bool signal_take_pending(int number);
+/* Sleeps until a signal is pending, or until `end_ms`. */
 void signals_await(const struct signals *signals, int64_t end_ms);
 /* Sleeps until a child ends, or until `end_ms`. Other signals stay pending. */
 void await_child(int64_t end_ms);
@@ -32,11 +37,13 @@ int timeout_until(int64_t end_ms);
 
 /* Whether this signal ends a process that waits for a lock. */
 bool signal_ends(int number);
-/* Whether services take this signal for an order to read their configuration or reopen their logs.
- * A standby ignores it. */
+/* Whether services treat this signal as a request to reload their configuration or reopen their
+ * logs. A waiting standby ignores such signals. */
 bool signal_reloads(int number);
-/* Whether it also asks a running command to end, as SIGUSR1 and SIGUSR2 do not. */
+/* Whether this signal asks a running command to terminate. SIGUSR1 and SIGUSR2, for example, do
+ * not. */
 bool signal_terminates(int number);
+/* Terminates this process with the given signal, without a core dump. */
 _Noreturn void end_by_signal(int number);
 
 /* Returns the set that contains only this signal. */

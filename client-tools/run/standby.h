@@ -1,9 +1,10 @@
 /*
- * What `lockfs run --standby` tells systemd, or another service manager: sd_notify(3).
+ * Reports the state of `lockfs run --standby` to systemd or another service manager, using the
+ * sd_notify(3) protocol.
  *
- * A service that gets its lock at once reports its readiness itself. For one that has to wait, a
- * separate process does, so that the start of the unit ends. That process also reports who holds
- * the lock, since any call on the mount may hang. The unit needs NotifyAccess=all for that process.
+ * A service that gets its lock at once reports its own readiness. If it has to wait, a separate
+ * "reporter" process sends READY=1, so that the unit finishes starting. The reporter also shows who
+ * holds the lock, since any call on the mount may hang. The unit needs NotifyAccess=all for this.
  */
 #ifndef STANDBY_H
 #define STANDBY_H
@@ -16,34 +17,35 @@
 /* With --standby, --retry-every has this default. */
 #define STANDBY_RETRY_MS 2000
 
-/* What the status says about a service that has been started. */
+/* The states of a started service, as shown in STATUS=. */
 enum service_state {
     SERVICE_ACTIVE,
-    SERVICE_PAUSED,   /* its lease has run low */
-    SERVICE_STOPPING, /* it is being ended, and still has its lock */
-    SERVICE_LOST,     /* it is being ended because of its lock */
+    SERVICE_PAUSED,   /* lockfsd has paused the service, because its lease ran low */
+    SERVICE_STOPPING, /* the service is being stopped, and still has its lock */
+    SERVICE_LOST,     /* the service is being stopped, because its lock is lost or at risk */
 };
 
 struct standby {
-    pid_t reporter; /* 0: there is none */
-    int relay;      /* see notify_relay.h; -1: there is none */
+    pid_t reporter; /* the reporter's PID, or 0 */
+    int relay;      /* the socket that receives the service's own notifications, or -1 */
     int64_t began_ms;
-    int64_t watchdog_ms; /* when the watchdog is turned on again, or INT64_MAX */
-    const char *lock;    /* NULL until the service starts */
+    int64_t watchdog_ms; /* when to turn systemd's watchdog back on, or INT64_MAX */
+    const char *lock;    /* the lock's path; NULL until the service starts */
     enum service_state state;
-    struct service_status status; /* is shown again after a pause */
+    struct service_status status; /* the last STATUS=, which is restored after a pause */
 };
 
 /* Call this before the lock is requested. Without --standby, none of these functions has an effect.
  */
 struct standby standby_begin(const struct options *options);
-/* The lock is held, and the command is about to start. */
+/* Call this when the lock is held and the command is about to start. */
 void standby_end(struct standby *standby, const struct options *options, uint64_t token);
 /* Call this at `watchdog_ms`, and whenever `relay` is readable or the state has changed. */
 void standby_tend(struct standby *standby, enum service_state state);
 
-/* For the process that executes the command, with or without --standby: lets it use the sockets and
- * the watchdog that the service manager has meant for `run`. */
+/* Call this in the process that executes the command, with or without --standby. It updates
+ * LISTEN_PID and WATCHDOG_PID, so that the command can use the sockets and the watchdog that were
+ * set up for `run`. */
 void standby_export(pid_t run);
 
 #endif

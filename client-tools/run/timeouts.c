@@ -1,4 +1,7 @@
-/* How long `lockfs run` waits for a call on the mount. See timeouts.h. */
+/*
+ * Times out the calls that `lockfs run` makes on the mount. While a call is slow, a child process
+ * probes the node, to distinguish a busy node from one that does not answer.
+ */
 #include "timeouts.h"
 
 #include <signal.h>
@@ -15,11 +18,12 @@
 #include "client-tools/base/tool.h"
 #include "fs/os/compat.h"
 
-/* A probe begins after 1/PROBE_PARTS of the allowed silence, and has the rest for its answer. */
+/* A probe starts after 1/PROBE_PARTS of the time for which the node may be unresponsive, and has
+ * the rest of it to get a reply. */
 enum { PROBE_PARTS = 3 };
 
-/* The path is followed only until it enters a lockfs, since a lookup there may be queued behind
- * others. */
+/* Sends a cheap request to the top of the mount. `path` is followed only until it enters a lockfs,
+ * since a lookup there may be queued behind other processes. */
 static bool node_answers(const char *path)
 {
     char begun[PATH_MAX];
@@ -40,15 +44,15 @@ static bool node_answers(const char *path)
     }
 }
 
-/* The probe is a process, because a call on a daemon that hangs cannot be interrupted. Returns 0 if
- * none can be made. */
+/* Forks the probe, and returns its PID, or 0 on failure. It must be a process, because a call to a
+ * hung daemon cannot be interrupted. */
 static pid_t start_probe(const char *path)
 {
     const pid_t pid = child_fork_tied(SIGKILL);
 
     if (pid != 0)
         return pid > 0 ? pid : 0;
-    close_from(0); /* a reader of the job's output must not wait for the probe */
+    close_from(0); /* a hung probe must not keep a pipe on our output open */
     _exit(node_answers(path) ? 0 : EXIT_UNAVAILABLE);
 }
 

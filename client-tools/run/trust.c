@@ -1,4 +1,8 @@
-/* Which users `lockfs run` trusts with its lock. See trust.h. */
+/*
+ * Checks that the lock of `lockfs run`, and the directories and symbolic links that lead to it,
+ * belong to the caller, to root, or to the owner of the mount. Any other owner could break or
+ * replace the lock.
+ */
 #include "trust.h"
 
 #include <errno.h>
@@ -17,14 +21,15 @@ enum { LINKS_MAX = 40 };
 /* A path is resolved name by name, since realpath(3) does not reveal the links that it has
  * followed. */
 struct walk {
-    char done[PATH_MAX]; /* without symbolic links; empty for the root */
+    char done[PATH_MAX]; /* the part already resolved, without symbolic links; "" for "/" */
     char rest[PATH_MAX];
     int links;
     enum trust trust;
-    /* The root of the lockfs, if the lookup of the lock has just refreshed its owner; else NULL. */
+    /* The top directory of the lockfs if the kernel's cached owner for it is fresh from looking up
+     * the lock, and otherwise NULL. */
     const char *root;
-    dev_t device;     /* of the lockfs */
-    bool has_entered; /* the lockfs */
+    dev_t device;     /* the device number of the lockfs */
+    bool has_entered; /* the walk has reached the lockfs */
     /* The owner of the lockfs once it is entered. Before that it is the owner of "/", which is how
      * root appears in a user namespace. */
     uid_t administrator;
@@ -47,7 +52,8 @@ static int check_owner(const struct walk *walk, const char *path, uid_t owner,
                 path, user_name(owner));
 }
 
-/* Puts the target of the link at the end of `done` before the rest. Returns 0 or an errno. */
+/* Removes the symbolic link at the end of `done`, and prepends its target to `rest`. Returns 0 or
+ * an errno. */
 static int follow_link(struct walk *walk)
 {
     char target[PATH_MAX];
@@ -98,7 +104,8 @@ static int step(struct walk *walk, struct failure *ret_failure)
     return error != 0 ? fail_by_errno(ret_failure, walk->done, error) : 0;
 }
 
-/* Checks the way to the lock's directory, or to the directory of its file. */
+/* Checks each component of `path` up to the lock directory, or up to the directory that contains
+ * the lock's file. */
 static int check_way(struct walk *walk, const char *path, const struct lock_path *lock_path,
                      struct failure *ret_failure)
 {
@@ -126,8 +133,8 @@ static int fail_as_replaced(const char *path, struct failure *ret_failure)
                 "%s: was removed or replaced while it was being locked", path);
 }
 
-/* In the root, the caller's check of the name has just fetched the owner of a file that is held,
- * unless that file was made without a name. */
+/* Gets the file's owner. For a held file in the top directory the kernel's cache is enough, because
+ * the caller has just looked its name up, unless the file was created without a name. */
 static int stat_file(const char *file, const struct lock_path *lock_path, int held,
                      struct stat *ret_status)
 {
@@ -136,8 +143,8 @@ static int stat_file(const char *file, const struct lock_path *lock_path, int he
     return lock_path->is_in_root ? stat_by_lookup(held, "", ret_status) : fstat(held, ret_status);
 }
 
-/* Only an ordinary file is checked. Any other file is a claim, whose owner merely holds the lock.
- */
+/* Checks the owner of the file, if it is an ordinary file. A file in a lock directory only
+ * represents a claim, and its owner is merely a holder. */
 static int check_file(const struct walk *walk, const char *file, const struct lock_path *lock_path,
                       int held, struct failure *ret_failure)
 {
@@ -147,7 +154,8 @@ static int check_file(const struct walk *walk, const char *file, const struct lo
     if (!lock_path->is_in_root && lock_path->route != ROUTE_IN_PART &&
         strchr(lock_path->file, '/') == NULL) {
         const bool is_known = setting_read(lock_path, "release", release, sizeof release) == 0;
-        /* Without the right to read the setting, the owner decides once no other claim is left. */
+        /* If we may not read the setting, check the owner only once we hold the lock, when no other
+         * claim is left. */
         if (is_known ? strcmp(release, "never") != 0 : held < 0)
             return 0;
     }
@@ -155,14 +163,14 @@ static int check_file(const struct walk *walk, const char *file, const struct lo
         return held < 0 && errno == ENOENT ? 0 : fail_by_errno(ret_failure, file, errno);
     if (is_trusted(walk, status.st_uid))
         return 0;
-    /* Another user's lockfile merely holds the name, and is never locked by `run`. */
+    /* Another user's lockfile is no threat: it only occupies the name, and `run` never locks it. */
     if (held < 0 && (!S_ISREG(status.st_mode) || file_has_role(file, -1, "lockfile")))
         return 0;
     return check_owner(walk, file, status.st_uid, ret_failure);
 }
 
-/* The way of `path` has ended in a bind mount. This checks the other way, by which the file is
- * locked. */
+/* `path` leads into a bind mount, but the file is locked through a mount of the whole tree. Checks
+ * that second path, too. */
 static int check_way_in_whole(struct walk *walk, const char *path,
                               const struct lock_path *lock_path, struct failure *ret_failure)
 {
@@ -174,9 +182,8 @@ static int check_way_in_whole(struct walk *walk, const char *path,
                                        : fail_as_replaced(path, ret_failure);
 }
 
-/* One of several slots is no freeze, and the lock's owner may have added the others for that
- * reason.
- */
+/* For root's manual lock on an untrusted user's lock, requires a limit of 1. Taking one of several
+ * slots would block nobody, and the owner may have raised the limit for that very purpose. */
 static int check_single_slot(const struct walk *walk, const struct lock_path *lock_path,
                              struct failure *ret_failure)
 {
@@ -212,7 +219,7 @@ int trust_check(enum trust trust, const char *path, const struct lock_path *lock
         return ret_failure->code;
     if (!lock_path_join(lock_path, lock_path->file, locked, sizeof locked))
         return fail_by_errno(ret_failure, path, ENAMETOOLONG);
-    /* The way that was checked must be the one that led to the lock. */
+    /* The path that was checked must still lead to the lock that we hold. */
     const size_t length = (size_t)(strrchr(locked, '/') - locked);
     if (held >= 0 && (strlen(walk.done) != length || memcmp(walk.done, locked, length) != 0))
         return fail_as_replaced(path, ret_failure);

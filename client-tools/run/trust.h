@@ -1,9 +1,9 @@
 /*
- * Which users `lockfs run` trusts with its lock. The owner of a lock can raise its limit and break
- * it. The owner of a directory or symbolic link on its path can put another lock in its place, and
- * so can the owner of an ordinary file.
+ * Checks that no untrusted user controls the lock of `lockfs run`. The owner of a lock can raise
+ * its limit and break it. The owner of a directory or symbolic link on its path can substitute
+ * another lock, and so can the owner of an ordinary file.
  *
- * So all of these must belong to the caller, to root, or to the owner of the mount.
+ * All of these must therefore belong to the caller, to root, or to the owner of the mount.
  */
 #ifndef TRUST_H
 #define TRUST_H
@@ -12,8 +12,9 @@
 
 enum trust {
     TRUST_OWN,
-    /* Root locks by hand. The lock may belong to anybody, since its owner can then neither remove
-     * it nor add a slot (rule C27). A symbolic link could still be made to lead elsewhere. */
+    /* For a manual lock taken by root. The lock may belong to anybody, since its owner can then
+     * neither remove it nor raise its limit (rule C27). Symbolic links are still checked, because
+     * they could be redirected. */
     TRUST_TO_FREEZE,
 };
 

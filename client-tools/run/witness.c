@@ -1,4 +1,7 @@
-/* Whether a signal was sent to the whole process group. See witness.h. */
+/*
+ * The signal probe: an idle child in the process group of `lockfs run`, which blocks all signals
+ * and reports on request whether one is pending. If so, that signal was sent to the whole group.
+ */
 #include "witness.h"
 
 #include <sys/prctl.h>
@@ -41,12 +44,13 @@ struct witness witness_start(void)
     return (struct witness){.pid = pid > 0 ? pid : 0, .socket = sockets[0]};
 }
 
-/* Linux signals the newest member of a group first, so the witness has a signal before we do. */
+/* Linux signals the newest member of a process group first, so the probe receives a signal before
+ * we do. */
 static bool ask(const struct witness *witness, int number)
 {
     bool has_got = false;
 
-    kill(witness->pid, SIGCONT); /* somebody may have stopped the group, and continued only us */
+    kill(witness->pid, SIGCONT); /* in case the group was stopped and only we were continued */
     return send(witness->socket, &number, sizeof number, MSG_NOSIGNAL) > 0 &&
            read(witness->socket, &has_got, sizeof has_got) > 0 && has_got;
 }
@@ -55,7 +59,8 @@ bool witness_has_got(const struct witness *witness, int number)
 {
     if (witness->pid == 0 || !ask(witness, number))
         return false;
-    /* If the signal has come again meanwhile, the witness may have taken both for one. */
+    /* If the signal has arrived again meanwhile, the probe may have seen both as one, so merge them
+     * here too. */
     while (signal_take_pending(number))
         ask(witness, number);
     return true;

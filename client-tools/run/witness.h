@@ -1,9 +1,10 @@
 /*
- * Tells whether a signal was sent to `lockfs run` alone, or to its whole process group.
+ * Detects whether a signal was sent to `lockfs run` alone, or to its whole process group.
  *
- * The command is in that group. So it has got a signal for the group already, and must not get it a
- * second time from `run`. Linux does not say how a signal was addressed. The witness is therefore
- * one more process in the group, to which nobody sends signals by PID.
+ * The command is in that group, so it has already received a signal sent to the group, and `run`
+ * must not forward it a second time. Linux does not report how a signal was addressed. `run`
+ * therefore starts a "signal probe" (lockfs-witness in ps(1)): one more process in the group, which
+ * nobody signals by PID. If the probe has received the signal too, it was sent to the group.
  */
 #ifndef WITNESS_H
 #define WITNESS_H
@@ -12,12 +13,13 @@
 #include <sys/types.h>
 
 struct witness {
-    pid_t pid; /* 0: there is none, and so all signals count as sent to `run` alone */
+    pid_t pid; /* 0 if there is no probe; all signals then count as sent to `run` alone */
     int socket;
 };
 
 struct witness witness_start(void);
-/* Call this once for each signal that the caller has taken. */
+/* Returns whether the probe has received signal `number` too. Call this exactly once for each
+ * signal that `run` receives. */
 bool witness_has_got(const struct witness *witness, int number);
 void witness_end(struct witness *witness);
 

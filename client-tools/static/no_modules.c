@@ -1,11 +1,13 @@
 /*
- * Keeps a static program from loading shared libraries. The C library would load the modules that
- * /etc/nsswitch.conf names and those of iconv(3), and OpenSSL its providers. All of those belong to
- * the machine's own C library, and may crash a program that has another one linked in.
+ * Keeps a statically linked program from loading shared libraries. The C library would load the
+ * modules named in /etc/nsswitch.conf and those of iconv(3), and OpenSSL would load its providers.
+ * All of these are built for the machine's own C library, and may crash a program that has a
+ * different one linked in.
  */
 #include <stddef.h>
 
-/* The linker sends all calls of these two functions here: see static_ldflags in the Makefile. */
+/* The linker redirects all calls of dlopen() and __libc_dlopen_mode() here (static_ldflags in the
+ * Makefile). */
 void *refuse_library(const char *path, int flags) __asm__("__wrap_dlopen");
 void *refuse_module(const char *path, int flags) __asm__("__wrap___libc_dlopen_mode");
 
@@ -24,7 +26,8 @@ __attribute__((used)) void *refuse_module(const char *path, int flags)
 #if __has_include(<gnu/libc-version.h>)
 #include <nss.h>
 
-/* These two services are part of glibc, and nsswitch.conf may name neither of them. */
+/* Resolve host names with "files" and "dns", which are built into glibc. nsswitch.conf might list
+ * neither. */
 __attribute__((constructor)) static void choose_name_services(void)
 {
     __nss_configure_lookup("hosts", "files dns");

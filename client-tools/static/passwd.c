@@ -1,6 +1,7 @@
 /*
- * getpwuid(3) and getgrnam(3) for the static program. Those of the C library load the modules that
- * /etc/nsswitch.conf names, and those of another image do not fit the library that is linked in.
+ * Replacements for getpwuid(3) and getgrnam(3) in the statically linked tool, which read only
+ * /etc/passwd and /etc/group. The C library's versions load the modules named in
+ * /etc/nsswitch.conf, which on another system do not match the library that is linked in.
  */
 #include <grp.h>
 #include <pwd.h>

@@ -1,4 +1,7 @@
-/* Answers the requests of browsers. See http.h. */
+/*
+ * Handles the HTTP requests of `lockfs web` with libmicrohttpd: checks the secret in the URL, and
+ * serves the page and its JSON data.
+ */
 #include "http.h"
 
 #include <inttypes.h>
@@ -17,10 +20,10 @@
 
 #define JSON_TYPE "application/json"
 
-/* Responses */
+/* Building responses */
 
-/* The page loads nothing from elsewhere, turns no text into markup, and tells nobody its address.
- */
+/* Security headers: the page may not load anything from other origins, turn text into markup, or
+ * reveal its secret URL as a referrer. */
 static const char *const common_headers[][2] = {
     {"Content-Security-Policy",
      "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
@@ -32,7 +35,7 @@ static const char *const common_headers[][2] = {
     {"Cache-Control", "no-store"},
 };
 
-/* These functions return NULL if memory is short, and pass a NULL on. */
+/* The following functions return NULL if out of memory, and propagate a NULL response. */
 static struct MHD_Response *with_header(struct MHD_Response *response, const char *name,
                                         const char *value)
 {
@@ -44,7 +47,7 @@ static struct MHD_Response *with_header(struct MHD_Response *response, const cha
 
 static struct MHD_Response *response_of(const char *type, struct span body)
 {
-    /* Older versions of the library take a pointer that is not const. */
+    /* The cast is for older versions of libmicrohttpd, which take a non-const pointer. */
     struct MHD_Response *response = MHD_create_response_from_buffer(
         body.len, (void *)(uintptr_t)body.data, MHD_RESPMEM_MUST_COPY);
 
@@ -63,7 +66,7 @@ static struct MHD_Response *sentence_response(const char *sentence)
     return text_response("text/plain; charset=utf-8", sentence);
 }
 
-/* A body that does not shrink stays plain. */
+/* Compresses the body if the client accepts gzip and the result is not larger. */
 static struct MHD_Response *json_response(struct span body, enum encoding encoding)
 {
     static struct isal_zstream stream;
@@ -97,7 +100,7 @@ static enum MHD_Result send_once(struct MHD_Connection *connection, unsigned sta
     return result;
 }
 
-/* What is served */
+/* Request handlers */
 
 static enum encoding encoding_of(struct MHD_Connection *connection)
 {
@@ -109,7 +112,7 @@ static enum encoding encoding_of(struct MHD_Connection *connection)
 
 static enum MHD_Result send_state(struct http *http, struct MHD_Connection *connection)
 {
-    /* JSON takes up to six bytes for one. */
+    /* JSON escaping can turn one byte into six. */
     static char buffer[6 * (SOURCE_COUNT * WEB_MESSAGE_BYTES + PATH_MAX) + 4096];
     struct json json = {.text = {buffer, sizeof buffer, 0}};
 
@@ -162,7 +165,7 @@ static enum MHD_Result send_source(struct http *http, struct MHD_Connection *con
                          sentence_response("This has not been read yet.\n"));
     if (shared->response == NULL || shared->version != source->version) {
         if (shared->response != NULL)
-            MHD_destroy_response(shared->response); /* it lasts while somebody still receives it */
+            MHD_destroy_response(shared->response); /* freed once nobody is receiving it */
         snprintf(time, sizeof time, "%" PRId64, source->text_wall_ms);
         shared->response =
             with_header(json_response((struct span){source->text.data, source->text.len}, encoding),
@@ -189,9 +192,10 @@ static enum MHD_Result send_named(struct http *http, struct MHD_Connection *conn
     return send_once(connection, MHD_HTTP_NOT_FOUND, sentence_response("There is no such page.\n"));
 }
 
-/* Who is served */
+/* Access control */
 
-/* Returns what follows /SECRET/, or NULL. The time that it takes tells nothing of the secret. */
+/* Returns the part of the URL after /SECRET/, or NULL if the secret is wrong. The comparison takes
+ * constant time. */
 static const char *behind_secret(const struct http *http, const char *url)
 {
     const size_t len = sizeof http->secret - 1;
@@ -212,8 +216,9 @@ static void forget_stranger(struct http *http, const struct MHD_Connection *conn
     }
 }
 
-/* On loopback all clients have one address, and a byte now and then defeats a timeout. So a new
- * connection ends the oldest stranger, and nobody without the secret can occupy the server. */
+/* Keeps clients without the secret from using up all connections: each new connection closes the
+ * oldest unauthenticated one in the ring. A limit per address would not work on loopback, and an
+ * occasional byte defeats a timeout. */
 static void on_connection(void *context, struct MHD_Connection *connection, void **socket_context,
                           enum MHD_ConnectionNotificationCode code)
 {
@@ -232,8 +237,8 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
     http->next_stranger = (http->next_stranger + 1) % WEB_STRANGERS;
 }
 
-/* The library calls this for the head of a request, for each piece of its body, and at its end. It
- * closes the connection after an answer to the first call. */
+/* libmicrohttpd calls this for the header of a request, for each part of its body, and at its end.
+ * If we reply to the first call, it closes the connection afterwards. */
 static enum MHD_Result on_request(void *context, struct MHD_Connection *connection, const char *url,
                                   const char *method, const char *version, const char *upload,
                                   size_t *upload_size, void **request)

@@ -1,13 +1,14 @@
 /*
- * Answers the requests of browsers. Every address begins with /SECRET/, and continues with
+ * The HTTP interface of `lockfs web`. A "source" is the cached output of one `lockfs` subcommand.
+ * Every URL path begins with /SECRET/, followed by one of:
  *
- *     nothing, or a name of page/     the page and its files
- *     state                           what each source has, and how old that is
- *     status, members, locks, jobs    the last output of that source
+ *     nothing, or a file in page/     the page and its assets
+ *     state                           the version and age of each source
+ *     status, members, locks, jobs    the latest output of that source
  *     history?version=V&from=BYTE     lines of the history
  *
- * The secret is the only credential. Unlike a cookie it is not sent to other ports of the machine,
- * and a foreign site does not have it, even if its name resolves to this address.
+ * The secret is the only credential. Unlike a cookie, it is not sent to other ports of the machine,
+ * and another site does not know it, even if that site's name resolves to this address.
  */
 #ifndef HTTP_H
 #define HTTP_H
@@ -22,23 +23,24 @@ struct http {
     const char *user;
     char secret[2 * WEB_SECRET_BYTES + 1];
 
-    /* All browsers get the same copy of a source, which is compressed once. */
+    /* The response for one data source. It is compressed once and shared by all browsers. */
     struct shared_answer {
         uint64_t version;
         struct MHD_Response *response;
     } shared[SOURCE_COUNT][ENCODING_COUNT];
 
-    /* A ring of the latest connections. Those that have shown the secret, or are closed, are NULL.
-     */
+    /* A ring of the latest connections that have not presented the secret. An entry becomes NULL
+     * when its connection does so, or is closed. */
     struct MHD_Connection *strangers[WEB_STRANGERS];
     size_t next_stranger;
 };
 
-/* Makes up a secret, and begins to serve on the socket. Returns false if that fails. */
+/* Generates a random secret, and starts serving on the listening socket. Returns false on
+ * failure. */
 bool http_start(struct http *http, int listener, struct sources *sources);
-/* Fills in what to wait for. Returns the timeout for poll(2). */
+/* Fills in the descriptor to poll, and returns the timeout for poll(2). */
 int http_prepare_poll(const struct http *http, struct pollfd *ret_poll);
-/* Serves what has come. It never blocks. */
+/* Handles pending connections and requests without blocking. */
 void http_advance(struct http *http);
 
 #endif

@@ -1,5 +1,8 @@
-/* lockfs-web TOOL MOUNT HOST:PORT: the server that `lockfs web` executes. It has one thread, and
- * ends by a signal. Its readings then end, since their pipes are closed. */
+/*
+ * lockfs-web TOOL MOUNT HOST:PORT: the HTTP server that `lockfs web` executes. It is
+ * single-threaded, and runs until a signal kills it. Its child processes then exit too, because
+ * their pipes are closed.
+ */
 #include <errno.h>
 #include <netdb.h>
 #include <signal.h>
@@ -59,7 +62,7 @@ static int serve(struct http *http, struct sources *sources, int children)
     for (;;) {
         struct pollfd polls[2 + SOURCES_POLLS] = {{.fd = children, .events = POLLIN}};
         struct signalfd_siginfo ended;
-        /* Without a sign, the -1 that means no timeout is the largest. */
+        /* As an unsigned number, -1 (no timeout) is the largest, so MIN() picks the right value. */
         const unsigned http_ms = (unsigned)http_prepare_poll(http, &polls[1]);
         const unsigned sources_ms = (unsigned)sources_prepare_poll(sources, &polls[2]);
         if (poll(polls, sizeof polls / sizeof *polls, (int)MIN(http_ms, sources_ms)) < 0 &&
@@ -89,7 +92,7 @@ int main(int argc, char *argv[])
     }
     sources_init(&sources, argv[1], argv[2]);
     const int children = watch_children();
-    /* A working directory in the mount would keep that busy. */
+    /* Change to "/", because a working directory in the mount would keep the mount busy. */
     if (children < 0 || chdir("/") != 0 || !http_start(&http, listener, &sources))
         return print_fatal(EXIT_SYSTEM, "cannot start the web server: %s", strerror(errno));
     const int code = announce(listener, http.secret);

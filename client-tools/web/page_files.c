@@ -1,9 +1,9 @@
-/* The files of the page. See page_files.h. */
+/* Embeds the HTML, CSS and JavaScript of the web page in the program. */
 #include "page_files.h"
 
 #include <string.h>
 
-/* The assembler copies the file into the object, and ends it with a zero byte. */
+/* Has the assembler include `file` as a NUL-terminated string called `symbol`. */
 // NOLINTBEGIN(bugprone-macro-parentheses): the argument is a name that is declared
 #define EMBED(symbol, file)                                                                        \
     __asm__(".pushsection .rodata\n.globl " #symbol "\n" #symbol                                   \

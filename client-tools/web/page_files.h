@@ -1,9 +1,9 @@
-/* The files of client-tools/web/page/, which are part of the program. */
+/* Looks up the files of client-tools/web/page/, which are embedded in the web server. */
 #ifndef PAGE_FILES_H
 #define PAGE_FILES_H
 
 struct page_file {
-    const char *name; /* in the address; the page itself has the empty name */
+    const char *name; /* the name in the URL; empty for the page itself */
     const char *type;
     const char *text;
 };

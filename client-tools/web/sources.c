@@ -1,4 +1,4 @@
-/* Runs the tool, and keeps its output. See sources.h. */
+/* Runs `lockfs` subcommands as child processes, and caches their JSON output for the web page. */
 #include "sources.h"
 
 #include <errno.h>
@@ -17,7 +17,7 @@
 
 enum { WORDS_MAX = 5 };
 
-/* The mount follows the words. */
+/* The arguments of each subcommand. The mount point is appended to them. */
 static const struct {
     const char *name;
     const char *words[WORDS_MAX];
@@ -135,7 +135,7 @@ static void abandon(struct reading *reading, const char *why)
     snprintf(reading->messages, sizeof reading->messages, "%s", why);
 }
 
-/* Returns the number of bytes, and closes the pipe at its end. */
+/* Reads from a pipe, and returns the number of bytes. Closes the pipe at end of file. */
 static size_t read_pipe(int *fd, char *buffer, size_t size)
 {
     const ssize_t got = read(*fd, buffer, size);
@@ -165,7 +165,7 @@ static void read_output(struct reading *reading)
                              output->size - output->len);
 }
 
-/* The oldest lines give way. */
+/* Appends the subcommand's stderr to `messages`, and drops the oldest lines if they do not fit. */
 static void read_messages(struct reading *reading)
 {
     char *text = reading->messages;
@@ -184,13 +184,15 @@ static void read_messages(struct reading *reading)
 
 enum output_worth { OUTPUT_USELESS, OUTPUT_STALE, OUTPUT_CURRENT };
 
-/* Without a majority `lockfs jobs` prints what this machine knows. `lockfs ls` then prints a list
- * that lacks locks, which must not pass for a list of free ones. */
+/* Decides whether a subcommand's output can be shown. Without a quorum, `lockfs jobs` prints what
+ * this node knows, which is merely stale. `lockfs ls` prints an incomplete list, whose missing
+ * locks must not appear to be free. */
 static enum output_worth worth_of(enum source_id id, int code, size_t len)
 {
     if (len == 0 || id == SOURCE_HISTORY)
         return OUTPUT_USELESS;
-    /* These leave out only what is damaged, has just been removed, or is not for this user. */
+    /* With these exit codes, the output lacks only what is damaged, was just removed, or is hidden
+     * from this user. */
     if (code == 0 || code == EXIT_DAMAGED || code == EXIT_NO_LOCK || code == EXIT_NO_PERMISSION)
         return OUTPUT_CURRENT;
     return code == EXIT_UNAVAILABLE && id == SOURCE_JOBS ? OUTPUT_STALE : OUTPUT_USELESS;
@@ -228,7 +230,8 @@ static void complete_if_ended(struct source *source, enum source_id id)
     const int code = WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL_BASE + WTERMSIG(status);
     strcpy(source->messages, reading->messages);
     const enum output_worth worth = worth_of(id, code, reading->output.len);
-    /* The history is abandoned without a message when nobody wants it any more. */
+    /* We kill `lockfs log` when no browser is watching, so it has only failed if it printed a
+     * message. */
     source->has_failed =
         id == SOURCE_HISTORY ? source->messages[0] != '\0' : worth != OUTPUT_CURRENT;
     if (worth != OUTPUT_USELESS)

@@ -1,8 +1,10 @@
 /*
- * What the page shows: the output of five subcommands of `lockfs`, which all browsers share.
+ * The data that the web page shows. Each "source" caches the JSON output of one `lockfs` subcommand
+ * for all browsers.
  *
- * Each reading is a process of its own. A call to the mount may block for long, and a process
- * cannot even exit while the daemon has a request of it. The server itself never touches the mount.
+ * The web server never accesses the mount itself, but runs the tool as a child process (a
+ * "reading"). A call on the mount may block for a long time, and a process cannot even exit while
+ * the daemon is handling one of its requests.
  */
 #ifndef SOURCES_H
 #define SOURCES_H
@@ -29,10 +31,10 @@ struct bytes {
     size_t size;
 };
 
-/* A run of the tool. */
+/* One execution of a `lockfs` subcommand. */
 struct reading {
-    pid_t pid;             /* 0: none is under way */
-    int pipes[PIPE_COUNT]; /* -1: closed */
+    pid_t pid;             /* 0 if the subcommand is not running */
+    int pipes[PIPE_COUNT]; /* its stdout and stderr; -1 once closed */
     int64_t began_ms;
     struct bytes output;
     char messages[WEB_MESSAGE_BYTES + 1];
@@ -43,13 +45,13 @@ struct source {
     struct reading reading;
     int64_t interval_ms;
 
-    /* The last usable output. The history has none, because its reading goes on. */
+    /* The last usable output. Unused for the history, whose subcommand keeps running. */
     struct bytes text;
-    uint64_t version; /* grows when `text` changes, or the history begins anew; 0: no text yet */
-    int64_t text_wall_ms; /* the ages in `text` count from then */
-    int64_t current_ms;   /* when `text` was last known to be right; 0: never */
+    uint64_t version;     /* incremented when `text` changes or the history restarts; initially 0 */
+    int64_t text_wall_ms; /* the wall-clock time to which the ages in `text` refer */
+    int64_t current_ms;   /* when `text` was last known to be up to date; 0 if never */
 
-    /* How the last reading has ended. */
+    /* Whether the last execution failed, and what it wrote to stderr. */
     bool has_failed;
     char messages[WEB_MESSAGE_BYTES + 1];
 };
@@ -62,20 +64,22 @@ struct sources {
 };
 
 void sources_init(struct sources *sources, const char *tool, const char *mount);
-/* Begins the readings that are due. Only this does, so an unwatched page costs the cluster nothing.
- */
+/* Starts the subcommands that are due, when a browser asks. Nothing else starts them, so a page
+ * that nobody watches costs the cluster nothing. */
 void sources_want(struct sources *sources);
 
 enum { SOURCES_POLLS = SOURCE_COUNT * PIPE_COUNT };
 
-/* Fills in what to wait for, beside SIGCHLD. Returns the timeout for poll(2). */
+/* Fills in the pipes to poll, and returns the timeout for poll(2). The caller must also wake up on
+ * SIGCHLD. */
 int sources_prepare_poll(const struct sources *sources, struct pollfd ret_polls[SOURCES_POLLS]);
-/* Takes what the readings have written, and completes those that have ended. It never blocks. */
+/* Reads the available output of the subcommands, and reaps those that have exited. Never blocks. */
 void sources_advance(struct sources *sources);
 
-/* Adds an object for each source, which tells what there is to fetch and how old that is. */
+/* Adds a JSON object for each source, with its version, its age and any error messages. */
 void sources_print_json(struct json *json, const struct sources *sources);
-/* Whole lines of the history, from a byte that begins one. It is empty at or behind the end. */
+/* Returns complete lines of the history, starting at byte `from`, which must be the start of a
+ * line. The result is empty at or after the end. */
 struct span sources_history(const struct sources *sources, uint64_t from);
 
 #endif

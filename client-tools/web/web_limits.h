@@ -1,4 +1,7 @@
-/* The limits of `lockfs web`. */
+/*
+ * The limits of `lockfs web`. Its server gets its data by running `lockfs` subcommands, and admits
+ * only requests whose URL contains a random secret.
+ */
 #ifndef WEB_LIMITS_H
 #define WEB_LIMITS_H
 
@@ -6,25 +9,25 @@ enum {
     WEB_SECRET_BYTES = 16,
 
     WEB_CONNECTIONS = 512,
-    /* Of the connections that have not shown the secret, only the latest stay open. */
+    /* Only this many of the latest connections that have not presented the secret stay open. */
     WEB_STRANGERS = 64,
     WEB_IDLE_S = 15,
 
-    /* A source is read at most so often, however many browsers ask. */
+    /* The shortest interval between two runs of a subcommand, however many browsers ask. */
     WEB_INTERVAL_MS = 900,
-    /* A source that is costly waits so many times the processor time of its last reading. */
+    /* The interval is also at least this many times the CPU time of the subcommand's last run. */
     WEB_INTERVAL_FACTOR = 10,
-    /* The history is followed for so long after the last request. */
+    /* How long `lockfs log --follow` keeps running after the last request from a browser. */
     WEB_FOLLOW_MS = 10000,
 
-    /* A longer output of the tool is refused. */
+    /* The maximum size of a subcommand's output. */
     WEB_OUTPUT_BYTES = 256 << 20,
-    /* When the followed history has grown to this size, it is read anew, which drops what the
-     * cluster has dropped. */
+    /* When the buffered history reaches this size, it is read again from the start, which drops the
+     * events that the cluster has dropped. */
     WEB_HISTORY_BYTES = 64 << 20,
-    /* One answer has at most so much of the history. */
+    /* The maximum amount of history in one HTTP response. */
     WEB_HISTORY_PIECE_BYTES = 1 << 20,
-    /* So much is kept of the end of the tool's messages. */
+    /* How much of the end of a subcommand's stderr is kept. */
     WEB_MESSAGE_BYTES = 2048,
 };
 
