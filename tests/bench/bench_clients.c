@@ -1,27 +1,27 @@
 /*
- * The clients of the benchmark: processes that lock and unlock, on whatever filesystem DIR is.
- * Where there are several, which show the same tree, the clients use them in turn.
+ * The benchmark's load generator: clients that lock and unlock files in DIR, on any filesystem.
+ * Several DIRs must show the same tree, and are assigned to the clients in turn.
  *
- *     bench_clients [--threads] MODE CLIENTS SECONDS CYCLES DIR...
+ *   bench_clients [--threads] MODE CLIENTS SECONDS CYCLES DIR...
  *
- * With --threads the clients are threads of one process.
- * Runs for SECONDS, or for CYCLES cycles of each client where that is not 0. A cycle is
- *     flock-kept   flock and unlock of a file that stays open, one for each client
- *     flock-open   open, flock, close, the same
- *     flock-dirs   the same, in a directory for each client
- *     excl         open with O_CREAT|O_EXCL and close, in a directory for each client
- *     excl-new     the same, each time a name that was never used
- *     lockfile     open with O_CREAT|O_EXCL, write the PID, close, unlink; a name for each client
- *     handoff      flock and unlock of one file that all clients wait for
- *     kill         a holder, in the first DIR, is killed (SIGKILL) while another process, in the
- *                  last one, waits for its lock
- *     spawn        `flock FILE true`, as processes, in the first DIR
- *     redis        SET NX and DEL of a key for each client; DIR is the socket of a Redis server
- *     etcd         Lock and Unlock of a name for each client, by gRPC; DIR is IP:PORT of a member
+ * Clients are processes, or with --threads threads of one process. They run for SECONDS, or for
+ * CYCLES cycles each if that is not 0. MODE selects what a cycle does:
  *
- * Prints one line of name=value pairs. Times are of CLOCK_MONOTONIC, in microseconds, percentiles
- * are exact, over the cycles of all clients. `rate` is cycles per second; of handoff only those in
- * which the lock came from another client. A cycle that fails is counted in `errors`.
+ *   flock-kept  flock and unlock a file that stays open; one file per client
+ *   flock-open  open, flock and close; one file per client
+ *   flock-dirs  the same, with one directory per client
+ *   excl        open with O_CREAT|O_EXCL and close; one directory per client
+ *   excl-new    the same, with a new name each time
+ *   lockfile    open with O_CREAT|O_EXCL, write the PID, close and unlink; one name per client
+ *   handoff     flock and unlock one file, for which all clients compete
+ *   kill        SIGKILL a holder in the first DIR while a process waits in the last one
+ *   spawn       run `flock FILE true` in the first DIR
+ *   redis       SET NX and DEL of one key per client; DIR is the socket of a Redis server
+ *   etcd        Lock and Unlock of one name per client over gRPC; DIR is a member's IP:PORT
+ *
+ * The output is one line of name=value pairs. Times are in microseconds of CLOCK_MONOTONIC, and
+ * percentiles are exact over the cycles of all clients. `rate` is cycles per second; for handoff it
+ * counts only cycles in which the lock came from another client. `errors` counts failed cycles.
  */
 #include <arpa/inet.h>
 #include <assert.h>
@@ -52,7 +52,7 @@ enum {
     SAMPLES_ALL = 1 << 24,
     SAMPLES_MAX = 1 << 21,
     CYCLES_WARM = 3,
-    /* Long enough for a request to get from the kernel into the queue. */
+    /* Time allowed for a lock request to get from the kernel into the wait queue. */
     SETTLE_MS = 20,
 };
 
@@ -76,7 +76,7 @@ struct shared {
     atomic_int threads;
     atomic_uint arrived;
     atomic_bool go;
-    /* Written by who holds the lock of `handoff`. */
+    /* In the mode `handoff`, the current lock holder writes these. */
     atomic_int holder;
     atomic_uint inside;
     atomic_uint_fast64_t handoffs;
@@ -93,9 +93,9 @@ struct bench {
     uint64_t cycles;
     const char *const *dirs;
     int dirs_count;
-    size_t samples_max; /* of one client */
+    size_t samples_max; /* capacity for samples per client */
     struct shared *shared;
-    uint32_t *samples; /* nanoseconds, by client, phase, cycle */
+    uint32_t *samples; /* durations in ns, indexed by client, phase and cycle */
 };
 
 static uint64_t now_ns(void)
@@ -129,9 +129,9 @@ static uint32_t *samples_of(const struct bench *bench, int client, enum phase ph
 
 struct place {
     char path[4096];
-    size_t directory_len; /* of the path, with the slash; 0: the file has no directory of its own */
+    size_t directory_len; /* length of the client's own directory in `path`, with the slash; or 0 */
     int fd;
-    uint32_t calls; /* to etcd */
+    uint32_t calls; /* number of gRPC calls made to etcd */
 };
 
 static bool is(const struct bench *bench, const char *mode)
@@ -144,7 +144,8 @@ static bool is_exclusive(const struct bench *bench)
     return is(bench, "excl") || is(bench, "excl-new");
 }
 
-/* Redis: a request, and whether its answer is the one of a lock that was taken or given back. */
+/* Redis: sends a command, and compares the reply with the one expected for a successful lock or
+ * unlock. */
 
 static int connect_redis(const char *path)
 {
@@ -168,13 +169,13 @@ static int ask_redis(int fd, const char *command, int number, const char *rest, 
     return got == (ssize_t)strlen(wanted) && memcmp(text, wanted, (size_t)got) == 0 ? 0 : EPROTO;
 }
 
-/* etcd: as little of HTTP/2 (RFC 9113) as one gRPC call at a time needs. Its gateway for JSON would
- * be simpler, but would cost etcd time that its usual clients do not. */
+/* etcd: just enough HTTP/2 (RFC 9113) for one gRPC call at a time. etcd's JSON gateway would be
+ * simpler, but would add overhead that its usual clients do not have. */
 
 enum { FRAME_DATA = 0, FRAME_HEADERS = 1, FRAME_RESET = 3, FRAME_SETTINGS = 4, FRAME_PING = 6 };
 enum { FRAME_WINDOW = 8, FRAME_HEAD_BYTES = 9, FRAME_BYTES_MAX = 255 };
 enum { END_STREAM = 1, ACKNOWLEDGE = 1, END_HEADERS = 4 };
-/* From here on, the number of a lease takes two bytes as a varint, and neither of them is 0. */
+/* Lease ids start here, so that each is a varint of two nonzero bytes. */
 enum { FIRST_LEASE = 128 };
 
 static void send_frame(int fd, uint8_t type, uint8_t flags, uint32_t stream, const char *bytes,
@@ -188,7 +189,8 @@ static void send_frame(int fd, uint8_t type, uint8_t flags, uint32_t stream, con
         die("send");
 }
 
-/* A call has succeeded if its answer contains a message. */
+/* Waits for the end of a gRPC call. Returns 0 if the response contains a message, and otherwise
+ * EPROTO. */
 static int await_etcd(int fd)
 {
     for (int error = EPROTO;;) {
@@ -209,13 +211,14 @@ static int await_etcd(int fd)
     }
 }
 
-/* The message is `fields`, and then the lease as field 2, unless that is 0. */
+/* Makes a gRPC call. Its protobuf message is `fields`, followed by `lease` as field 2 unless that
+ * is 0. */
 static int ask_etcd(struct place *place, const char *method, const char *fields, int lease)
 {
     const uint32_t stream = 2 * place->calls++ + 1;
     char text[FRAME_BYTES_MAX];
 
-    /* POST, http, the path and the content type, by the static table of HPACK. */
+    /* The headers for method, scheme, path and content type, encoded with HPACK's static table. */
     int len = snprintf(text, sizeof text, "\203\206\4%c%s\17\20\20application/grpc",
                        (int)strlen(method), method);
     send_frame(place->fd, FRAME_HEADERS, END_HEADERS, stream, text, len);
@@ -244,7 +247,8 @@ static void connect_etcd(const char *member, int number, struct place *ret_place
     send_frame(fd, FRAME_SETTINGS, 0, 0, "", 0);
     send_frame(fd, FRAME_WINDOW, 0, 0, "\177\0\0\0", 4);
     *ret_place = (struct place){.fd = fd};
-    /* The TTL is 16,383 seconds. The call fails if an earlier run has made this lease. */
+    /* Create a lease with a TTL of 16,383 seconds. Ignore a failure, since an earlier run may have
+     * created it. */
     (void)ask_etcd(ret_place, "/etcdserverpb.Lease/LeaseGrant", "\10\377\177",
                    FIRST_LEASE + number);
 }
@@ -281,7 +285,7 @@ static int cycle_lockfile(const char *path, uint64_t ret_ns[3])
     return error;
 }
 
-/* What stays over all cycles: a directory, or an open file. */
+/* Sets up what a client keeps for all cycles: a connection, a directory or an open file. */
 static void settle_in(const struct bench *bench, int number, struct place *ret_place)
 {
     bool has_directory = is_exclusive(bench) || is(bench, "flock-dirs");
@@ -324,7 +328,7 @@ static void set_new_name(struct place *place)
              "claim-%d-%" PRIu64, (int)getpid(), ++names);
 }
 
-/* One cycle. Stores when it began, held, and ended. Returns 0 or an errno. */
+/* Runs one cycle, and stores when it began, got the lock and ended. Returns 0 or an errno. */
 static int cycle(const struct bench *bench, struct place *place, int number, uint64_t ret_ns[3])
 {
     bool excl = is_exclusive(bench);
@@ -378,7 +382,7 @@ static void run_client(const struct bench *bench, int number)
     struct place place;
 
     settle_in(bench, number, &place);
-    if (!is(bench, "handoff")) /* whose clients would wait for those that have not arrived */
+    if (!is(bench, "handoff")) /* warm up, unless the clients would wait for each other */
         for (int i = 0; i < CYCLES_WARM && !bench->cycles; i++)
             (void)cycle(bench, &place, number, ns);
     atomic_fetch_add(&bench->shared->arrived, 1);
@@ -507,7 +511,7 @@ static void run_clients(struct bench *bench)
     }
     while (atomic_load(&shared->arrived) < (unsigned)bench->clients) {
         if (waitpid(-1, NULL, WNOHANG) != 0)
-            exit(1); /* it has said why */
+            exit(1); /* a client has failed, and has printed the reason */
         usleep(1000);
     }
     const uint64_t begin_ns = now_ns();
@@ -536,7 +540,7 @@ static void run_clients(struct bench *bench)
     printf("\n");
 }
 
-/* kill */
+/* The mode `kill` */
 
 static void sleep_ms(long ms)
 {
@@ -544,7 +548,8 @@ static void sleep_ms(long ms)
     nanosleep(&time, NULL);
 }
 
-/* Takes the lock, says when, and keeps it (the holder) or ends (the waiter). */
+/* Forks a process that takes the lock and records when it got it. With `keeps` it then holds the
+ * lock; otherwise it exits. */
 static pid_t fork_taker(const struct bench *bench, const char *dir, bool keeps)
 {
     char path[4096];
@@ -589,7 +594,7 @@ static void run_kill(struct bench *bench)
             usleep(100);
         sleep_ms(SETTLE_MS);
         if (atomic_load(&shared->granted_ns))
-            errors++; /* two holders */
+            errors++; /* the waiter got the lock while the holder still had it */
         uint64_t killed_ns = now_ns();
         kill(holder, SIGKILL);
         waitpid(waiter, &status, 0);
@@ -606,7 +611,7 @@ static void run_kill(struct bench *bench)
     free(samples);
 }
 
-/* spawn */
+/* The mode `spawn` */
 
 static void run_spawn(struct bench *bench)
 {

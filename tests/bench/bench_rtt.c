@@ -1,11 +1,11 @@
 /*
- * The floor of a round trip: messages of 128 bytes that go to another process and back over TCP on
- * 127.0.0.1, one after another.
+ * Measures the minimum cost of a network round trip, as a baseline. Two processes send a message of
+ * 128 bytes back and forth over TCP on 127.0.0.1.
  *
- *     bench_rtt SECONDS
+ *   bench_rtt SECONDS
  *
- * Both processes wait in a libuv loop and write at once, as daemons do. Prints one line of
- * name=value pairs, times in microseconds of CLOCK_MONOTONIC.
+ * Like the daemon, both wait in a libuv loop and write immediately. The output is one line of
+ * name=value pairs, with times in microseconds of CLOCK_MONOTONIC.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -33,7 +33,7 @@ struct side {
     uv_tcp_t tcp;
     char buffer[MESSAGE_BYTES];
     size_t received;
-    uint32_t *samples; /* NULL: it answers */
+    uint32_t *samples; /* NULL in the process that only echoes */
     size_t count;
     uint64_t begin_ns;
     uint64_t end_ns;
@@ -103,7 +103,7 @@ static void on_read(uv_stream_t *stream, ssize_t count, const uv_buf_t *buffer)
     put_message(side);
 }
 
-/* Closes the file at the end, by which the other process ends, too. */
+/* Runs one side's event loop. Closes the socket at the end, which also ends the other process. */
 static void run(struct side *side, int file)
 {
     check("uv_loop_init", uv_loop_init(&side->loop));
@@ -140,7 +140,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Sends, and prints how long the answers took. */
+/* Runs the sending side, and prints the round-trip times. */
 static void ask(const struct sockaddr_in *address, double seconds)
 {
     struct side side = {.end_ns = now_ns() + (uint64_t)(seconds * 1e9)};

@@ -1,10 +1,12 @@
 /*
- * bench_snapshot CLAIMS VERSION TERM DIRECTORY...: writes a snapshot in which node 100 holds so
- * many claims, each with a TTL of an hour. Nodes 1, 2 and 3 of a new cluster take it for one that a
- * leader has sent them.
+ * Prepares a large lock table for benchmarks.
  *
- * VERSION is the format that the daemon reads. Versions 1 and 2 differ in the records of waiters,
- * of which there are none here. TERM is one that the nodes have seen, and the last one of all logs.
+ *   bench_snapshot CLAIMS VERSION TERM DIRECTORY...
+ *
+ * Writes a snapshot in which node 100 holds CLAIMS claims, each with a TTL of one hour. Nodes 1, 2
+ * and 3 of a new cluster load it as if a leader had sent it. VERSION is the snapshot format that
+ * the daemon reads; versions 1 and 2 differ in the records of waiters, and there are none here.
+ * TERM must be a term that the nodes have seen, and the last one in all their logs.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -16,7 +18,7 @@
 #include "fs/store/disk_format.h"
 #include "fs/store/snapshot_file_internal.h"
 
-/* Beyond any entry of a cluster that has just begun. */
+/* INDEX is higher than that of any entry in a new cluster. */
 enum { HOLDER = 100, INCARNATION = 1, INDEX = 1000000 };
 
 static void *take_memory(size_t bytes)
@@ -78,7 +80,7 @@ static struct node *make_node(void)
     return node_init(take_memory(node_size(&node_limits_default)), &node_limits_default, &config);
 }
 
-/* A node that has this table, and nothing else. */
+/* Returns a new node that has a copy of this lock table, and no other state. */
 static struct node *node_with(const struct lock_table *table)
 {
     struct node *node = make_node();
@@ -98,7 +100,8 @@ static struct node *node_with(const struct lock_table *table)
     return node;
 }
 
-/* Every checksum includes the one before it, and the first one includes the version. */
+/* Changes the version in a snapshot file. All checksums must be recomputed, because they are
+ * chained and the first one covers the version. */
 static void set_version(const char *path, uint32_t version)
 {
     FILE *file = fopen(path, "r+b");

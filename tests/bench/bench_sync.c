@@ -1,13 +1,13 @@
 /*
- * The floor of a durable write: appends of 4 KiB to a file that was filled with zeros before, each
- * with one fdatasync.
+ * Measures the minimum cost of a durable write, as a baseline: sequential writes of 4 KiB to a file
+ * that is already filled with zeros, each followed by fdatasync.
  *
- *     bench_sync pool|direct SECONDS FILE
+ *   bench_sync pool|direct SECONDS FILE
  *
- * `pool` calls uv_fs_fdatasync(), so that the call is made by a thread of libuv's pool and its end
- * comes back through the loop, as in the daemon; `direct` calls fdatasync(2). The write itself is
- * a direct pwrite(2) in both. Prints one line of name=value pairs, times in microseconds of
- * CLOCK_MONOTONIC. FILE must not exist, and is removed.
+ * `pool` uses uv_fs_fdatasync(), so that another thread syncs and the result returns through the
+ * event loop, as in the daemon. `direct` calls fdatasync(2). Both write with pwrite(2). FILE must
+ * not exist, and is removed afterwards. The output is one line of name=value pairs, with times in
+ * microseconds of CLOCK_MONOTONIC.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -23,7 +23,7 @@
 
 enum {
     BLOCK_BYTES = 4096,
-    FILE_BLOCKS = 1024, /* 4 MiB, as a segment of the log */
+    FILE_BLOCKS = 1024, /* 4 MiB, the size of a log segment */
     SAMPLES_MAX = 1 << 20,
 };
 
@@ -74,7 +74,7 @@ static void put_block(struct bench *bench)
         die("pwrite", errno);
 }
 
-/* Returns whether there is another one. */
+/* Records the duration of a write. Returns true if the benchmark should continue. */
 static bool note_end(struct bench *bench)
 {
     uint64_t now = now_ns();

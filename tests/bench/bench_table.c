@@ -1,21 +1,21 @@
 /*
- * The lock table alone: what an acquire and its release cost while so many other claims are held.
+ * Measures the lock table alone: the cost of an acquire and its release while HELD other claims
+ * exist.
  *
- *     bench_table root|locks HELD CYCLES [DIRECTORY]
+ *   bench_table root|locks HELD CYCLES [DIRECTORY]
  *
- * `root`: claims of files in the root. `locks`: of a file in each of as many locks. CYCLES times,
- * a claim is made that was not there before, and released; all claims but these stay.
+ * With `root` the claims are on files in the root, and with `locks` each is in its own lock
+ * directory. Each cycle acquires and releases a new claim. The output is nanoseconds per cycle, and
+ * the growth of resident memory.
  *
- * With a directory, which must be empty, a node that has this table then saves a snapshot there, as
- * the daemon does, while random claims are released and made again as fast as can be, one in each
- * turn of the loop; and another node is restored from it.
+ * If an empty DIRECTORY is given, a node with this table then saves a snapshot there as the daemon
+ * does, while each turn of the event loop releases and reacquires a random claim. Another node is
+ * restored from the snapshot. The output adds the durations of the snapshot, of the restore and of
+ * the turn that forked, and the longest turns with and without the child process. It also gives
+ * their CPU times, which other programs do not affect.
  *
- * Prints nanoseconds per cycle, and the memory that became resident; of the snapshot, how long it
- * and the restoration took, how long the turn that forked, and the longest turns while the child
- * was there, beside those of as long a time without it. Of each also the processor time that it
- * took, which other programs do not lengthen. For the instructions,
- * run it under callgrind with --toggle-collect=bench_cycles, once with 0 CYCLES for what is not of
- * the cycles.
+ * To count instructions, use callgrind with --toggle-collect=bench_cycles, and subtract a run with
+ * 0 CYCLES.
  */
 #include <assert.h>
 #include <stdbool.h>
@@ -32,8 +32,8 @@
 #include "fs/store/disk.h"
 #include "fs/store/snapshot_file.h"
 
-/* The claims are another node's, so that the one that is made for the snapshot leaves them alone.
- */
+/* The claims belong to a different node than the one that saves the snapshot, so that its start
+ * does not end them. */
 enum { NODE = 1, INCARNATION = 77, SAVING_NODE = 2 };
 enum { TURN_US_MAX = 1 << 18, WRITTEN_BYTES = 1 << 20 };
 
@@ -41,11 +41,11 @@ struct bench {
     struct lock_table *table;
     bool in_locks;
     uint64_t seq;
-    uint64_t *locks; /* their ids */
+    uint64_t *locks; /* ids of the lock directories */
     uint32_t held;
 };
 
-/* Visible to callgrind by its name. */
+/* Not static, so that callgrind can find it by name. */
 void bench_cycles(struct bench *bench, uint32_t cycles);
 
 static void on_effect(void *context, const struct effect *effect)
@@ -62,7 +62,7 @@ static struct command_result apply(struct bench *bench, struct command *command)
     return lock_table_apply(bench->table, command, on_effect, NULL);
 }
 
-/* Names as cheap to make as possible, of one length: 8 digits of base 16. */
+/* Formats a name as 8 hexadecimal digits, which is cheap and gives all names the same length. */
 static struct span name_of(uint32_t number, char buffer[8])
 {
     for (int i = 0; i < 8; i++)
@@ -109,7 +109,8 @@ static uint64_t make_lock(struct bench *bench, uint32_t number)
     return result.lock;
 }
 
-/* The claims come and go in an order that no cache can guess, and in a lock of their own. */
+/* The measured loop. Names follow a scattered order that defeats CPU caches. In the mode `locks`,
+ * these claims have a lock of their own. */
 __attribute__((noinline)) void bench_cycles(struct bench *bench, uint32_t cycles)
 {
     for (uint32_t i = 0; i < cycles; i++) {
@@ -119,11 +120,11 @@ __attribute__((noinline)) void bench_cycles(struct bench *bench, uint32_t cycles
     }
 }
 
-/* A node that has the table */
+/* The node that saves the snapshot */
 
 struct saver {
     struct node *node;
-    uint64_t write; /* that is to be reported as durable */
+    uint64_t write; /* the write to report as durable next */
     bool ready;
     bool done;
 };
@@ -170,7 +171,7 @@ static bool restore_record(struct node *node, struct node_restoring *restoring, 
     return node_restore(node, restoring, (struct span){record, len});
 }
 
-/* A node whose table is as the given one. */
+/* Starts a node with a copy of the given lock table. */
 static void start_saver(struct saver *saver, const struct lock_table *table)
 {
     static struct node_cursor empty;
@@ -184,7 +185,8 @@ static void start_saver(struct saver *saver, const struct lock_table *table)
     struct node *other = make_node();
     while ((len = lock_table_save(table, &cursor, record)))
         fine = fine && restore_record(saver->node, &restoring, record, len);
-    /* What is the node's own comes behind the table, here from one that has nothing. */
+    /* In a snapshot, the node's own records follow those of the table. Take them from an empty
+     * node. */
     while ((len = node_save(other, &empty, record)))
         if (empty.part)
             fine = fine && restore_record(saver->node, &restoring, record, len);
@@ -242,7 +244,7 @@ static double p999_us(const struct turns *turns)
     return us;
 }
 
-/* What happens in a turn, the snapshot apart: somewhere in the table, a claim is another one. */
+/* The load for one turn of the event loop: releases a random claim, and acquires it again. */
 static void change_one(struct bench *bench)
 {
     static uint64_t random = 88172645463325252;
@@ -309,7 +311,8 @@ static void measure_snapshot(struct bench *bench, struct saver *saver, const cha
     struct snapshot_writer *writer;
     uv_loop_t loop;
 
-    memset(&during, 0, sizeof during); /* no page fault is to be measured but the table's */
+    /* Touch these pages now, so that only the table's page faults are measured. */
+    memset(&during, 0, sizeof during);
     memset(&idle, 0, sizeof idle);
     int error = uv_loop_init(&loop);
     if (!error)
@@ -389,7 +392,8 @@ int main(int argc, char **argv)
         fprintf(stderr, "bench_table: out of memory\n");
         exit(1);
     }
-    memset(bench.locks, 0xff, ((size_t)bench.held + 1) * sizeof *bench.locks); /* ours, not its */
+    /* Touch the array now, so that it is not counted as the table's memory. */
+    memset(bench.locks, 0xff, ((size_t)bench.held + 1) * sizeof *bench.locks);
     double before = resident_mib();
     bench.table = lock_table_init(memory, &node_limits_default.table);
     struct command command = {.type = COMMAND_INCARNATION};
@@ -419,7 +423,7 @@ int main(int argc, char **argv)
         struct saver saver = {0};
         start_saver(&saver, bench.table);
         munmap(memory, bytes);
-        /* What the log would do, without one. */
+        /* There is no log, so apply commands directly to the node's table. */
         bench.table = (struct lock_table *)(uintptr_t)node_table(saver.node);
         measure_snapshot(&bench, &saver, argv[4]);
     } else {

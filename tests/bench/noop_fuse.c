@@ -1,16 +1,17 @@
 /*
- * The floor of a request: a FUSE server that answers as lockfsd does, and does nothing.
+ * A FUSE server that replies like lockfsd but does no work, as a baseline for the cost of a
+ * request.
  *
- *     noop_fuse MOUNT [LOG]
+ *   noop_fuse MOUNT [LOG]
  *
- * It takes the same requests in the same way: libfuse's low-level interface, one thread, a
- * descriptor that is read until EAGAIN at each wake-up. Its replies carry the same flags and
- * validities, so that the kernel sends the same requests: a file is there from its exclusive
- * create, or its flock, to its close. It never waits, and so excludes nobody: each client needs
- * files of its own. Serves until it is unmounted or gets SIGTERM.
+ * It reads requests as lockfsd does: with libfuse's low-level interface, on one thread, until
+ * EAGAIN at each wake-up. Its replies have the same flags and cache timeouts, so the kernel sends
+ * the same requests. A file exists from its exclusive create or its flock until its close. Locks
+ * never block or exclude anybody, so each client needs its own files. The server runs until it is
+ * unmounted or gets SIGTERM.
  *
- * With LOG it answers flock, unlock and exclusive create only after a write to that file is synced,
- * one for all that it has read in a turn. That is the floor of a durable lock without any replica.
+ * With LOG, it answers flock, unlock and exclusive create only after a synced write to that file,
+ * one for each batch of requests. This is the baseline for a durable lock without replication.
  */
 #define FUSE_USE_VERSION 314
 
@@ -44,7 +45,7 @@ enum {
     HELD_MAX = 1024,
 };
 
-/* A directory or file. Its inode number is its place, and stays its own for good. */
+/* A directory or file. Its index in `items` is its inode number, which is never reused. */
 struct item {
     fuse_ino_t parent;
     char name[NAME_BYTES];
@@ -63,7 +64,7 @@ struct reply {
 
 struct server {
     struct item items[ITEMS];
-    int log; /* -1: there is none */
+    int log; /* descriptor of LOG, or -1 */
     size_t log_at;
     size_t held_count;
     struct reply held[HELD_MAX];
@@ -87,7 +88,7 @@ static struct item *item_at(struct server *server, fuse_ino_t inode)
     return &server->items[inode];
 }
 
-/* The inode of a name: 0 where it was never seen and is not to be `add`ed. */
+/* Returns the inode of a name, or 0 if there is none. With `add`, creates a missing one. */
 static fuse_ino_t find(struct server *server, fuse_ino_t parent, const char *name, bool add)
 {
     uint64_t hash = parent;
@@ -376,7 +377,7 @@ int main(int argc, char **argv)
         return 2;
     }
     server.log = argc == 3 ? open(argv[2], O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
-    /* Once round the log, so that later writes allocate nothing. */
+    /* Write the whole log once, so that later writes need not allocate blocks. */
     for (size_t len = 0; argc == 3 && len < LOG_BYTES && !stopped; len += sizeof zeros)
         write_log(&server, sizeof zeros);
     if (stopped)

@@ -1,7 +1,9 @@
 /*
  * Usage: due_times FROM UNTIL EXPRESSION...
- * Prints a line for each expression: the Unix times between the two at which its periods begin, in
- * the zone of TZ. It fails if the end of a period is not found as the beginning of the next.
+ *
+ * For each schedule expression, prints one line with the Unix times between FROM and UNTIL at which
+ * its periods begin, in the time zone $TZ. Fails if a period does not begin where the previous one
+ * ends.
  */
 #include <stdio.h>
 #include <stdlib.h>

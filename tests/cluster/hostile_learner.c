@@ -1,7 +1,7 @@
 /*
- * What makes lockfsd-hostile of lockfsd: it takes the place of node_step(). The honest node only
- * follows the log. Its session is silent, and forged messages go to all voters in its place.
- * FORGED_PER_MS says how many, and SEED which.
+ * Turns lockfsd into lockfsd-hostile, a malicious learner, by replacing node_step(). The real node
+ * still follows the log, but its session messages are suppressed, and forged ones go to all voters
+ * instead. $FORGED_PER_MS sets their rate, and $SEED their random seed.
  */
 #include <stdlib.h>
 
@@ -46,8 +46,8 @@ static void forge(void *context)
     forger.choices = choices;
     forger.choices_len = sizeof choices;
     const uint64_t to = random_below(8) ? leader : 1 + random_below(VOTERS);
-    /* Other voters also get messages in the leader's name. A false or unreadable sender ends the
-     * connection, so the leader gets none of these. */
+    /* Followers also get messages that claim to come from the leader. The leader gets none with a
+     * false or unreadable sender, because it would close the connection. */
     struct forger aside = forger;
     aside.id = random_below(16) ? forger.id : leader;
     const struct span message = {bytes, forger_message(to == leader ? &forger : &aside, to, bytes)};
@@ -57,7 +57,8 @@ static void forge(void *context)
          &(struct node_action){.type = NODE_ACTION_SEND_SESSION, .send_session = {to, message}});
 }
 
-/* Whether the commands that were sent are applied here. Until then the forger aims badly. */
+/* Returns true once this node has applied the forged commands sent so far. Until then, the forger
+ * would choose targets from an outdated table. */
 static bool has_caught_up(void)
 {
     struct session_view own;

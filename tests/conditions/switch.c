@@ -1,9 +1,9 @@
 /*
- * Sets the switch from the environment, before the test begins:
+ * Configures the mutation of conditions from the environment, before a test begins:
  *
- *     CONDITIONS_SEEN=FILE     counts the values of all conditions in that file
- *     CONDITION="N F T MS"     condition N yields F for false and T for true, and each process is
- *                              ended after MS milliseconds of processor time
+ *   CONDITIONS_SEEN=FILE  count in FILE how often each condition is false and true
+ *   CONDITION="N F T MS"  condition N yields F instead of false and T instead of true,
+ *                         and each process is killed after MS milliseconds of CPU time
  */
 #include "switch.h"
 
@@ -26,7 +26,7 @@ static void limit_time(void)
     setitimer(ITIMER_PROF, &limit, NULL);
 }
 
-/* The mapping is shared, so the children of a test count too. */
+/* Maps the file of counters. The mapping is shared, so a test's child processes are counted too. */
 static void count_in(const char *path)
 {
     const int fd = open(path, O_RDWR);

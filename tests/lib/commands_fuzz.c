@@ -1,7 +1,8 @@
 /*
- * Commands as another node may send them, applied to a lock table. Each stands behind its length.
- * The fields by which a command is recognized as the next one of its session are corrected, since
- * others are ignored at once. Behind the last one, a snapshot must make an equal table.
+ * Fuzzes the lock table with commands that another node could send. In the input, each command is
+ * preceded by its length. The session and sequence number are corrected, because the table would
+ * otherwise ignore the command at once. After the last command, a snapshot must restore an
+ * identical table.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -13,7 +14,8 @@
 #include "fuzz.h"
 
 enum { NODES = 3 };
-/* No field of a command may choose its work, so in this small table each one is cheap. */
+/* A command's work must not be controlled by any of its fields, so all commands are cheap in this
+ * small table. */
 enum { WORK_MAX = 1 << 16 };
 
 static const struct lock_table_limits limits = {

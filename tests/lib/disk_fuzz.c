@@ -1,7 +1,7 @@
 /*
- * What a start finds on its disk: the only segment of a log, and a snapshot, which may also come
- * from a leader. The input is what stands behind the header of the file. Checksums count for
- * nothing, see fuzz_ignore_checksums().
+ * Fuzzes the files that a daemon reads at startup: a log with one segment, and a snapshot, which
+ * could also come from a leader. The input is the file's content after its header. Checksums are
+ * disabled, so that the input reaches the parsers.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -111,7 +111,7 @@ static void on_entry(void *context, uint64_t index, uint64_t term, uint32_t type
         (void)codec_decode_command((struct span){data, len}, &storage, &command);
 }
 
-/* This is the part of wal_open() that reads, without the thread that would write. */
+/* Runs the recovery part of wal_open(), without starting the writer thread. */
 void fuzz_log(const uint8_t *data, size_t size)
 {
     static const struct wal_handler handler = {.state = on_state, .entry = on_entry};
@@ -182,8 +182,8 @@ static bool take_record(void *restoring, struct span record)
     return node_restore(follower, restoring, record);
 }
 
-/* A running node restores each input as it would a leader's snapshot. Starting a node costs much
- * more, so that is done with some of the valid ones only. */
+/* Lets a running node restore the input as if it came from a leader. Starting a node from a
+ * snapshot is much slower, so only some of the valid inputs are also used for that. */
 void fuzz_snapshot(const uint8_t *data, size_t size)
 {
     enum { STARTS_WITH_ONE_OF = 32 };

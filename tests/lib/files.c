@@ -1,3 +1,4 @@
+/* Counts and removes the files that a test has created. */
 #include "files.h"
 
 #include <glob.h>

@@ -1,11 +1,11 @@
-/* Counts and removes the files that a test has made. */
+/* Counts and removes the files that a test has created. */
 #ifndef TESTS_LIB_FILES_H
 #define TESTS_LIB_FILES_H
 
 #include <ftw.h>
 #include <stddef.h>
 
-/* How many names in a directory match the pattern of glob(3). */
+/* Returns how many names in a directory match a glob(3) pattern. */
 size_t files_count(const char *directory, const char *pattern);
 
 /* A callback for nftw(3) that removes each file. */

@@ -1,5 +1,8 @@
-/* See footprint_check.h. All that a keyed loan may show is listed as facts, before and after the
- * command. */
+/*
+ * Checks that a command changes nothing outside its write set, the keys that it is predicted to
+ * change. Everything that a read under a keyed read lease could show is listed as "facts", before
+ * and after the command, and the two lists are compared.
+ */
 #include "footprint_check.h"
 
 #include <assert.h>
@@ -13,11 +16,11 @@ enum { RECORDS_MAX = 40, FACTS_MAX = 8 * RECORDS_MAX };
 enum subject { NAME, CLAIMED_NAME, LOCK, LOCK_ENTRIES, INODE, INODE_ENTRIES };
 
 struct fact {
-    uint64_t about; /* which thing of its subject */
+    uint64_t about; /* identifies the lock, inode or name that the fact is about */
     uint64_t value;
     uint32_t key;
     enum subject subject;
-    bool is_awaited; /* no keyed loan shows it, since a grant to a waiter may change it */
+    bool is_awaited; /* a grant to a waiter may change this, so no keyed read lease covers it */
 };
 
 struct facts {
@@ -135,7 +138,8 @@ static bool has_key(uint32_t key)
     return false;
 }
 
-/* Whoever reads the entries of a directory also has the key of that directory. */
+/* Returns true if the write set allows this fact to change. For a directory's entries the
+ * directory's own key is enough, because their readers lease that key too. */
 static bool may_change(const struct fact *fact)
 {
     const bool is_entries = fact->subject == LOCK_ENTRIES || fact->subject == INODE_ENTRIES;

@@ -1,12 +1,14 @@
-/* Checks the footprint of a command (fs/state/footprint.h) against what the command really changes
- * in a small lock table. */
+/*
+ * Checks that a command changes nothing outside its write set, the keys that fs/state/footprint.h
+ * predicts for it. Read leases rely on that prediction.
+ */
 #ifndef TESTS_FOOTPRINT_CHECK_H
 #define TESTS_FOOTPRINT_CHECK_H
 
 #include "fs/state/footprint.h"
 
-/* Call the first before the command is applied, and the second after it. The second returns what
- * has changed outside of the footprint, or NULL. A large table is not checked. */
+/* Call the first before the command is applied, and the second afterwards. The second describes a
+ * change outside the write set, or returns NULL. Large tables are not checked. */
 void footprint_check_begin(struct lock_table *table, const struct command *command);
 const char *footprint_check_end(const struct lock_table *table);
 

@@ -1,4 +1,8 @@
-/* The messages of a hostile learner. See forger.h. */
+/*
+ * Generates the messages of a malicious learner from a stream of choice bytes. It picks existing
+ * claims, files and sessions from the lock table as targets, and fills in plausible values with
+ * occasional extreme ones.
+ */
 #include "forger.h"
 
 #include <string.h>
@@ -26,7 +30,8 @@ static bool one_in(struct forger *forger, uint32_t count)
     return forger_choose(forger, count) == count - 1;
 }
 
-/* Mostly `usual`, else a number just below it, a small one, or one at the end of some range. */
+/* Usually returns `usual`, and sometimes a number just below it, a small number, or the limit of an
+ * integer type. */
 static uint64_t near(struct forger *forger, uint64_t usual)
 {
     static const uint64_t ends[] = {INT32_MAX,  UINT64_C(1) << 31, UINT32_MAX,    INT64_MAX,
@@ -50,8 +55,8 @@ struct target {
     struct claim_view claim;
     struct session_view session;
     struct dentry_view dentry;
-    bool is_own;        /* the learner has `claim` */
-    uint64_t directory; /* of `dentry` */
+    bool is_own;        /* `claim` belongs to the learner itself */
+    uint64_t directory; /* the directory that contains `dentry` */
     char name[LIMIT_NAME_BYTES];
 };
 
@@ -69,7 +74,8 @@ static void choose_dentry(struct forger *forger, struct target *target)
     }
 }
 
-/* Most commands do something only to what the learner itself holds or waits for. */
+/* Targets one of the learner's own claims or waiters, since most commands have no effect on those
+ * of others. */
 static void choose_own(struct forger *forger, struct target *target)
 {
     const struct lock_table *table = forger->table;
@@ -103,7 +109,8 @@ static void choose_target(struct forger *forger, struct target *target)
     choose_dentry(forger, target);
 }
 
-/* Top directories and files without a name are in no listing. */
+/* Chooses an inode. Includes the directory itself and the last unlinked file, since no listing
+ * shows top directories or unlinked files. */
 static uint64_t choose_inode(struct forger *forger, const struct target *target)
 {
     switch (forger_choose(forger, 8)) {
@@ -135,7 +142,8 @@ static struct span choose_name(struct forger *forger, struct target *target, str
 static struct span choose_data(struct forger *forger)
 {
     static const char zeros[LIMIT_CONTENT_BYTES];
-    static char ones[LIMIT_CONTENT_BYTES]; /* as a list of handles, this promises all */
+    /* Read as a list of promised handles, this covers all handles. */
+    static char ones[LIMIT_CONTENT_BYTES];
     static const struct span data[] = {{"", 0},         {"7\n", 2},
                                        {"\33 \n\"", 4}, {zeros, sizeof zeros},
                                        {ones, 8},       {ones, sizeof ones}};
@@ -216,7 +224,8 @@ static void choose_change(struct forger *forger, struct attribute_change *change
     change->mtime_ns = (int64_t)near(forger, 1);
 }
 
-/* One text of choose_data() begins with a 7. */
+/* Makes up the holder of a lockfile. PID 7 is likely, because one of the contents in choose_data()
+ * begins with a 7. */
 static void choose_verdict(struct forger *forger, struct holder_verdict *verdict)
 {
     const uint32_t count = forger_choose(forger, LIMIT_HOLDER_PROCESSES + 1);
@@ -265,8 +274,8 @@ static void choose_start(struct forger *forger, const struct target *target,
     start->last_told_token = near(forger, target->claim.token);
 }
 
-/* The family of a command that a learner may not send at all has the few members that make it
- * valid. */
+/* Fills in the fields that are specific to the command's type. A command that learners may never
+ * send gets just enough to be well-formed. */
 static void choose_family(struct forger *forger, struct target *target, struct command *command)
 {
     switch (command->type) {
@@ -337,7 +346,7 @@ static void choose_family(struct forger *forger, struct target *target, struct c
         break;
     case COMMAND_LEAVE:
     case COMMAND_LEAD:
-        /* A learner that has left could do nothing more. */
+        /* Never target the learner itself, since it could do nothing more after leaving. */
         command->member.id = target->session.node == forger->id ? 0 : target->session.node;
         command->member.drains = one_in(forger, 2);
         break;
@@ -360,7 +369,7 @@ static void choose_family(struct forger *forger, struct target *target, struct c
     }
 }
 
-/* Most of these conditions make a command fail, so it gets one at most. */
+/* Sets at most one precondition of a file command, because most of them make the command fail. */
 static void choose_condition(struct forger *forger, const struct target *target,
                              struct file_command *file)
 {
@@ -416,7 +425,8 @@ static void aim_at_file(struct forger *forger, struct target *target, struct tar
         command->file.data.len = 0;
 }
 
-/* These commands need a claim of the sender. Some of the attempts are on those of others. */
+/* Returns true for commands that require a claim of the sender. Some are still aimed at the claims
+ * of others. */
 static bool needs_own_claim(enum command_type type)
 {
     return type == COMMAND_KEEP || type == COMMAND_BEGIN_RUN || type == COMMAND_END_RUN;
@@ -527,7 +537,7 @@ size_t forger_command(struct forger *forger, struct command command, uint64_t fl
     }
     message.incarnation = command.incarnation;
     message.command = (struct span){bytes, codec_encode_command(&command, bytes)};
-    /* The leader drops the others, and their numbers stay free. */
+    /* Advance the sequence number only for commands that the leader will not drop. */
     if (message.number && command.node == forger->id && command.type != COMMAND_REFUSED &&
         !command_is_leaders(command.type) &&
         codec_decode_command(message.command, &storage, &command))

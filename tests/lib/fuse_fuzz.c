@@ -1,10 +1,10 @@
 /*
- * Requests in the kernel's format, through libfuse and fs/mount to a node. A socket
- * takes the place of /dev/fuse. Each `struct record` of the input becomes a request that a kernel
- * could send: on an inode that it knows, of the right type, and through a handle that is open.
+ * Fuzzes the path from the kernel through libfuse and fs/mount to a node. A socket replaces
+ * /dev/fuse. Each `struct record` of the input becomes a request that a real kernel could send: for
+ * a known inode of the right type, and through an open handle.
  *
  * Starting a node costs as much as hundreds of requests, so one node serves many inputs. Their
- * records are collected in the file $HISTORY, which is itself an input that repeats a failure.
+ * records are collected in the file $HISTORY, which can be used as an input to reproduce a failure.
  */
 #include <assert.h>
 #include <fcntl.h>
@@ -26,24 +26,24 @@
 enum { RECORDS = 1024, INODES = 32, FILES = 16, PENDING = 16, READ_BYTES = 8192 };
 
 struct record {
-    uint8_t opcode; /* 0 does nothing */
-    uint8_t target; /* which inode, open file or pending request */
+    uint8_t opcode; /* selects the request; 0 does nothing */
+    uint8_t target; /* selects the inode, open file or pending request */
     uint8_t other;  /* a second inode, or the owner of a lock */
     uint8_t name;
     uint8_t flags;
-    uint8_t first; /* numbers, see number_of() */
+    uint8_t first; /* `first` and `second` are numeric arguments, for number_of() */
     uint8_t second;
     uint8_t user;
 };
 
 struct file {
-    uint64_t inode; /* 0: none */
+    uint64_t inode; /* 0 if this entry is unused */
     uint64_t handle;
     uint32_t type;
 };
 
 struct pending {
-    uint64_t unique; /* 0: none */
+    uint64_t unique; /* the request's id; 0 if this entry is unused */
     uint32_t opcode;
     struct file file;
     uint64_t other;
@@ -58,7 +58,7 @@ static struct kernel {
     struct fixture *fixture;
     struct fuse_edge *edge;
     uv_loop_t loop;
-    int ends[2]; /* of the kernel, and of the daemon */
+    int ends[2]; /* the socket pair: the kernel's end, then the daemon's */
     uint64_t unique;
     size_t records;
     struct file inodes[INODES]; /* one for each lookup that is not forgotten */
@@ -72,7 +72,8 @@ struct fuse_session;
 int __real_fuse_session_mount(struct fuse_session *session, const char *path);
 int __wrap_fuse_session_mount(struct fuse_session *session, const char *path);
 
-/* libfuse takes such a path for a connection that is mounted already. */
+/* Replaces the real mount. libfuse treats the path /dev/fd/N as a connection that is already
+ * mounted. */
 int __wrap_fuse_session_mount(struct fuse_session *session, const char *path)
 {
     char descriptor[32];
@@ -132,13 +133,14 @@ static void send_request(const struct request *request)
     assert(sent == request->header.len);
 }
 
-/* Small numbers, and those around each power of two that an off_t can have. */
+/* Maps a byte to a small number, or to one at or just below a power of two that fits into off_t. */
 static uint64_t number_of(uint8_t byte)
 {
     return byte < 128 ? byte : (UINT64_C(1) << byte % 64) - (byte >= 191);
 }
 
-/* An inode or a handle for which there is no room stays in use, as if a program kept it. */
+/* Remembers an inode or handle. If there is no room, it is never released, as if a program kept
+ * using it. */
 static void keep(struct file *files, size_t count, struct file file)
 {
     for (size_t i = 0; i < count; i++)
@@ -185,7 +187,7 @@ static void take_replies(void)
     }
 }
 
-/* The first one of a type from `first` on; type 0 is any. NULL if there is none. */
+/* Returns the first file of `type` (0: any) from index `first` on, wrapping around, or NULL. */
 static struct file *choose(struct file *files, size_t count, size_t first, uint32_t type)
 {
     for (size_t i = 0; i < count; i++) {
@@ -207,7 +209,7 @@ static bool is_in_use(const struct file *file)
     return used;
 }
 
-/* What a request is made on. NULL if there is nothing suitable. */
+/* Returns an inode or open file that suits the opcode, or NULL. */
 static struct file *target_of(uint32_t opcode, uint8_t which)
 {
     switch (opcode) {
@@ -375,7 +377,7 @@ static void add_body(struct request *request, const struct record *record,
         add_name(request, record->first);
 }
 
-/* Returns false if the kernel could not send this request now. */
+/* Builds a request from a record. Returns false if a real kernel could not send it now. */
 static bool ask(const struct record *record, uint32_t opcode, struct request *request)
 {
     const bool ends = opcode == FUSE_FORGET || opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR;
@@ -401,7 +403,8 @@ static bool ask(const struct record *record, uint32_t opcode, struct request *re
 
 static void play(const struct record *record)
 {
-    enum { PASS_TIME = FUSE_INIT, HOLD_DISK = FUSE_DESTROY }; /* these are no requests here */
+    /* These opcodes are reused to control the test. */
+    enum { PASS_TIME = FUSE_INIT, HOLD_DISK = FUSE_DESTROY };
     static struct request request;
     const uint32_t opcode = record->opcode % (FUSE_RENAME2 + 1);
     const uint64_t interrupted = kernel.pending[record->target % PENDING].unique;

@@ -1,4 +1,7 @@
-/* The parts that are fuzzed, and checksums that are always right. */
+/*
+ * The table of fuzz targets, the entry point for libFuzzer, and a switch that makes all checksums
+ * match.
+ */
 #include "fuzz.h"
 
 #include <assert.h>
@@ -34,7 +37,7 @@ void fuzz_ignore_checksums(void)
     checksums_ignored = true;
 }
 
-/* The linker puts this in the place of the library's function. */
+/* The linker substitutes this for the library's CRC function. */
 unsigned int __wrap_crc32_iscsi(unsigned char *bytes, int len, unsigned int before)
 {
     return checksums_ignored ? UINT32_MAX : __real_crc32_iscsi(bytes, len, before);
@@ -70,7 +73,7 @@ fuzz_part *fuzz_find(const char *name)
     return NULL;
 }
 
-/* libFuzzer's entry. */
+/* libFuzzer calls this for each input. $PART selects the target. */
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static fuzz_part *part;

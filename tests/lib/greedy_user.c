@@ -1,4 +1,7 @@
-/* See greedy_user.h. */
+/*
+ * Builds and applies the commands with which tests fill a full-size lock table, to make later
+ * commands as expensive as possible.
+ */
 #include "greedy_user.h"
 #include "fs/node.h"
 
@@ -10,7 +13,7 @@
 void greedy_begin(void)
 {
     struct lock_table_limits limits = node_limits_default.table;
-    limits.secret = 0x5ec2e7d1ce5a17ed; /* the user does not know it */
+    limits.secret = 0x5ec2e7d1ce5a17ed; /* the hash secret, which an attacker does not know */
     root_begin(&limits);
     root.skips_snapshots = root.fixture->drops_effects = true;
     root_submit((struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 1});

@@ -1,7 +1,8 @@
 /*
- * What a learner with a modified daemon sends. The first byte chooses the scene: whether the
- * learner is confined, and how long it has attacked already. So a short input can meet a learner
- * that has claims, files and jobs, or is at its quotas.
+ * Fuzzes a cluster with the messages of a malicious learner. The first byte of the input selects a
+ * prepared cluster (a scene): whether the learner is confined to a path, and how long it has
+ * already attacked. This way even a short input can start from a learner that has claims, files and
+ * jobs, or has reached its quotas.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +12,7 @@
 #include "learner_scene.h"
 
 enum { SCENES = 8, PRELUDE_BYTES_MAX = 32 << 10 };
-/* The search for lasting harm costs as much as ten messages. */
+/* The thorough check for damage costs as much as ten messages, so only some inputs get it. */
 enum { LASTING_HARM_IN_ONE_OF = 16 };
 
 static void require_no(const char *harm)
@@ -34,7 +35,8 @@ static void set_scene(struct scene *scene, uint32_t number)
     nodes_checkpoint(scene->nodes);
 }
 
-/* libFuzzer begins with an empty input, so it credits no other one with setting the scenes. */
+/* The scenes are set up in the first call. libFuzzer makes that call with an empty input, so no
+ * real input is credited with its coverage. */
 void fuzz_learner(const uint8_t *data, size_t size)
 {
     static struct scene scenes[SCENES];

@@ -1,4 +1,7 @@
-/* A cluster with a hostile learner, and the oracles of rule C24. See learner_scene.h. */
+/*
+ * Sets up a cluster of three voters and a malicious learner, sends the learner's forged messages,
+ * and checks that they do not affect the voters' locks and files (rule C24).
+ */
 #include "learner_scene.h"
 
 #include <assert.h>
@@ -17,7 +20,8 @@
 #include "span_of.h"
 
 enum { PID = 7 };
-/* Looking for harm costs more than a message, and what is harmed almost always stays so. */
+/* A check costs more than a message, and damage almost always persists, so it is enough to check
+ * now and then. */
 enum { MESSAGES_PER_CHECK = 8 };
 
 static const struct lock_table *table_of(const struct scene *scene)
@@ -37,7 +41,7 @@ uint64_t scene_find(const struct scene *scene, const char *path)
     return id;
 }
 
-/* Setting the scene */
+/* Setting up the cluster */
 
 static const struct node_reply *ask(struct scene *scene, uint32_t at, struct node_request request)
 {
@@ -208,7 +212,7 @@ void scene_send(struct scene *scene, uint64_t to, struct span bytes)
     nodes_settle(scene->nodes);
 }
 
-/* Oracles */
+/* Checks for damage */
 
 static uint64_t mix(uint64_t digest, uint64_t number)
 {
@@ -267,7 +271,8 @@ static uint64_t mix_cluster(const struct scene *scene, uint64_t digest)
     return digest;
 }
 
-/* The voter's job is the first one, and so are its manual claims in their locks. */
+/* Adds the voter's job and manual claims to the digest. They were created first, so they are the
+ * first in their lists. */
 static uint64_t mix_manual_claims_and_job(const struct scene *scene, uint64_t digest)
 {
     const struct lock_table *table = table_of(scene);
@@ -305,7 +310,8 @@ static uint64_t digest_guarded(const struct scene *scene)
     return mix_cluster(scene, mix_manual_claims_and_job(scene, digest));
 }
 
-/* The name of the flock file may be unlinked, but must lead to no other lock. */
+/* Returns true if the name /flock now leads to a different lock. The learner may unlink that name,
+ * but must not cause this. */
 static bool has_second_flock_file(const struct scene *scene)
 {
     struct claim_view claim = {.token = 0};

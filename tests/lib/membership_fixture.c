@@ -1,4 +1,7 @@
-/* The fake edge of fs/membership/. See membership_fixture.h. */
+/*
+ * A fake I/O layer for tests of fs/membership/: a data directory in memory, simplified
+ * cryptography, and a network that the test drives by hand.
+ */
 #include "membership_fixture.h"
 
 #include <assert.h>
@@ -154,7 +157,8 @@ static int write_file(struct machine *machine, const struct cluster *cluster)
     return machine->store_error;
 }
 
-/* A write in the background that is overtaken points to the file itself. */
+/* Writes the file `cluster` at once. A pending background write is pointed at the new content, so
+ * that it cannot bring back older state. */
 static int store(void *context, const struct cluster *cluster)
 {
     struct machine *machine = context;
@@ -288,7 +292,7 @@ static void guess_host(struct peer_address *address)
 
 /* Joining */
 
-/* The name "two" has two addresses, and other names have none. */
+/* A fake resolver. The name "two" has two addresses, and other names have none. */
 static size_t resolve(void *context, const struct peer_address *address,
                       struct peer_address ret_addresses[MEMBERSHIP_RESOLVED_MAX],
                       const char **ret_why)
@@ -494,7 +498,7 @@ static struct peer_answer greet(struct machine *machine, const struct peer_hello
     membership_hello(machine->run.membership, host, hello, &answer);
     const bool was_storing = machine->run.storing != NULL;
     machine_end_turn(machine);
-    /* A node that was refused because of a write tries again. */
+    /* If a pending write has caused the refusal, try again, as a real node would. */
     if (was_storing && answer.refusal == PEER_REFUSED_CLUSTER) {
         membership_hello(machine->run.membership, host, hello, &answer);
         machine_end_turn(machine);
@@ -584,7 +588,7 @@ void machine_hear_welcome(struct machine *machine, const struct cluster *speaker
         establish(machine, speaker->id);
 }
 
-/* Sites */
+/* Whole clusters */
 
 struct machine *site_add(struct site *site)
 {

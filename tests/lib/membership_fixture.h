@@ -1,9 +1,10 @@
 /*
- * A test fixture for fs/membership/: machines with a fake edge, whose disk is a struct and whose
- * network does nothing by itself. The test chooses each connection and each ping.
+ * A test fixture for fs/membership/. A "site" is a set of machines with a fake I/O layer: the disk
+ * is a struct, and the network does nothing until the test makes a connection or delivers a ping.
  *
- * Each membership reads a real node of node_cluster.h. Those nodes stay connected and healthy, and
- * their actions do not reach the membership: the test calls membership_act().
+ * Each machine's membership module reads a real node from node_cluster.h. These nodes stay
+ * connected and healthy. Their actions are not passed to the module; the test calls
+ * membership_act() itself.
  */
 #ifndef TESTS_MEMBERSHIP_FIXTURE_H
 #define TESTS_MEMBERSHIP_FIXTURE_H
@@ -13,20 +14,21 @@
 
 enum { SITE_IDS = 16, SITE_MACHINES = 12, SITE_CLUSTER = 77, SITE_FIRST_KEY = 1 };
 
-/* What a membership has asked of its network. The arrays are indexed by the id of a member. */
+/* The fake network, which records what the membership module asks of it. The arrays are indexed by
+ * member id. */
 struct peers {
     struct peers_options options;
-    struct peer_endpoint first; /* of options.peers */
+    struct peer_endpoint first; /* copy of the first element of options.peers */
     bool is_connected[SITE_IDS];
     bool is_wanted[SITE_IDS];
     bool has_ping[SITE_IDS];
-    struct peer_ping pings[SITE_IDS]; /* the last one */
+    struct peer_ping pings[SITE_IDS]; /* the last ping sent to each member */
     unsigned raft_messages;
     unsigned session_messages;
     unsigned reconnects;
     unsigned moves;
     int connect_error;
-    char asked[512]; /* the hosts of a learner's search, each with a blank after it */
+    char asked[512]; /* hosts that a searching learner has asked, each followed by a space */
 };
 
 struct daemon_run {
@@ -38,21 +40,21 @@ struct daemon_run {
     char log[8192];
     bool has_stopped;
     enum exit_code exit_code;
-    uint64_t events; /* a bit for each type of event that was meant for the node */
+    uint64_t events; /* a bit for each type of event sent to the node */
     enum { TASK_UNANSWERED, TASK_DONE, TASK_FAILED } task;
     char answer[INVITATION_BYTES];
     bool has_hung_up;
     char probed[CLUSTER_ADDRESS_BYTES];  /* where the last probe was sent */
-    char listens[CLUSTER_ADDRESS_BYTES]; /* for a probe */
+    char listens[CLUSTER_ADDRESS_BYTES]; /* the address on which the daemon waits for a probe */
 };
 
 struct machine {
     struct site *site;
-    uint64_t id; /* of its node, and in its address 10.0.0.ID:7101 */
+    uint64_t id; /* its node id; its address is 10.0.0.ID:7101 */
     struct membership_config config;
-    struct membership_edge edge; /* a test may replace functions, such as by one that fails */
+    struct membership_edge edge; /* a test may replace callbacks, for example to make one fail */
     struct invitation invitation;
-    bool is_mute; /* site_run() does not deliver its pings */
+    bool is_mute; /* site_run() does not deliver this machine's pings */
     bool was_probed;
     int open_error;
     int random_error;
@@ -60,7 +62,7 @@ struct machine {
     /* The data directory. */
     struct membership_data data;
     int load_error;
-    bool disk_hangs; /* no write in the background ends */
+    bool disk_hangs; /* background writes never complete */
     int store_error;
     int change_error;
     unsigned stores;
@@ -70,62 +72,60 @@ struct machine {
 struct site {
     struct nodes *nodes;
     uint64_t random;
-    /* The first members_count have the index of their id. Copies and new machines follow. */
+    /* The `members_count` members are indexed by their ids. Clones and new machines follow them. */
     struct machine *machines[SITE_MACHINES];
     size_t members_count;
 };
 
-/* Makes the data of a cluster whose ids are given to the voters, the spares and the learners in
- * this order. Node 1 leads. No machine has started. */
+/* Creates the data directories of a cluster, without starting any machine. Ids go to the voters
+ * first, then the spares, then the learners. Node 1 leads. */
 struct site *site_open(uint32_t voters, uint32_t spares, uint32_t learners);
-/* Also starts all machines, and connects them as a network would. */
+/* Like site_open(), but also starts and connects all machines. */
 struct site *site_open_running(uint32_t voters, uint32_t spares, uint32_t learners);
 void site_close(struct site *site);
 void site_connect(struct site *site);
 /* Lets time pass, with timers, writes in the background, and pings between connected members. */
 void site_run(struct site *site, uint64_t ms);
-/* Adds a machine with a copy of the data of another. */
+/* Adds a machine with a copy of another machine's data directory. */
 struct machine *site_copy(const struct machine *original);
 /* Adds a machine with an empty data directory. */
 struct machine *site_add(struct site *site);
 
-/* Begins a start, and returns the result of membership_start(). */
+/* Begins to start the daemon, and returns the result of membership_start(). */
 int machine_begin(struct machine *machine, enum membership_purpose purpose);
-/* A whole start that asks nobody. Returns its first error. */
+/* Runs a complete start that needs no answer from a peer. Returns 0 or the first error. */
 int machine_start(struct machine *machine);
-/* Gives it an invitation that names these hosts, up to a NULL. */
+/* Gives the machine a join token that names `hosts`, a list that ends with NULL. */
 void machine_invite(struct machine *machine, const char *const *hosts);
 const struct cluster *machine_cluster(const struct machine *machine);
-/* The record of a member in its file `cluster`. */
+/* Returns a member's record in the machine's stored file `cluster`. */
 struct cluster_member *machine_stored(struct machine *machine, uint64_t id);
-/* The record of a member in the lock table of its node, which is made if there is none. No command
- * explains what the test changes there, so the nodes must not run afterwards. */
+/* Returns a member's record in the lock table of the machine's node, and creates it if necessary.
+ * Changes to it bypass the log, so the nodes must not run afterwards. */
 struct member_view *machine_record(const struct machine *machine, uint64_t id);
-/* What its node is told of a member. */
+/* Returns the status of a member, as it is reported to the machine's node. */
 const struct node_edge_peer *machine_peer(const struct machine *machine, uint64_t id);
 bool machine_said(const struct machine *machine, const char *words);
 bool machine_stepped(const struct machine *machine, enum node_event_type type);
-/* Completes the writes in the background, unless the disk hangs. The functions below all do that.
- */
+/* Completes the background writes, unless the disk hangs. All functions below do this too. */
 void machine_finish_writes(struct machine *machine);
 void machine_end_turn(struct machine *machine);
 void machine_act(struct machine *machine, struct node_action action);
-/* Raft wants to send this message. Returns whether it has left. */
+/* Asks the machine to send a Raft message of this type. Returns true if it was sent. */
 bool machine_sends(struct machine *machine, uint64_t to, enum raft_message_type type);
 void machine_do_task(struct machine *machine, struct node_member_task task);
 
-/* One attempt to connect, with the handshake, the hello and its answer, and a second one if a write
- * was in the way. A welcome that `from` does
- * not accept counts as PEER_REFUSED_CLUSTER. */
+/* Connects `from` to `to`: the handshake, the hello and its answer. Retries once if a pending write
+ * caused a refusal. If `from` rejects the welcome, the result is PEER_REFUSED_CLUSTER. */
 enum peer_refusal machine_dial(struct machine *from, struct machine *to);
-/* Ends all its connections, at both ends. */
+/* Closes all connections of the machine, at both ends. */
 void machine_cut(struct machine *machine);
 /* Delivers the last ping, if there is one. */
 void machine_ping(struct machine *from, struct machine *to);
-/* A node sends a hello with this description of itself. */
+/* Delivers a hello from a node whose state is `speaker` and `view`. */
 enum peer_refusal machine_hear(struct machine *machine, const struct cluster *speaker,
                                struct cluster_view view);
-/* A node answers a hello in this way. */
+/* Delivers a welcome, the answer to a hello, from such a node. */
 void machine_hear_welcome(struct machine *machine, const struct cluster *speaker,
                           struct cluster_view view);
 

@@ -1,4 +1,7 @@
-/* The naive model, byte by byte: an array for each claim. */
+/*
+ * Byte-range locks in the naive model, the reference implementation of the lock table. Each claim
+ * simply has an array with the mode of every byte.
+ */
 #include "naive_internal.h"
 
 #include <stdlib.h>
@@ -77,7 +80,7 @@ bool naive_range(const struct naive_claim *claim, uint64_t from, struct range_vi
     return true;
 }
 
-/* Whether a claim is by fcntl, of the same owner on the same file. */
+/* Returns true if both are fcntl claims of the same owner on the same file. */
 static bool is_of_owner(const struct naive_claim *claim, const struct naive_claim *wanted)
 {
     return claim->kind == CLAIM_FCNTL && wanted->kind == CLAIM_FCNTL &&
@@ -106,7 +109,7 @@ void naive__confirm(struct naive_claim *held, const struct naive_claim *wanted)
     }
 }
 
-/* As what a claim counts: as the strongest of its bytes. */
+/* Sets the claim's overall mode to the strongest mode of its bytes. */
 static void judge(struct naive_claim *claim)
 {
     enum claim_mode mode = 0;
@@ -168,9 +171,9 @@ bool naive__are_bytes_free(const struct naive_list *claims, const struct naive_c
     return true;
 }
 
-/* Room. */
+/* The limit on range boundaries. */
 
-/* The claim of an owner that has a byte. */
+/* Returns the claim by which this owner holds a byte, or NULL. */
 static const struct naive_claim *holder_of(const struct naive_model *model,
                                            const struct naive_claim *owner, size_t byte)
 {
@@ -187,7 +190,7 @@ static bool differ_at(const struct naive_claim *left, const struct naive_claim *
     return left != right || (left && !same_byte(&left->bytes[place - 1], &right->bytes[place]));
 }
 
-/* Whether what an owner has differs before and behind a place: 0 is before the first byte. */
+/* Returns true if the owner's ranges have a boundary just before byte number `place`. */
 static bool is_edge(const struct naive_model *model, const struct naive_claim *owner, size_t place)
 {
     const struct naive_claim *left = place ? holder_of(model, owner, place - 1) : NULL;
@@ -195,8 +198,8 @@ static bool is_edge(const struct naive_model *model, const struct naive_claim *o
     return differ_at(left, right, place);
 }
 
-/* At how many places is_edge() holds. Calling it for each one took most of the time of random
- * tests. */
+/* Counts the boundaries of an owner's ranges in one pass. Calling is_edge() for each position would
+ * take most of the time of the random tests. */
 static uint64_t edges_of_owner(const struct naive_model *model, const struct naive_claim *owner)
 {
     const struct naive_claim *holders[NAIVE_BYTES] = {0};
@@ -273,14 +276,15 @@ bool naive__frees_a_claim(const struct naive_model *model, const struct naive_cl
 
 /* F_GETLK. */
 
-/* The mode of a byte of an owner on a file, and its claim. */
+/* Returns the claim that determines the owner's mode for a byte, or NULL. */
 static const struct naive_claim *byte_of_owner(const struct naive_model *model,
                                                const struct naive_claim *owner, size_t byte)
 {
     return owner->kind == CLAIM_FCNTL ? holder_of(model, owner, byte) : owner;
 }
 
-/* Counts down to the one that is looked for. */
+/* Visits the owner's ranges that conflict with `wanted`, and decrements `*n` for each. Returns
+ * true, with the range, at the one for which `*n` is 0. */
 static bool find_run(const struct naive_model *model, const struct naive_claim *owner,
                      const struct naive_claim *wanted, size_t *n,
                      struct naive_obstacle *ret_obstacle)
@@ -323,7 +327,7 @@ bool naive_obstacle(const struct naive_model *model, uint64_t lock, struct span 
     bool fits = naive__fits_beside(model, &claims, &wanted);
     uint64_t since = 0;
     while (!fits && !found) {
-        /* The next owner in the order in which they came. */
+        /* Find the next owner, in the order in which they first locked the file. */
         const struct naive_claim *owner = NULL;
         for (size_t i = 0; i < claims.count; i++) {
             const struct naive_claim *claim = claims.items[i];

@@ -1,4 +1,8 @@
-/* The claims, waits and delays of the naive model: who gets what, and what ends it. */
+/*
+ * Grants, queues and delays in the naive model, the reference implementation of the lock table. A
+ * "resource" is what claims compete for: a whole lock directory, or a single file if the lock is
+ * unlimited. `wanted` is a request in the form of a claim.
+ */
 #include "naive_internal.h"
 
 #include <assert.h>
@@ -6,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Who is who. */
+/* Owners and conflicts. */
 
 bool naive__same_owner(const struct naive_claim *a, const struct naive_claim *b)
 {
@@ -26,7 +30,7 @@ bool naive__competes(const struct naive_model *model, const struct naive_claim *
     return naive_lock(model, lock)->limit != 0 || strcmp(claim->name, name) == 0;
 }
 
-/* The claims on the resource of a file, in order of token; the caller frees the items. */
+/* Returns the claims on a file's resource, ordered by token. The caller frees `items`. */
 struct naive_list naive__claims_on(const struct naive_model *model, uint64_t lock, const char *name)
 {
     struct naive_list list = {0};
@@ -37,7 +41,7 @@ struct naive_list naive__claims_on(const struct naive_model *model, uint64_t loc
     return list;
 }
 
-/* How many there may be. */
+/* Returns how many holders each resource of this lock admits. */
 static uint32_t limit_of(const struct naive_model *model, uint64_t lock)
 {
     uint32_t limit = naive_lock(model, lock)->limit;
@@ -64,14 +68,15 @@ static bool is_exclusive_owner(const struct naive_list *claims, const struct nai
     return false;
 }
 
-/* Whether the owner of `one` can be in the way of a request: it is another one, and not all that it
- * has came through the request's own handle. */
+/* Returns true if the owner of `one` can conflict with a request: it is a different owner, and has
+ * a claim that did not come through the request's own handle. */
 bool naive__is_other_owner(const struct naive_list *claims, const struct naive_claim *one,
                            const struct naive_claim *wanted)
 {
     if (naive__same_owner(one, wanted))
         return false;
-    /* Such as parent and child, which share a descriptor. */
+    /* Two fcntl owners conflict even on one handle, like a parent and a child that share a
+     * descriptor. */
     if (one->kind == CLAIM_FCNTL && wanted->kind == CLAIM_FCNTL)
         return true;
     for (size_t i = 0; i < claims->count; i++) {
@@ -82,7 +87,8 @@ bool naive__is_other_owner(const struct naive_list *claims, const struct naive_c
     return false;
 }
 
-/* The claim that a grant of `wanted` replaces, or that makes it needless. */
+/* Returns the claim that a grant of `wanted` would replace, or that already satisfies it, or
+ * NULL. */
 static struct naive_claim *replaced_by(const struct naive_model *model,
                                        const struct naive_claim *wanted)
 {
@@ -125,11 +131,9 @@ uint32_t naive_held(const struct naive_model *model, uint64_t lock, const char *
     return exclusive + shared;
 }
 
-/*
- * Whether a request fits beside all that can be in its way: where one has a place, by bytes. Else
- * its owner counts once, too: as exclusive if it asks for that, or if any of its claims is, but for
- * the one that the grant replaces.
- */
+/* Returns true if a request is compatible with `claims`. With a limit of 1, the byte ranges decide.
+ * Otherwise owners are counted, including the requester, who is exclusive if it asks for that or
+ * keeps another exclusive claim. */
 bool naive__fits_beside(const struct naive_model *model, const struct naive_list *claims,
                         const struct naive_claim *wanted)
 {
@@ -225,7 +229,7 @@ bool naive_fits_beside(const struct naive_model *model, uint64_t lock, struct sp
     return result;
 }
 
-/* Whether the owner or the handle has any claim on what it asks for. */
+/* Returns true if the request's owner or handle already has a claim on the resource. */
 bool naive__holds(const struct naive_model *model, const struct naive_claim *wanted)
 {
     for (size_t i = 0; i < model->claims.count; i++) {
@@ -239,7 +243,7 @@ bool naive__holds(const struct naive_model *model, const struct naive_claim *wan
     return false;
 }
 
-/* Whether it has one on a byte that somebody else waits for. */
+/* Returns true if the request's owner or handle holds a byte that `waiter` waits for. */
 static bool holds_some_of(const struct naive_model *model, const struct naive_claim *wanted,
                           const struct naive_claim *waiter)
 {
@@ -263,8 +267,8 @@ bool naive__is_behind(const struct naive_model *model, const struct naive_claim 
     return naive__meet(wanted, waiter) && !holds_some_of(model, wanted, waiter);
 }
 
-/* Whether nobody is before a request: of all who wait, or of those before it. One by fcntl that
- * does not wait is refused what somebody holds, and nothing else. */
+/* Returns true if no earlier waiter has priority over the request. A non-blocking fcntl request
+ * conflicts only with holders, so it ignores the queue. */
 static bool is_first_in_line(const struct naive_model *model, const struct naive_claim *wanted,
                              bool waits)
 {
@@ -279,7 +283,7 @@ static bool is_first_in_line(const struct naive_model *model, const struct naive
     return true;
 }
 
-/* Whoever waits in a suspect session is not there, as long as it is one. */
+/* A waiter is skipped for as long as its node is suspected to be down. */
 bool naive__is_passed_over(const struct naive_model *model, const struct naive_claim *waiter)
 {
     return naive_session_of(model, waiter->node, waiter->incarnation)->suspect;
@@ -296,7 +300,7 @@ static struct naive_claim *first_waiter(const struct naive_model *model, uint64_
     return NULL;
 }
 
-/* Granting and letting in. */
+/* Granting requests and waiters. */
 
 static struct effect effect_of(enum effect_type type, enum effect_cause cause,
                                const struct naive_claim *claim)
@@ -379,7 +383,7 @@ static void grant(struct naive_model *model, struct naive_claim *claim, int64_t 
     naive__append(&model->claims, claim);
 }
 
-/* Ends the claim that a grant replaces. Of fcntl, the file's content stays. */
+/* Ends the claim that a grant replaces. An fcntl conversion keeps the file's content. */
 static void convert(struct naive_model *model, struct naive_claim *replaced)
 {
     emit(model, EFFECT_ENDED, CAUSE_CONVERTED, replaced);
@@ -389,7 +393,8 @@ static void convert(struct naive_model *model, struct naive_claim *replaced)
     naive__free_claim(replaced);
 }
 
-/* Takes what an fcntl request wants from its owner's claims, some of which end by that. */
+/* Removes the requested bytes from the owner's earlier fcntl claims, and ends those that become
+ * empty. */
 static void take_from_own(struct naive_model *model, struct naive_claim *wanted)
 {
     wanted->converted = naive__remember(model, wanted);
@@ -408,7 +413,8 @@ static void take_from_own(struct naive_model *model, struct naive_claim *wanted)
     }
 }
 
-/* The first waiter that may be let in: the head of the queue, or one that others wait for. */
+/* Returns the first waiter that can be granted now, or NULL. That is the head of the queue, or a
+ * waiter that may overtake it. */
 static struct naive_claim *next_in(struct naive_model *model, uint64_t lock, const char *name)
 {
     struct naive_claim *head = first_waiter(model, lock, name);
@@ -439,8 +445,8 @@ static void find_held(struct naive_model *model, struct naive_claim *held,
     }
 }
 
-/* The waiter has what it waited for. A second request has found held what the first one was
- * granted: no CANCEL of that takes it away. */
+/* Completes a waiter whose owner has meanwhile got the lock through another request. Both now
+ * depend on that claim, so cancelling the other request no longer ends it. */
 static void let_in_again(struct naive_model *model, struct naive_claim *waiter,
                          struct naive_claim *held)
 {
@@ -467,7 +473,7 @@ static void let_in_again(struct naive_model *model, struct naive_claim *waiter,
     naive__free_claim(waiter);
 }
 
-/* The claim that has what is asked for. */
+/* Returns an existing claim that already satisfies the request, or NULL. */
 static struct naive_claim *held_already(const struct naive_model *model,
                                         const struct naive_claim *wanted)
 {
@@ -479,7 +485,7 @@ static struct naive_claim *held_already(const struct naive_model *model,
                : NULL;
 }
 
-/* What a grant replaces ends before it. */
+/* Ends whatever the grant of `wanted` replaces. Called just before that grant. */
 static void make_way(struct naive_model *model, struct naive_claim *wanted)
 {
     wanted->since = 0;
@@ -506,7 +512,8 @@ void naive__let_in(struct naive_model *model, uint64_t lock, const char *name, i
     }
 }
 
-/* Serves the queue in which the waiter is whom the table granted something. */
+/* Serves the queue of the waiter that the real table has granted in this effect, so that the model
+ * follows the table's order. */
 static void serve(struct naive_model *model, const struct effect *granted, int64_t stamp_ms)
 {
     for (size_t i = 0; granted->type == EFFECT_GRANTED && i < model->waiters.count; i++) {
@@ -521,7 +528,7 @@ static void serve(struct naive_model *model, const struct effect *granted, int64
     }
 }
 
-/* Ending. */
+/* Ending claims. */
 
 static void move_doomed(struct naive_list *from, struct naive_list *to)
 {
@@ -536,7 +543,7 @@ static void move_doomed(struct naive_list *from, struct naive_list *to)
     }
 }
 
-/* Delays what a claim left, anew where it is delayed already. */
+/* Starts a delay on the resource of an ended claim, or restarts the existing delay. */
 static void delay(struct naive_model *model, const struct naive_claim *claim, int64_t stamp_ms)
 {
     const struct naive_lock *lock = naive_lock(model, claim->lock);
@@ -546,7 +553,7 @@ static void delay(struct naive_model *model, const struct naive_claim *claim, in
         if (old->lock != lock->id || strcmp(old->name, name) != 0)
             continue;
         if (old->id == 0)
-            return; /* began with this very command */
+            return; /* the current command has already started this delay */
         naive__remove(&model->delays, old);
         naive__free_delay(old);
         break;
@@ -597,7 +604,7 @@ static void sweep(struct naive_model *model, enum effect_cause cause, int64_t st
     naive__sweep(model, cause, false, stamp_ms);
 }
 
-/* Serves the queues in which some wait. */
+/* Serves the queue of each of these waiters. */
 static void let_in_at(struct naive_model *model, const struct naive_list *waiters, int64_t stamp_ms)
 {
     struct naive_list places = {0};
@@ -630,8 +637,8 @@ void naive__let_in_beside(struct naive_model *model, const struct naive_session 
     free(waiters.items);
 }
 
-/* A waiter has closed a cycle, be it only by turns. Those of its kind that hold something need not
- * wait for a turn any more: it would come when they have given that up. */
+/* Called when a new waiter completes a cycle, possibly just through queue order. Stuck waiters that
+ * hold a claim may now skip the queue, because their turn would only come after they release it. */
 static void end_turns(struct naive_model *model, const struct naive_claim *wanted, int64_t stamp_ms)
 {
     struct naive_list waiters = {0};
@@ -648,7 +655,7 @@ static void end_turns(struct naive_model *model, const struct naive_claim *wante
     free(waiters.items);
 }
 
-/* All that a handle holds and waits for. */
+/* Marks all claims and waiters of the command's handle to be ended. */
 static void doom_handle(struct naive_model *model, const struct command *command)
 {
     for (size_t i = 0; i < model->claims.count; i++)
@@ -777,8 +784,8 @@ void naive__end_delay(struct naive_model *model, const struct command *command)
 
 /* Acquiring. */
 
-/* Whether one more claim, or one more waiter, on this file finds room. A waiter that becomes a
- * claim needs none: it brings its own, and so does a claim that replaces another. */
+/* Returns true if the table's limits allow one more claim or waiter on this file. A waiter that
+ * becomes a claim needs no extra room, and neither does a claim that replaces another. */
 static bool has_room(const struct naive_model *model, const struct naive_claim *wanted, bool waits)
 {
     struct span name = naive__span(wanted->name);
@@ -796,12 +803,12 @@ static bool has_room(const struct naive_model *model, const struct naive_claim *
                  : model->claims.count < model->limits.claims;
 }
 
-/* Whether it is this request's turn: nobody waits whom it must not overtake, and a claim by
- * creating is the first one of its handle. */
+/* Returns true if no waiter has priority over the request. An O_EXCL request must also be the first
+ * claim of its handle. */
 static bool is_its_turn(const struct naive_model *model, const struct naive_claim *wanted,
                         bool waits)
 {
-    /* A file that is claimed exists, and cannot be made. */
+    /* A claimed file exists, so O_EXCL cannot create it. */
     for (size_t i = 0; wanted->kind == CLAIM_CREATE && i < model->claims.count; i++) {
         const struct naive_claim *claim = naive_claim_at(model, i);
         if (claim->lock == wanted->lock && strcmp(claim->name, wanted->name) == 0)
@@ -819,8 +826,8 @@ static bool is_free(const struct naive_model *model, const struct naive_claim *w
            is_its_turn(model, wanted, waits);
 }
 
-/* Whether a request is granted: in turn; or out of turn, since its turn would come only when its
- * own owner has given something up. */
+/* Returns true if a request is granted now. It may skip the queue if its turn would only come after
+ * its own owner has released something. */
 static bool is_granted(struct naive_model *model, const struct naive_claim *wanted, bool waits)
 {
     if (is_free(model, wanted, waits)) {
@@ -839,7 +846,8 @@ static struct command_result request(struct naive_model *model, struct naive_cla
 {
     struct command_result result = {0};
     struct naive_claim *held;
-    /* More than once, where ending the claim lets another wait of the same handle in. */
+    /* A flock upgrade first ends the old claim. Repeat, because that may grant another waiter of
+     * the same handle. */
     while ((held = held_already(model, wanted)) == NULL && wanted->kind == CLAIM_FLOCK &&
            (held = replaced_by(model, wanted)) != NULL) {
         held->doomed = true;
@@ -865,7 +873,7 @@ static struct command_result request(struct naive_model *model, struct naive_cla
             result.token = wanted->token;
             result.ttl_ms = wanted->ttl_ms;
             result.converted = wanted->converted;
-            /* Who waits by the same handle or owner may pass now. */
+            /* Waiters with the same handle or owner may now be grantable. */
             uint64_t lock = wanted->lock;
             char *name = naive__copy_name(wanted->name, strlen(wanted->name));
             naive__let_in(model, lock, name, stamp_ms);
@@ -898,7 +906,8 @@ static struct command_result request(struct naive_model *model, struct naive_cla
     return result;
 }
 
-/* A handle is on one file. */
+/* Returns true if the command's handle holds or waits for a different file. A handle belongs to
+ * only one file. */
 static bool is_elsewhere(const struct naive_model *model, const struct command *command)
 {
     for (size_t i = 0; i < model->claims.count + model->waiters.count; i++) {

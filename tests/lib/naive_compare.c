@@ -1,4 +1,8 @@
-/* Compares all that can be seen of a lock table with the naive model. See naive_compare.h. */
+/*
+ * Compares everything that queries can show of a lock table with the naive model, its reference
+ * implementation. Iterators are checked twice: over the whole sequence, and for one step from a
+ * random position (`anywhere`), which need not exist any more.
+ */
 #include "naive_compare.h"
 
 #include <inttypes.h>
@@ -56,7 +60,7 @@ static void begin_query(struct naive_compare *c, const char *query, uint64_t loc
     c->query_name = name;
 }
 
-/* Queries: each compares one thing, and ends at the first difference. */
+/* Each check compares one query, and returns false at the first difference. */
 
 static bool check_counts(struct naive_compare *c)
 {
@@ -117,7 +121,7 @@ static bool check_results(struct naive_compare *c, const struct naive_session *s
     return true;
 }
 
-/* All sessions, each once, in whatever order. */
+/* Checks the walk over all sessions, whose order is unspecified, and the cluster's settings. */
 static bool check_all_sessions(struct naive_compare *c)
 {
     struct session_view view;
@@ -230,7 +234,7 @@ static bool check_file_view(struct naive_compare *c, const struct file_view *vie
            same_process(c, &view->process, &creator->process);
 }
 
-/* From the first byte that it has, or wants, to the last one. */
+/* Returns the range from the first to the last byte that a claim or waiter covers. */
 static struct range_view hull_of(const struct naive_claim *claim)
 {
     struct range_view hull = {0};
@@ -298,7 +302,7 @@ static bool check_content(struct naive_compare *c, const struct naive_file *file
     size_t size = below(c, 2) ? file->content_len : (size_t)below(c, file->content_len + 3);
     size_t left = offset < file->content_len ? file->content_len - (size_t)offset : 0;
     size_t expected = size < left ? size : left;
-    char *buffer = malloc(size); /* of exactly that size, for the sanitizer */
+    char *buffer = malloc(size); /* no larger, so that a sanitizer catches an overrun */
     begin_query(c, "content", file->lock, file->name);
     size_t got = lock_table_read(c->table, file->lock, span_of(file->name), offset, buffer, size);
     bool ok = same(c, "bytes read", got, expected) &&
@@ -308,15 +312,15 @@ static bool check_content(struct naive_compare *c, const struct naive_file *file
     return ok;
 }
 
-/* A walk over all of its kind, in order, and then one step from anywhere, which the table need not
- * have any more. `list` is in the order of the walk. */
+/* Checks the iteration over a lock's child locks: all in order, and then one step from a random
+ * id. */
 
 static bool check_child_locks(struct naive_compare *c, uint64_t lock)
 {
     const struct naive_model *model = c->model;
     uint64_t after = 0;
     uint64_t anywhere = below(c, model->highest_lock + 2);
-    uint64_t from_anywhere = 0; /* where a step from there leads */
+    uint64_t from_anywhere = 0; /* expected result of a step from `anywhere` */
     struct lock_view view;
     for (size_t i = 0; i < model->locks.count; i++) {
         const struct naive_lock *child = naive_lock_at(model, i);
@@ -343,7 +347,7 @@ static bool check_files(struct naive_compare *c, uint64_t lock)
     const struct naive_model *model = c->model;
     uint64_t after = 0;
     uint64_t anywhere = below(c, c->highest_file + 2);
-    uint64_t from_anywhere = 0; /* where a step from there leads */
+    uint64_t from_anywhere = 0; /* expected result of a step from `anywhere` */
     struct file_view view;
     for (size_t i = 0; i < model->files.count; i++) {
         struct naive_file *file = naive_file_at(model, i);
@@ -370,7 +374,7 @@ static bool check_claims(struct naive_compare *c, uint64_t lock)
     const struct naive_model *model = c->model;
     uint64_t after = 0;
     uint64_t anywhere = below(c, model->token + 2);
-    uint64_t from_anywhere = 0; /* where a step from there leads */
+    uint64_t from_anywhere = 0; /* expected result of a step from `anywhere` */
     struct claim_view view;
     for (size_t i = 0; i < model->claims.count; i++) {
         const struct naive_claim *claim = naive_claim_at(model, i);
@@ -401,7 +405,7 @@ static bool check_waiters(struct naive_compare *c, uint64_t lock)
     const struct naive_model *model = c->model;
     uint64_t after = 0;
     uint64_t anywhere = below(c, c->highest_position + 2);
-    uint64_t from_anywhere = 0; /* where a step from there leads */
+    uint64_t from_anywhere = 0; /* expected result of a step from `anywhere` */
     struct claim_view view;
     for (size_t i = 0; i < model->waiters.count; i++) {
         struct naive_claim *waiter = naive_waiter_at(model, i);
@@ -431,7 +435,7 @@ static bool check_waiters(struct naive_compare *c, uint64_t lock)
     return same(c, "position", found ? view.position : 0, from_anywhere);
 }
 
-/* A claim, or a waiter, by other ways than its lock. */
+/* Checks that a claim can also be found by its handle and by its token. */
 static bool check_found(struct naive_compare *c, const struct naive_claim *claim)
 {
     const struct naive_session *session =
@@ -458,13 +462,13 @@ static bool next_of(struct naive_compare *c, const struct naive_session *session
                                             ret_view);
 }
 
-/* The claims, or the waiters, of one session, and one step from anywhere. Marks are positions. */
+/* Checks the iteration over a session's claims or, with `waits`, its waiters. */
 static bool check_walk_of(struct naive_compare *c, const struct naive_session *session, bool waits)
 {
     const struct naive_list *list = waits ? &c->model->waiters : &c->model->claims;
     uint64_t after = 0;
     uint64_t anywhere = below(c, (waits ? c->highest_position : c->model->token) + 2);
-    uint64_t from_anywhere = 0; /* where a step from there leads */
+    uint64_t from_anywhere = 0; /* expected result of a step from `anywhere` */
     struct claim_view view;
     for (size_t i = 0; i < list->count; i++) {
         const struct naive_claim *claim = list->items[i];
@@ -515,7 +519,7 @@ static bool check_delays(struct naive_compare *c)
     const struct naive_model *model = c->model;
     uint64_t after = 0;
     uint64_t anywhere = below(c, model->highest_delay + 2);
-    uint64_t from_anywhere = 0; /* where a step from there leads */
+    uint64_t from_anywhere = 0; /* expected result of a step from `anywhere` */
     struct delay_view view;
     for (size_t i = 0; i < model->delays.count; i++) {
         const struct naive_delay *delay = naive_delay_at(model, i);
@@ -537,7 +541,7 @@ static bool check_delays(struct naive_compare *c)
     return same(c, "id", found ? view.id : 0, from_anywhere);
 }
 
-/* All locks, each once, in whatever order. */
+/* Checks that the walk visits each lock exactly once, in any order. */
 static bool check_walk(struct naive_compare *c)
 {
     const struct naive_model *model = c->model;
@@ -561,7 +565,8 @@ static bool check_walk(struct naive_compare *c)
     return ok && same(c, "locks", count, model->locks.count);
 }
 
-/* What stands in the way of a request, often of somebody who has something there or elsewhere. */
+/* An arbitrary filter for the conflict queries: it rejects claims whose token is a multiple of
+ * `*context`. */
 static bool is_no_multiple(const void *context, const struct claim_view *claim)
 {
     const uint64_t *but = context;
@@ -612,7 +617,7 @@ static bool check_obstacle(struct naive_compare *c)
     if (model->claims.count && below(c, 10)) {
         const struct naive_claim *at = naive_claim_at(model, below(c, model->claims.count));
         const struct naive_claim *by = naive_claim_at(model, below(c, model->claims.count));
-        if (below(c, 2)) /* of the same resource, as far as it goes */
+        if (below(c, 2)) /* often ask as an owner that already has a claim there */
             by = at;
         lock = at->lock;
         name = span_of(at->name);
@@ -648,7 +653,7 @@ static bool check_obstacle(struct naive_compare *c)
     return check_obstacles_of(c, lock, name, &request);
 }
 
-/* Ids increase in the order in which files came to be, over all locks. */
+/* Checks that file ids increase in order of creation, across all locks. */
 static bool check_file_ids(struct naive_compare *c)
 {
     uint64_t before = 0;
@@ -656,7 +661,7 @@ static bool check_file_ids(struct naive_compare *c)
     for (size_t i = 0; i < c->model->files.count; i++) {
         uint64_t id = naive_file_at(c->model, i)->mark;
         if (id == 0)
-            continue; /* only waited for, so far */
+            continue; /* the file has only had waiters, so its id is not known yet */
         if (!same(c, "an id above the one before", id > before, true))
             return false;
         before = id;
@@ -664,7 +669,7 @@ static bool check_file_ids(struct naive_compare *c)
     return true;
 }
 
-/* Positions increase in the order in which the cluster accepted the waits, over all locks. */
+/* Checks that queue positions increase in order of arrival, across all locks. */
 static bool check_positions(struct naive_compare *c)
 {
     uint64_t before = 0;
@@ -680,8 +685,8 @@ static bool check_positions(struct naive_compare *c)
     return true;
 }
 
-/* What a name leads to: a lock, a file, or nothing. */
-/* The claims on one file, the newest first. */
+/* Lookups of a name, which may find a lock, a file or nothing. */
+/* Checks the iteration over the claims on one file, newest first. */
 static bool check_claims_on(struct naive_compare *c, uint64_t lock, struct span name)
 {
     uint64_t before = 0;
@@ -724,7 +729,7 @@ static bool check_name(struct naive_compare *c, uint64_t lock, struct span name)
            same(c, "bytes read", lock_table_read(c->table, lock, name, 0, &byte, 1), 0);
 }
 
-/* A lock that is gone, or never was, has nothing in it. */
+/* Checks that no query finds anything in a lock that does not exist. */
 static bool check_no_lock(struct naive_compare *c, uint64_t lock)
 {
     struct lock_view view;

@@ -1,4 +1,7 @@
-/* Compares a lock table with the naive model, through all queries of fs/state/lock_table.h. */
+/*
+ * Compares a lock table with the naive model, a simple reference implementation, using all queries
+ * of fs/state/lock_table.h.
+ */
 #ifndef TESTS_NAIVE_COMPARE_H
 #define TESTS_NAIVE_COMPARE_H
 
@@ -7,17 +10,17 @@
 /* The caller sets the first six members, and zeroes the rest. */
 struct naive_compare {
     const struct lock_table *table;
-    const struct naive_model *model; /* the comparison changes its marks */
-    uint64_t random;                 /* picks samples where a full comparison is too slow */
-    uint64_t nodes;                  /* how many; they are numbered from 1 */
-    const struct span *names;        /* that may be in use */
+    const struct naive_model *model; /* the comparison writes to the `mark` fields of its records */
+    uint64_t random;          /* random state, for sampling where a full comparison is too slow */
+    uint64_t nodes;           /* number of nodes, whose ids begin at 1 */
+    const struct span *names; /* all names that commands may have used */
     size_t names_count;
 
     uint64_t highest_file;
     uint64_t highest_position;
-    uint64_t obstacles; /* counts the requests that met an obstacle */
-    uint64_t free_ways; /* counts those that met none */
-    const char *query;  /* the current query, for the message */
+    uint64_t obstacles; /* number of sampled fcntl requests that had a conflict */
+    uint64_t free_ways; /* number of those that had none */
+    const char *query;  /* the current query, for the failure message */
     uint64_t query_lock;
     const char *query_name;
     char message[512];

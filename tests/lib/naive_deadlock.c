@@ -1,9 +1,14 @@
-/* The naive model: who waits for whom, tried again and again until nothing changes. */
+/*
+ * Deadlock detection in the naive model, the reference implementation of the lock table. It
+ * repeatedly marks the claims and waiters that cannot make progress as `stuck`, until nothing
+ * changes.
+ */
 #include "naive_internal.h"
 
 #include <stdlib.h>
 
-/* Who moves when a claim is given up. */
+/* Returns true if two claims or waiters belong to the same actor: the same fcntl owner, process or,
+ * without a PID, handle. */
 static bool same_actor(const struct naive_claim *a, const struct naive_claim *b)
 {
     if (!naive__is_of(a, b->node, b->incarnation))
@@ -57,7 +62,7 @@ bool naive__has_claims(const struct naive_model *model, const struct naive_claim
     return false;
 }
 
-/* Whether a request finds no place even beside those claims alone that are stuck. */
+/* Returns true if the stuck claims alone leave no room for the request. */
 static bool is_short_of_places(const struct naive_model *model, const struct naive_claim *wanted)
 {
     struct naive_list stuck = {0};
@@ -71,7 +76,7 @@ static bool is_short_of_places(const struct naive_model *model, const struct nai
     return !fits;
 }
 
-/* Whether a request cannot be granted unless something that is stuck goes. */
+/* Returns true if a request cannot be granted until a stuck claim or waiter goes away. */
 static bool is_held_back(const struct naive_model *model, const struct naive_claim *wanted,
                          enum naive_cycle cycle)
 {
@@ -97,7 +102,8 @@ static bool is_held_back(const struct naive_model *model, const struct naive_cla
     return held_back;
 }
 
-/* Whether a waiter for one of several places may be assumed to be stuck: something there is. */
+/* Returns true if a waiter for a pool may be assumed to be stuck, because one of the pool's claims
+ * is. */
 static bool may_be_stuck(const struct naive_model *model, const struct naive_claim *waiter)
 {
     if (naive_lock(model, waiter->lock)->limit <= 1 || waiter->excluded ||
@@ -135,7 +141,8 @@ static void find_stuck(const struct naive_model *model, const struct naive_claim
     }
 }
 
-/* Whether all that was assumed is so; what is not is excluded. */
+/* Returns true if all waiters that were assumed to be stuck really are. Marks the others as
+ * `excluded`. */
 static bool is_confirmed(const struct naive_model *model)
 {
     bool confirmed = true;

@@ -1,4 +1,7 @@
-/* A naive filesystem: see naive_files.h. */
+/*
+ * A simple reference filesystem, stored as a flat list of paths. It applies the same file commands
+ * as a lock table, and compares the two after each one.
+ */
 #include "naive_files.h"
 
 #include <assert.h>
@@ -12,22 +15,22 @@
 enum { MOST = 256, PATH_BYTES = 128 };
 
 struct body {
-    uint64_t id; /* 0: the place is free */
+    uint64_t id; /* the inode's id; 0 if this entry is unused */
     enum file_type type;
     size_t size;
-    char content[128 << 10]; /* more than the table of the tests has in all */
+    char content[128 << 10]; /* more than the total capacity of the tests' tables */
 };
 
 struct path {
-    char text[PATH_BYTES]; /* with a slash behind each name; that of the top is empty */
-    struct body *body;     /* NULL: the place is free */
-    uint64_t incarnation;  /* of the command that can be undone */
+    char text[PATH_BYTES]; /* each name is followed by a slash; empty for the top directory */
+    struct body *body;     /* the inode; NULL if this entry is unused */
+    uint64_t incarnation;  /* with `seq`: the creating command, which can be undone */
     uint64_t seq;
 };
 
 struct naive_files {
     struct path paths[MOST];
-    ptrdiff_t last_path; /* that was ever used */
+    ptrdiff_t last_path; /* highest index in `paths` that was ever used */
     struct body bodies[MOST];
     const struct lock_table *table;
 };
@@ -243,7 +246,7 @@ static bool is_locked(const struct naive_files *files, uint64_t id)
            lock_table_count_waiters(files->table, files->bodies[0].id, name);
 }
 
-/* The inode that the table has at a path. */
+/* Returns the id of the inode at a path in the real table. */
 static uint64_t resolve(const struct naive_files *files, const char *text)
 {
     uint64_t id = files->bodies[0].id;
@@ -293,7 +296,7 @@ static const char *compare(struct naive_files *files)
     static char content[LIMIT_FILE_BYTES];
     struct inode_view view;
     struct lock_table_counts counts = lock_table_get_counts(files->table);
-    if (files->bodies[0].id != LOCK_TABLE_ROOT) /* the root may be a top directory, too */
+    if (files->bodies[0].id != LOCK_TABLE_ROOT) /* the table may also count an inode for the root */
         counts.files -= lock_table_get_inode(files->table, LOCK_TABLE_ROOT, &view);
     EACH_PATH(path)
     {

@@ -1,4 +1,8 @@
-/* What the files of the naive model share. */
+/*
+ * Private functions of the naive model, the simple reference implementation of the lock table. A
+ * "resource" is what claims compete for: a whole lock directory, or a single file if the lock is
+ * unlimited. `wanted` is a request in the form of a claim.
+ */
 #ifndef TESTS_NAIVE_INTERNAL_H
 #define TESTS_NAIVE_INTERNAL_H
 
@@ -19,7 +23,8 @@ void naive__free_session(struct naive_session *session);
 struct naive_file *naive__find_file(const struct naive_model *model, uint64_t lock,
                                     struct span name);
 void naive__need_file(struct naive_model *model, uint64_t lock, const char *name);
-/* Drops the content of files without a claim, and the files whose names nothing needs. */
+/* Drops the content of files without a claim, and removes files that are no longer claimed, waited
+ * for or delayed. */
 void naive__forget_files(struct naive_model *model);
 /* Sums the lengths of the names of all locks and files. */
 uint64_t naive__names_bytes(const struct naive_model *model);
@@ -27,7 +32,7 @@ bool naive__same_file(const struct naive_claim *claim, uint64_t lock, const char
 /* Whether a claim has the same handle as a command, or as another claim. */
 bool naive__is_of_handle(const struct naive_claim *claim, const struct command *command);
 bool naive__same_handle(const struct naive_claim *a, const struct naive_claim *b);
-/* The claim by creating that UNLINK and SET_CLAIM name. */
+/* Returns the O_EXCL claim that an UNLINK or SET_CLAIM command refers to. */
 struct naive_claim *naive__named_creator(const struct naive_model *model,
                                          const struct command *command);
 
@@ -43,13 +48,13 @@ void naive__end_delay(struct naive_model *model, const struct command *command);
 void naive__sweep(struct naive_model *model, enum effect_cause cause, bool unclean,
                   int64_t stamp_ms);
 void naive__tell(struct naive_model *model, enum effect_type type, const struct naive_claim *claim);
-/* Serves the queues in which a session waits. */
+/* Grants what can be granted in each queue in which the session has a waiter. */
 void naive__let_in_beside(struct naive_model *model, const struct naive_session *session,
                           int64_t stamp_ms);
 
 bool naive__competes(const struct naive_model *model, const struct naive_claim *claim,
                      uint64_t lock, const char *name);
-/* The claims on the resource of a file, in order of token; the caller frees the items. */
+/* Returns the claims on a file's resource, ordered by token. The caller frees `items`. */
 struct naive_list naive__claims_on(const struct naive_model *model, uint64_t lock,
                                    const char *name);
 bool naive__same_owner(const struct naive_claim *a, const struct naive_claim *b);
@@ -59,10 +64,10 @@ bool naive__is_other_owner(const struct naive_list *claims, const struct naive_c
 bool naive__fits_beside(const struct naive_model *model, const struct naive_list *claims,
                         const struct naive_claim *wanted);
 bool naive__is_passed_over(const struct naive_model *model, const struct naive_claim *waiter);
-/* Whether a request has to wait until a waiter that came before it has left. */
+/* Returns true if a request must not overtake this earlier waiter. */
 bool naive__is_behind(const struct naive_model *model, const struct naive_claim *wanted,
                       const struct naive_claim *waiter);
-/* Whether the owner or the handle has any claim on what it asks for. */
+/* Returns true if the request's owner or handle already has a claim on the resource. */
 bool naive__holds(const struct naive_model *model, const struct naive_claim *wanted);
 /* Returns a claim for the request, without any bytes yet. */
 struct naive_claim naive__fcntl_wanted(const struct naive_model *model, uint64_t lock,
@@ -81,14 +86,15 @@ bool naive__is_empty(const struct naive_claim *claim);
 struct naive_claim *naive__held_by_one(const struct naive_model *model,
                                        const struct naive_claim *wanted);
 void naive__confirm(struct naive_claim *held, const struct naive_claim *wanted);
-/* Takes bytes from a claim. */
+/* Removes the bytes of `wanted` from a claim. */
 void naive__take(struct naive_claim *claim, const struct naive_claim *wanted);
 /* Saves in `wanted` what its owner held before. Returns true if the owner held anything. */
 bool naive__remember(const struct naive_model *model, struct naive_claim *wanted);
 /* Undoes the request of a claim that was cancelled. */
 void naive__give_up(struct naive_claim *claim);
 bool naive__are_bytes_free(const struct naive_list *claims, const struct naive_claim *wanted);
-/* Whether there is room for those boundaries of the wanted range that are new. */
+/* Returns true if the table's limits have room for the range boundaries that the request would
+ * add. */
 bool naive__has_edges(const struct naive_model *model, const struct naive_claim *wanted, bool waits,
                       bool is_release);
 /* Whether one of the owner's claims lies wholly within the wanted range. */
@@ -98,16 +104,17 @@ bool naive__frees_a_claim(const struct naive_model *model, const struct naive_cl
 enum naive_cycle {
     NAIVE_FCNTL,  /* fcntl owners that wait for each other's claims */
     NAIVE_CLAIMS, /* any waiters that wait for each other's claims */
-    NAIVE_TURNS,  /* also waits behind another waiter in a queue */
+    NAIVE_TURNS,  /* as before, but waiting behind another waiter counts too */
 };
 
-/* Also sets `stuck` in the waiters that the request's actor blocks. */
+/* Returns true if the request would complete a cycle of waits of the given kind. Also sets `stuck`
+ * in the waiters that the requester blocks. */
 bool naive__closes_cycle(const struct naive_model *model, const struct naive_claim *wanted,
                          enum naive_cycle cycle);
 /* The claim under which a claim or waiter is nested, or NULL. */
 const struct naive_claim *naive__outer_of(const struct naive_model *model,
                                           const struct naive_claim *inner);
-/* Whether the actor of a waiter holds anything. */
+/* Returns true if the process or fcntl owner behind a waiter holds any claim. */
 bool naive__has_claims(const struct naive_model *model, const struct naive_claim *waiter);
 
 /* naive_sessions.c: sessions, and what happens to their claims. */

@@ -1,4 +1,7 @@
-/* The naive model of the lock table: obviously right before anything else. See naive_model.h. */
+/*
+ * The naive model, a reference implementation of the lock table that puts obvious correctness
+ * before speed. This file has its lists, locks and files, and dispatches the commands.
+ */
 #include "naive_internal.h"
 
 #include <assert.h>
@@ -250,7 +253,8 @@ bool naive_is_delayed(const struct naive_model *model, uint64_t lock, const char
     return false;
 }
 
-/* Whether the name is needed for a delay, which takes a file that is a resource of its own. */
+/* Returns true if a delay needs this file's name. That happens only in an unlimited lock, where
+ * each file is delayed separately. */
 static bool is_delayed_file(const struct naive_model *model, uint64_t lock, const char *name)
 {
     return naive_lock(model, lock)->limit == 0 && naive_is_delayed(model, lock, name);
@@ -273,7 +277,7 @@ struct naive_file *naive_file(const struct naive_model *model, uint64_t lock, st
     return file && naive_is_claimed(model, lock, file->name) ? file : NULL;
 }
 
-/* The name of each lock once, and of each file that is claimed or waited for once. */
+/* Returns the total length of the names of all locks and files, each counted once. */
 uint64_t naive__names_bytes(const struct naive_model *model)
 {
     uint64_t sum = 0;
@@ -637,7 +641,7 @@ static struct command_result apply(struct naive_model *model, const struct comma
     case COMMAND_TOKEN_FLOOR:
         result.error = naive__token_floor(model, command);
         break;
-    default: /* for files, see naive_files.c; for members, tests/unit/state/test_members.c */
+    default: /* naive_files.c and tests/unit/state/test_members.c cover file and member commands */
         break;
     }
     return result;

@@ -1,4 +1,7 @@
-/* The sessions of the naive model, and what happens to their claims. */
+/*
+ * Sessions in the naive model, the reference implementation of the lock table: command sequence
+ * numbers, daemon restarts, and the loss and expiry of claims.
+ */
 #include "naive_internal.h"
 
 #include <errno.h>
@@ -59,7 +62,7 @@ void naive__free_session(struct naive_session *session)
     free(session);
 }
 
-/* Those that are not current live as long as claims of theirs. */
+/* Frees the sessions that have been replaced and have no claims left. */
 void naive__forget_sessions(struct naive_model *model)
 {
     for (size_t i = 0; i < model->sessions.count;) {
@@ -73,7 +76,7 @@ void naive__forget_sessions(struct naive_model *model)
     }
 }
 
-/* Commands in their sequence. */
+/* Sequence numbers and retained results. */
 
 static uint32_t nodes_max(const struct naive_model *model)
 {
@@ -118,7 +121,7 @@ void naive__keep_result(struct naive_model *model, const struct command *command
         return;
     struct naive_session *session = naive_session(model, command->node);
     session->seq = command->seq;
-    /* It counts as far as the command before. */
+    /* A command can only acknowledge the results of earlier commands. */
     uint64_t acked = command->acked < command->seq ? command->acked : command->seq - 1;
     if (acked > session->acked)
         session->acked = acked;
@@ -133,7 +136,7 @@ void naive__keep_result(struct naive_model *model, const struct command *command
         forget_first_result(session);
 }
 
-/* A new incarnation. */
+/* The start of a new daemon (an incarnation). */
 
 static size_t count_current(const struct naive_model *model)
 {

@@ -1,4 +1,7 @@
-/* Nodes with clocks and disks: how they live, stand still and die. */
+/*
+ * The core of the test harness for several nodes: starts, suspends and crashes them, advances their
+ * clocks, and carries out their actions on simulated disks.
+ */
 #include "node_cluster.h"
 
 #include <assert.h>
@@ -133,7 +136,7 @@ static void take_reply(struct nodes_server *server, const struct node_reply *rep
         return;
     assert(reply->slot < NODES_SLOTS);
     struct nodes_slot *slot = &server->slots[reply->slot];
-    assert(slot->asked && !slot->answered); /* one answer to each request */
+    assert(slot->asked && !slot->answered); /* each request is answered exactly once */
     slot->answered = true;
     slot->reply = *reply;
     free(slot->text);
@@ -248,12 +251,12 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_DRAINED:
         server->drained = true;
         break;
-    case NODE_ACTION_OUTDATED: /* FAILED follows */
+    case NODE_ACTION_OUTDATED: /* a NODE_ACTION_FAILED follows */
         break;
     case NODE_ACTION_FAILED:
         server->failed = action->failed.reason;
         break;
-    case NODE_ACTION_WRITE_DEFERRED: /* all is durable at once, or when the test says so */
+    case NODE_ACTION_WRITE_DEFERRED: /* writes become durable at once, or when the test says so */
     case NODE_ACTION_SIGNAL:
         break;
     }
@@ -278,7 +281,7 @@ static void step(struct nodes *nodes, struct nodes_server *server, struct node_e
     node_require_invariants(server->node);
 }
 
-/* The next record. False at the end. */
+/* Restores the next record of a snapshot. Returns false if there are no more. */
 static bool restore_record(struct nodes_server *server, const struct nodes_snapshot *snapshot)
 {
     uint32_t len;
@@ -350,10 +353,11 @@ static void install(struct nodes *nodes, struct nodes_server *server)
 
 static void fail(struct nodes_server *server);
 
-/* What a step has left to be done, and what comes of that. */
+/* Does the work that a step has left, such as replays, writes and the end of the turn, until none
+ * remains. */
 static void finish(struct nodes *nodes, struct nodes_server *server)
 {
-    /* One record between any two events, as the thread that restores goes on beside them. */
+    /* Restore one record per event, to imitate the daemon's concurrent restore thread. */
     if (server->snapshot_arrived)
         restore_record(server, &server->received);
     for (;;) {
@@ -447,7 +451,7 @@ void nodes_transfer(struct nodes *nodes, uint32_t to)
     nodes_event(nodes, leader, &(struct node_event){.type = NODE_EVENT_TRANSFER, .transfer = {to}});
 }
 
-/* Lives */
+/* Starts and crashes */
 
 static void forget_answers(struct nodes_server *server)
 {
@@ -472,7 +476,7 @@ static void bury(struct nodes_server *server)
     server->received = (struct nodes_snapshot){0};
 }
 
-/* A daemon that can do nothing any more exits. */
+/* Ends the daemon of a node that has reported a fatal failure. */
 static void fail(struct nodes_server *server)
 {
     nodes__make_durable(server);
@@ -494,7 +498,7 @@ void nodes_crash(struct nodes *nodes, uint32_t at, bool power_loss)
         lose_writes(server);
         server->boot++;
         memset(server->fences, 0, sizeof server->fences);
-    } else { /* what the page cache has is rewritten, and synced, by the next one */
+    } else { /* the page cache survives, and the next daemon syncs it */
         nodes__make_durable(server);
     }
     bury(server);
@@ -592,7 +596,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
     };
     server->memory_size = node_size(&nodes->limits);
     server->memory = fixture_memory(server->memory_size);
-    if (!server->inherited) /* callers outlive a server that is taken over */
+    if (!server->inherited) /* callers and their requests survive a live restart */
         forget_answers(server);
     server->failed = NULL;
     server->write = 0;
@@ -618,7 +622,8 @@ void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms)
     nodes_crash(nodes, at, false);
     nodes_run(nodes, pause_ms);
     nodes_start(nodes, at);
-    /* If its own log has all that it needs, the mirror is loaded by now. */
+    /* A node with a complete log has loaded the checkpoint by now. One that has lost writes must
+     * catch up first. */
     if (server->dies_before_writing)
         nodes_run(nodes, NODES_ELECTION_MS);
     free(server->inherited);
@@ -794,7 +799,8 @@ uint32_t nodes_leader(const struct nodes *nodes)
     return leader;
 }
 
-/* Another leader than `*but`, which has applied its no-op, and whom a majority follows. */
+/* Returns true if a server other than `*but` leads, has committed an entry of its term, and is
+ * followed by a quorum. */
 static bool is_led(struct nodes *nodes, const void *but)
 {
     uint32_t leader = nodes_leader(nodes);

@@ -1,12 +1,15 @@
 /*
- * A small cluster of real nodes in one process. Each has its own clock, disk and callers, and
- * their messages wait in a queue. Nothing happens unless the test asks for it, so a test can
- * build one interleaving to the millisecond. It can delay, lose, repeat and reorder messages by
- * kind, delay writes, stop a daemon as SIGSTOP does, kill it, or cut the power of its machine.
+ * A test harness with a small cluster of real nodes in one process. Each node runs on a "server"
+ * with its own clock, disk and callers, and messages wait in a queue. The parameter `at` selects a
+ * server, counted from 1.
  *
- * nodes_run() and nodes_run_until() are a fair schedule: time passes on all nodes, and messages
- * and writes complete unless they are held back. In each millisecond they check that at most one
- * of the files of nodes_watch() has a valid claim.
+ * Nothing happens unless the test asks for it, so a test can build an exact interleaving. It can
+ * delay, lose, duplicate and reorder messages by kind, delay writes, suspend or kill a daemon, and
+ * cut a machine's power.
+ *
+ * nodes_run() and nodes_run_until() run the cluster normally: time passes on all nodes, and
+ * messages and writes complete unless they are held back. Every millisecond they check that at most
+ * one of the files given to nodes_watch() has a valid claim.
  */
 #ifndef TESTS_NODE_CLUSTER_H
 #define TESTS_NODE_CLUSTER_H
@@ -20,7 +23,7 @@ enum {
     NODES_WATCHED = 8,
     NODES_RULES = 16,
     NODES_NOTICES = 32,
-    NODES_FENCES = 64, /* higher rows are ignored */
+    NODES_FENCES = 64, /* fences recorded per server; any beyond these are ignored */
     NODES_TTL_MS = 10000,
     NODES_ELECTION_MS = 500,
     NODES_HEARTBEAT_MS = 100,
@@ -32,10 +35,10 @@ enum {
 enum nodes_kind {
     NODES_VOTE = 1,      /* votes, pre-votes and the answers to them */
     NODES_HEARTBEAT = 2, /* an append without entries */
-    NODES_APPEND = 4,    /* with entries */
+    NODES_APPEND = 4,    /* an append with entries */
     NODES_APPEND_REPLY = 8,
-    NODES_SNAPSHOT = 16, /* and the answers to it */
-    NODES_GO_AHEAD = 32, /* TimeoutNow, of a leadership transfer */
+    NODES_SNAPSHOT = 16, /* snapshot chunks and their replies */
+    NODES_GO_AHEAD = 32, /* TimeoutNow, which starts a leadership transfer */
     NODES_RENEW = 64,
     NODES_RENEWED = 128,
     NODES_COMMANDS = 256, /* commands to a leader */
@@ -48,10 +51,10 @@ enum nodes_kind {
 };
 
 struct nodes_message {
-    uint64_t from; /* ids */
+    uint64_t from; /* `from` and `to` are node ids */
     uint64_t to;
     enum nodes_kind kind;
-    uint64_t sent_ms; /* true time */
+    uint64_t sent_ms; /* by the harness's clock, nodes->true_ms */
     char *bytes;
     size_t len;
     struct nodes_message *next;
@@ -62,7 +65,7 @@ struct nodes_rule {
     uint64_t from;
     uint64_t to;
     uint32_t kinds;
-    bool lose; /* else they are held back */
+    bool lose; /* true: drop the messages; false: hold them back */
 };
 
 struct nodes_entry {
@@ -73,14 +76,14 @@ struct nodes_entry {
 };
 
 struct nodes_log {
-    uint64_t base; /* entries up to here are gone */
+    uint64_t base; /* entries up to this index have been dropped */
     size_t count;
     size_t capacity;
     struct nodes_entry *entries;
 };
 
 struct nodes_snapshot {
-    uint64_t index; /* 0: none */
+    uint64_t index; /* last index covered; 0: there is no snapshot */
     uint64_t term;
     char *bytes; /* records, each preceded by its length */
     size_t len;
@@ -99,14 +102,14 @@ struct nodes_slot {
     bool asked;
     bool answered;
     struct node_reply reply;
-    char *text; /* of DATA, and the names of DIRENTS, each with a newline */
+    char *text; /* payload of a DATA reply, or the names of DIRENTS, one per line */
 };
 
 struct nodes_server {
     uint64_t id;
-    struct node *node; /* NULL: it is down */
+    struct node *node; /* NULL while the server is down */
     void *memory;
-    size_t memory_size; /* a test may change the limits while the node runs */
+    size_t memory_size; /* saved because a test may change the limits meanwhile */
     const char *failed;
     struct mirror *mirror;
     struct mirror_image *inherited;
@@ -118,18 +121,19 @@ struct nodes_server {
     uint64_t timer_at_ms;
     int32_t drift_permille;
 
-    uint32_t ttl_ms; /* `--ttl` */
-    uint32_t format; /* the latest one that its daemon knows */
+    uint32_t ttl_ms; /* the daemon's option --ttl */
+    uint32_t format; /* newest data format that the daemon supports */
     uint64_t compare_ms;
-    uint64_t pid_namespace; /* a test changes it to start the daemon in another one */
-    bool is_mirrored;       /* from its next start on, so that nodes_take_over() is possible */
+    uint64_t pid_namespace; /* change this to start the daemon in another PID namespace */
+    bool is_mirrored;       /* keep a checkpoint from the next start on, for nodes_take_over() */
     bool creates_default_directory;
-    bool compares_dates; /* from its next start on; the test notes the dates in `peers` */
+    /* Compare wall clocks from the next start on; the test sets them in `peers`. */
+    bool compares_dates;
     /* The peers as the network layer reports them. They are up unless the test changes that. */
     struct node_edge_peer peers[NODES_MAX];
     int64_t wall_ahead_ms;
-    bool stopped; /* like SIGSTOP */
-    bool cut;     /* its messages are lost, both ways */
+    bool stopped; /* the daemon is suspended, as by SIGSTOP */
+    bool cut;     /* all messages to and from this server are lost */
     bool holds_writes;
     bool dies_before_writing; /* nodes_take_over() loses the writes that are held back */
     bool holds_snapshots;     /* received snapshots wait for nodes_install() */
@@ -139,10 +143,10 @@ struct nodes_server {
     uint8_t boot;
     bool log_grows;
     bool dropped_log;
-    bool has_booted; /* for its next start: see struct node_config */
+    bool has_booted; /* tell the node at its next start that the machine has rebooted */
     uint64_t term;
     uint64_t vote;
-    struct nodes_log log; /* as written */
+    struct nodes_log log; /* includes entries that are not durable yet */
     uint64_t durable_term;
     uint64_t durable_vote;
     struct nodes_log durable;
@@ -167,18 +171,18 @@ struct nodes_server {
     size_t restored_bytes;
 
     /* What the node has produced. */
-    uint64_t messages; /* sent by it or to it, whether they arrive or not */
+    uint64_t messages; /* messages sent by or to this server, including lost ones */
     uint64_t message_bytes;
     uint64_t flushes;
     bool ready;
     bool drained;
-    bool has_texts; /* some slot may have one */
+    bool has_texts; /* some slot may have an allocated `text` */
     uint32_t next_slot;
     uint64_t incarnation;
     struct nodes_slot slots[NODES_SLOTS];
-    uint64_t lost_handle; /* the last one */
+    uint64_t lost_handle; /* the handle that was last reported as lost */
     uint32_t watched_pid; /* the last process whose exit the node asked to watch */
-    uint32_t on_loss_pid; /* of the last process that its supervisor is to signal at a loss */
+    uint32_t on_loss_pid; /* the last process registered to get a signal if it loses its lock */
     uint32_t losses;
     struct fence fences[NODES_FENCES];
     int64_t heard_ms;
@@ -186,7 +190,7 @@ struct nodes_server {
     enum node_notice_type notices[NODES_NOTICES];
 };
 
-/* An open file of a caller, at a server. */
+/* A file that a caller has open on server `at`. */
 struct nodes_file {
     uint32_t at;
     uint64_t inode;
@@ -196,31 +200,31 @@ struct nodes_file {
 struct nodes {
     struct node_limits limits;
     uint64_t true_ms;
-    uint32_t latency_ms; /* of messages */
+    uint32_t latency_ms; /* one-way delay of messages */
     uint32_t far;        /* the id of a server whose messages take `far_latency_ms` instead */
     uint32_t far_latency_ms;
-    bool loses_loans; /* a leader's answers arrive without the loan that they carry */
+    bool loses_loans; /* strip read leases from the leader's answers */
     uint32_t ttl_ms;
-    uint32_t count; /* the founding servers, numbered from 1 */
+    uint32_t count; /* number of initial servers */
     uint32_t voters;
     uint64_t incarnations;
-    struct nodes_server *servers[NODES_MAX + 1]; /* server i has the id i, unless it is a copy */
+    struct nodes_server *servers[NODES_MAX + 1]; /* server i has the id i, unless it is a clone */
     struct nodes_message *first;
     struct nodes_message **last;
     struct nodes_rule rules[NODES_RULES];
     size_t rules_count;
     struct nodes_file watched[NODES_WATCHED];
     size_t watched_count;
-    uint64_t valid_ms; /* milliseconds in which a watched file was valid */
+    uint64_t valid_ms; /* total time in which a watched file had a valid claim */
     struct nodes_checkpoint *checkpoint;
 };
 
 /* node_cluster.c: clocks, disks, starts and crashes. */
 
-/* `voters` servers that vote, numbered from 1, and `learners` more. All are started; nobody leads
- * yet. `ttl_ms`: `--ttl`. */
+/* Starts a cluster of `voters` voters, numbered from 1, followed by `learners` learners. There is
+ * no leader yet. `ttl_ms` is the option --ttl. */
 struct nodes *nodes_open(uint32_t voters, uint32_t learners, uint32_t ttl_ms);
-/* Like nodes_open(), with room for only `pending_entries` entries under way. */
+/* Like nodes_open(), with room for only `pending_entries` entries in flight. */
 struct nodes *nodes_open_small(uint32_t voters, uint32_t learners, uint32_t ttl_ms,
                                uint32_t pending_entries);
 void nodes_close(struct nodes *nodes);
@@ -231,15 +235,16 @@ struct raft *nodes_raft(const struct nodes *nodes, uint32_t at);
  * has a new boot id. */
 void nodes_crash(struct nodes *nodes, uint32_t at, bool power_loss);
 void nodes_start(struct nodes *nodes, uint32_t at);
-/* A learner that is down drops its log and its snapshot. */
+/* Discards the log and the snapshot of a learner that is down. */
 void nodes_drop_log(struct nodes *nodes, uint32_t at);
-/* The server dies, and the next one takes over from its mirror after the cluster has run for
- * `pause_ms` (rule C18). */
+/* Performs a live restart: kills the daemon, runs the cluster for `pause_ms`, and starts a new
+ * daemon from the old one's checkpoint (rule C18). */
 void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms);
-/* Copies the durable data of a server to the place `copy`. The copy is down, and has the same
+/* Clones a server's durable data into the server number `copy`. The clone is down, and has the same
  * id, boot id and lock file until the test changes them. */
 void nodes_copy(struct nodes *nodes, uint32_t at, uint32_t copy);
-/* A server that is down gets the data of its copy back, which has no snapshot, and boots. */
+/* Rolls the disk of a server that is down back to that of its clone. Neither may have a snapshot.
+ * The next start counts as a reboot. */
 void nodes_roll_back(struct nodes *nodes, uint32_t at, uint32_t copy);
 
 /* Stops the daemon like SIGSTOP: its clock runs, and its events wait. */
@@ -255,9 +260,9 @@ void nodes_event(struct nodes *nodes, uint32_t at, struct node_event *event);
 void nodes_timer(struct nodes *nodes, uint32_t at);
 /* Reports the writes that were held back as durable. */
 void nodes_persist(struct nodes *nodes, uint32_t at);
-/* The snapshot that was held back is durable now. */
+/* Makes the received snapshot that was held back durable. */
 void nodes_install(struct nodes *nodes, uint32_t at);
-/* Makes a snapshot of the applied entries, and drops them from the log. */
+/* Takes a snapshot of the applied entries, and drops them from the log. */
 void nodes_make_snapshot(struct nodes *nodes, uint32_t at);
 void nodes_transfer(struct nodes *nodes, uint32_t to);
 
@@ -270,23 +275,23 @@ typedef bool nodes_condition(struct nodes *nodes, const void *context);
 bool nodes_run_until(struct nodes *nodes, nodes_condition *condition, const void *context,
                      uint64_t max_ms);
 
-/* Runs until no server has a loan of a leader's lease, so that reads go to the leader again and
- * commits wait for a majority only. */
+/* Runs until no server holds a read lease, so that reads go to the leader again and commits wait
+ * only for a quorum. */
 void nodes_end_loans(struct nodes *nodes);
 
-/* The running server that leads in the highest term, 0: none. */
+/* Returns the running leader with the highest term, or 0. */
 uint32_t nodes_leader(const struct nodes *nodes);
 /* Runs until the server `at` leads and all running servers are ready. */
 void nodes_lead(struct nodes *nodes, uint32_t at);
-/* Runs until a server other than `but` leads a majority. Returns that server, or 0. */
+/* Runs until a server other than `but` leads a quorum. Returns that server, or 0. */
 uint32_t nodes_elect(struct nodes *nodes, uint32_t but);
 
-/* node_cluster_checkpoint.c: going back in time. */
+/* node_cluster_checkpoint.c: saving and restoring the whole cluster. */
 
-/* Remembers the present state of a cluster that has no write or message under way.
- * From then on no server may start or end, and the cluster cannot be closed. */
+/* Saves the state of the cluster, which must have no write or message in flight. Afterwards no
+ * server may start or crash, and the cluster cannot be closed. */
 void nodes_checkpoint(struct nodes *nodes);
-/* Puts the cluster back to that state. The same calls then have the same effects. */
+/* Restores the saved state. Repeating the same calls then has the same effects. */
 void nodes_rewind(struct nodes *nodes);
 
 /* node_cluster_net.c: messages. */
@@ -295,7 +300,7 @@ void nodes_rewind(struct nodes *nodes);
 void nodes_send(struct nodes *nodes, uint64_t from, uint64_t to, struct span bytes);
 /* Delivers all messages that are not held back, and those that they cause. No time passes. */
 void nodes_settle(struct nodes *nodes);
-/* From now on, messages of these kinds wait, or are lost. */
+/* Add a rule that holds back, or drops, all matching messages from now on. */
 void nodes_hold(struct nodes *nodes, uint64_t from, uint64_t to, uint32_t kinds);
 void nodes_lose(struct nodes *nodes, uint64_t from, uint64_t to, uint32_t kinds);
 /* Removes the rule with these arguments. Messages that it held back will be delivered. */
@@ -327,7 +332,7 @@ int nodes_answer(const struct nodes *nodes, uint32_t at, uint32_t slot);
 const struct node_reply *nodes_reply(const struct nodes *nodes, uint32_t at, uint32_t slot);
 int nodes_wait(struct nodes *nodes, uint32_t at, uint32_t slot, uint64_t max_ms);
 void nodes_interrupt(struct nodes *nodes, uint32_t at, uint32_t slot);
-/* Takes the file from the answer of nodes_ask_create(). */
+/* Fills in `ret_file` from the reply to nodes_ask_create(). */
 void nodes_file_of(const struct nodes *nodes, uint32_t at, uint32_t slot,
                    struct nodes_file *ret_file);
 
@@ -368,10 +373,11 @@ void nodes_process_ended(struct nodes *nodes, uint32_t at, uint32_t pid);
 void nodes_watch(struct nodes *nodes, const struct nodes_file *file);
 void nodes_check_watched(struct nodes *nodes);
 
-/* node_cluster_fencer.c: the fence of the process `pid`. Its id is 0 if there is none. */
+/* node_cluster_fencer.c: returns the fence, the record by which the fencer watches the process
+ * `pid`. Its id is 0 if there is none. */
 const struct fence *nodes_fence(const struct nodes *nodes, uint32_t at, uint32_t pid);
 enum fence_verdict nodes_verdict(const struct nodes *nodes, uint32_t at, uint32_t pid);
-/* Reports what was done to that process, or that nobody was found. */
+/* Sends the node a fencer's report: what was done to the process, and whether it was found. */
 void nodes_report(struct nodes *nodes, uint32_t at, uint32_t pid, enum fence_outcome outcome,
                   bool is_found);
 
@@ -389,7 +395,7 @@ uint32_t nodes_waiters(const struct nodes *nodes, uint32_t at, const char *lock,
 uint64_t nodes_applied(const struct nodes *nodes, uint32_t at);
 bool nodes_noticed(const struct nodes *nodes, uint32_t at, enum node_notice_type type);
 
-/* The true Unix time. */
+/* Returns the correct Unix time, without the offset of any server's wall clock. */
 int64_t nodes_date_ms(const struct nodes *nodes);
 
 #endif

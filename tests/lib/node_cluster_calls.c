@@ -1,4 +1,7 @@
-/* Callers of a cluster of nodes: what they ask, and what they are told. */
+/*
+ * Sends filesystem requests to the nodes of the test cluster, collects their replies, and inspects
+ * the nodes' logs and lock tables.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
@@ -208,7 +211,7 @@ static void release(struct nodes *nodes, uint32_t at, uint64_t inode, uint64_t h
 {
     struct node_request request = {.op = NODE_OP_RELEASE, .inode = inode, .handle = handle};
     uint32_t slot = nodes_ask(nodes, at, request, 0);
-    assert(!nodes_answer(nodes, at, slot)); /* in the same step, whatever else happens */
+    assert(!nodes_answer(nodes, at, slot)); /* a RELEASE is always answered in the same step */
 }
 
 void nodes_release(struct nodes *nodes, const struct nodes_file *file)
@@ -223,7 +226,8 @@ uint32_t nodes_ask_force(struct nodes *nodes, const struct nodes_file *file, uin
     return nodes_ask(nodes, file->at, request, 98);
 }
 
-/* An answer to an ioctl that did not come is not wanted any more. */
+/* Sends an ioctl that returns a number. If it is not answered at once, interrupts it and returns
+ * -EINPROGRESS. */
 static int ask_number(struct nodes *nodes, const struct nodes_file *file, enum node_op op,
                       uint64_t *ret_number)
 {
@@ -247,7 +251,7 @@ int nodes_lease(struct nodes *nodes, const struct nodes_file *file, uint64_t *re
     return ask_number(nodes, file, NODE_OP_IOC_LEASE, ret_ms);
 }
 
-/* Opens a control file; the inode has one reference. */
+/* Opens a control file. On success, the caller owns one lookup of its inode. */
 static int open_control(struct nodes *nodes, uint32_t at, const char *lock, const char *control,
                         bool write, struct nodes_file *ret_file)
 {
@@ -320,7 +324,7 @@ void nodes_process_ended(struct nodes *nodes, uint32_t at, uint32_t pid)
         &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED, .process_ended = process_of(pid)});
 }
 
-/* Watches */
+/* Watching files for mutual exclusion */
 
 void nodes_watch(struct nodes *nodes, const struct nodes_file *file)
 {
@@ -350,7 +354,8 @@ void nodes_check_watched(struct nodes *nodes)
 
 /* Inspection */
 
-/* The next entry with such a command from `*at_entry` on, which is moved behind it. */
+/* Finds the next command of this type and node from `*at_entry` on, and advances `*at_entry` past
+ * it. */
 static bool next_logged(const struct nodes_log *log, enum command_type type, uint64_t node,
                         size_t *at_entry, struct command *ret_command)
 {

@@ -1,4 +1,7 @@
-/* Puts a cluster of nodes back to an earlier moment, which is much quicker than making it anew. */
+/*
+ * Saves the state of a whole test cluster and restores it later, which is much faster than building
+ * the cluster again.
+ */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -9,7 +12,7 @@
 
 struct saved_server {
     struct rewindable *server;
-    struct rewindable *node; /* NULL: it is down */
+    struct rewindable *node; /* NULL if the server is down */
     struct nodes_log log;
     struct nodes_log durable;
     char *snapshot;
@@ -49,7 +52,8 @@ void nodes_checkpoint(struct nodes *nodes)
     }
 }
 
-/* The server's pointers to the heap are the only ones that must not go back. */
+/* Restores one server. Its heap pointers must keep their current values, so the data behind them is
+ * restored separately. */
 static void rewind_server(struct nodes_server *server, const struct saved_server *saved)
 {
     assert(!server->node == !saved->node);

@@ -1,4 +1,7 @@
-/* The disks of a cluster of nodes: what was written, and what of it is durable. */
+/*
+ * The simulated disks of the test cluster. Each server has a log as written, a durable log, and a
+ * queue of writes that are not durable yet.
+ */
 #include "node_cluster_disk.h"
 
 #include <assert.h>
@@ -47,7 +50,7 @@ void nodes__log_reset(struct nodes_log *log, uint64_t base)
     log->base = base;
 }
 
-/* The log takes the entry's bytes. */
+/* The log takes ownership of the entry's data. */
 void nodes__log_put(struct nodes_log *log, uint64_t index, struct nodes_entry entry)
 {
     log_truncate(log, index - 1);
@@ -80,7 +83,8 @@ void nodes__log_copy(struct nodes_log *to, const struct nodes_log *from)
         nodes__log_put(to, from->base + 1 + i, nodes__copy_entry(&from->entries[i]));
 }
 
-/* Two logs with the same term at an index are equal up to there. */
+/* Truncating is often enough, because two logs with the same term at an index are equal up to
+ * there. */
 void nodes__log_rewind(struct nodes_log *log, const struct nodes_log *earlier)
 {
     const uint64_t last = log_last(earlier);

@@ -1,4 +1,7 @@
-/* The disks of a cluster of nodes: what was written, and what of it is durable. */
+/*
+ * The simulated disks of node_cluster.h. Each server has a log as written, a durable log, and a
+ * queue of writes that are not durable yet.
+ */
 #ifndef TESTS_NODE_CLUSTER_DISK_H
 #define TESTS_NODE_CLUSTER_DISK_H
 

@@ -1,5 +1,7 @@
-/* The fencer of a server in node_cluster.h: it keeps the published rows, and acts when the test
- * asks. */
+/*
+ * A fake fencer for the test cluster. It looks up the holders that a node has asked it to watch,
+ * and reports pauses and kills only when the test says so.
+ */
 #include "node_cluster.h"
 
 static bool names(const struct fence *fence, uint32_t pid)

@@ -1,4 +1,7 @@
-/* The messages between the servers of a cluster of nodes: held back, lost, repeated, reordered. */
+/*
+ * The message queue of the test cluster. Tests can hold back, drop, duplicate and reorder its
+ * messages.
+ */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +10,8 @@
 #include "fs/wire/session_codec.h"
 #include "node_cluster.h"
 
-/* More steps without time passing are an endless conversation. */
+/* More deliveries than this, without time passing, mean that the nodes are in an endless
+ * exchange. */
 enum { SETTLE_MAX = 200000 };
 
 static enum nodes_kind kind_of_raft(const struct raft_message *message)
@@ -78,7 +82,7 @@ static const struct nodes_rule *rule_of(const struct nodes *nodes,
     return NULL;
 }
 
-/* The running server with this id that others reach; 0: none. */
+/* Returns the number of the running, reachable server with this node id, or 0. */
 static uint32_t place_of(const struct nodes *nodes, uint64_t id)
 {
     for (uint32_t at = 1; at <= NODES_MAX; at++) {
@@ -191,7 +195,7 @@ void nodes_settle(struct nodes *nodes)
         struct nodes_message *message = unlink_at(nodes, place);
         nodes_give(nodes, message);
         nodes_free(message);
-        place = &nodes->first; /* the list may have changed */
+        place = &nodes->first; /* start again, since the delivery may have changed the queue */
     }
 }
 

@@ -1,4 +1,7 @@
-/* A test fixture for one node; see node_fixture.h. */
+/*
+ * A test fixture that runs one node as the only voter, with a log in memory and a clock that the
+ * test controls.
+ */
 #include "node_fixture.h"
 
 #include <assert.h>
@@ -85,7 +88,7 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_SEND:
     case NODE_ACTION_SNAPSHOT_CHUNK:
     case NODE_ACTION_RESTORED:
-        assert(false); /* the only voter talks to nobody */
+        assert(false); /* a sole voter has no peers */
         break;
     case NODE_ACTION_WRITE_DEFERRED:
         fixture->urgent = true;
@@ -148,7 +151,7 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_DRAINED:
         fixture->drained = true;
         break;
-    case NODE_ACTION_OUTDATED: /* FAILED follows */
+    case NODE_ACTION_OUTDATED: /* a NODE_ACTION_FAILED follows */
         break;
     case NODE_ACTION_FAILED:
         fixture->failed = action->failed.reason;
@@ -206,7 +209,7 @@ void fixture_persist_until(struct fixture *fixture, uint64_t write)
               &(struct node_event){.type = NODE_EVENT_PERSISTED, .persisted = {fixture->durable}});
 }
 
-/* What is not touched costs nothing, with a sanitizer neither. */
+/* Uses mmap(), so that untouched pages cost nothing even under a sanitizer. */
 void *fixture_memory(size_t bytes)
 {
     void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE,
@@ -368,7 +371,7 @@ void fixture_release(struct fixture *fixture, uint64_t inode, uint64_t handle)
 {
     struct node_request request = {.op = NODE_OP_RELEASE, .inode = inode, .handle = handle};
     int error = error_of(fixture_request(fixture, request, 0, 0));
-    assert(!error); /* in the same step, whatever the disk does */
+    assert(!error); /* a RELEASE is answered at once, without waiting for the disk */
 }
 
 void fixture_forget(struct fixture *fixture, uint64_t inode)

@@ -22,8 +22,8 @@ struct fixture {
     void *memory;
     size_t memory_bytes;
     uint64_t incarnation;
-    bool creates_default_directory; /* at the next start, as a daemon does */
-    bool has_announcer;             /* likewise */
+    bool creates_default_directory; /* create `files` at the next start, as the daemon does */
+    bool has_announcer;             /* from the next start on, the node emits announcements */
     bool log_grows;
     uint64_t now_ms;
     int64_t wall_ms;
@@ -42,20 +42,21 @@ struct fixture {
     uint64_t replay_first;
     uint64_t replay_last;
     /* What the node has produced. */
-    void (*on_reply)(const struct node_reply *reply); /* NULL: replies are kept here */
+    void (*on_reply)(const struct node_reply *reply); /* if NULL, replies are stored in `replies` */
     bool ready;
     bool drained;
     const char *failed;
     uint64_t timer_at_ms;
     bool answered[FIXTURE_SLOTS];
     struct node_reply replies[FIXTURE_SLOTS];
-    char data[FIXTURE_SLOTS][8192]; /* of DATA, and the names of DIRENTS, each with a newline */
-    uint64_t known[FIXTURE_INODES]; /* the kernel's lookup count of each of the first inodes */
+    /* Payload of a DATA reply, or the names of DIRENTS, one per line. */
+    char data[FIXTURE_SLOTS][8192];
+    uint64_t known[FIXTURE_INODES]; /* the kernel's lookup count, by inode number */
     uint64_t lost_handle;
     int signal_sent;
-    struct process watched; /* the last one */
+    struct process watched; /* the last process whose exit the node asked to watch */
     uint32_t watches;
-    struct announcement announcement; /* the last one */
+    struct announcement announcement; /* the node's latest announcement */
     uint32_t announcements;
     uint64_t pruned;
     uint32_t trims;

@@ -1,4 +1,7 @@
-/* Reads private members of a node; see node_inspect.h. */
+/*
+ * Gives the test harnesses access to a node's private members. They cannot include its internal
+ * headers, because the names would clash with their own.
+ */
 #include "node_inspect.h"
 
 #include <string.h>
@@ -36,7 +39,7 @@ uint64_t node_inspect_lease_left_ms(const struct node *node, uint32_t ttl_ms)
     return session_lease_left_ms(node->session, ttl_ms);
 }
 
-/* How many locks keep the inode of a name as their own name. */
+/* Counts the locks whose `trusted_name` refers to the inode `name`. */
 static uint32_t locks_named(const struct node *node, uint32_t name)
 {
     uint32_t count = 0;

@@ -1,4 +1,7 @@
-/* Counts a node's records anew, and compares the results with its counters, lists and indexes. */
+/*
+ * Recounts a node's records, and compares the results with the counters, lists and indexes that the
+ * node maintains.
+ */
 #include "node_invariants.h"
 
 #include <assert.h>
@@ -12,10 +15,10 @@
 #include "fs/requests/requests_internal.h"
 #include "fs/session/session_internal.h"
 
-/* How many records a call examines on average, at most. */
+/* Calls are skipped as needed to examine at most this many records per call on average. */
 enum { RECORDS_PER_CALL = 128 };
 
-/* What the other records say of one inode. */
+/* The references to one inode that were found in other records. */
 struct inode_uses {
     uint32_t pins;
     uint32_t opens;
@@ -31,13 +34,13 @@ struct handle_uses {
 struct audit {
     const struct requests *requests;
     const char *broken;
-    /* By slot. */
+    /* Arrays indexed by slab slot. */
     bool *is_handle;
     bool *is_inode;
     struct handle_uses *handles;
     struct inode_uses *inodes;
     uint32_t *fence_uses;
-    /* Of the whole node. */
+    /* Totals for the whole node. */
     uint32_t claims_told;
     uint32_t acquires;
     uint32_t fcntl_requests;
@@ -51,7 +54,8 @@ struct audit {
 
 /* Slabs and lists */
 
-/* slab_at() would count the visit, and mark the item for the mirror. */
+/* Reads an item without side effects. slab_at() would count the visit as work, and mark the item
+ * for the next checkpoint. */
 static const void *peek(const struct slab *slab, uint32_t slot)
 {
     return slab->items + (size_t)slot * slab->item_bytes;
@@ -101,7 +105,7 @@ static uint64_t chunks_for(size_t bytes)
     return (bytes + CHUNK_DATA_BYTES - 1) / CHUNK_DATA_BYTES;
 }
 
-/* These three return the slot 0 for what does not exist. */
+/* The next three functions return slot 0 if the record does not exist. */
 
 static uint32_t inode_slot(struct audit *audit, uint32_t slot)
 {
@@ -139,7 +143,7 @@ static void use_fence(struct audit *audit, const struct handle *handle, uint32_t
     audit->fence_uses[row]++;
 }
 
-/* Returns the number of its fcntl records. */
+/* Checks the claims of one handle. Returns the number of its fcntl records. */
 static uint32_t check_claims(struct audit *audit, const struct handle *handle)
 {
     const struct slab *records = &audit->requests->fcntl_records;
@@ -182,7 +186,8 @@ static void check_handle(struct audit *audit, uint32_t slot, const struct handle
     }
 }
 
-/* For how many claimants the handle counts. */
+/* Returns how many distinct processes count as holders through this handle: its opener and its
+ * locker. */
 static uint32_t processes_of(const struct handle *handle)
 {
     const bool is_same =
@@ -325,7 +330,8 @@ static void check_request_for_claim(struct audit *audit, const struct request *r
         reserve_fcntl(audit, handle);
 }
 
-/* Each request is answered in the end: by its command, by the lock table or by its deadline. */
+/* Checks that something will eventually answer the request: its command, a grant or its
+ * deadline. */
 static void check_request(struct audit *audit, const struct request *request)
 {
     const struct session *session = audit->requests->session;
@@ -345,7 +351,8 @@ static void check_request(struct audit *audit, const struct request *request)
         check_request_for_claim(audit, request);
 }
 
-/* The lists `deadlines` and `reading` are served from their heads. */
+/* Checks the request's successors in the lists `deadlines` and `reading`, which the node processes
+ * from their heads. */
 static void check_order(struct audit *audit, const struct request *request)
 {
     const struct slab *slots = &audit->requests->slots;
@@ -518,7 +525,7 @@ const char *node_broken_invariant(const struct node *node)
     audit.handles = zeros_for(&requests->handles, sizeof *audit.handles);
     audit.inodes = zeros_for(&requests->tree.inodes, sizeof *audit.inodes);
     audit.fence_uses = zeros_for(&requests->fencing->records, sizeof *audit.fence_uses);
-    /* Each part counts for those that follow it. */
+    /* The order matters: each check counts references that later ones compare. */
     check_commands(&audit);
     check_requests(&audit);
     check_handles(&audit);

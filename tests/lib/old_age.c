@@ -1,4 +1,7 @@
-/* The state of a cluster that has just begun, but for its counters. */
+/*
+ * Builds the snapshot of a cluster that is empty, but whose tokens, ids, terms and log indices are
+ * already very large.
+ */
 #include "old_age.h"
 
 #include <assert.h>
@@ -7,7 +10,8 @@
 #include "fs/state/records_internal.h"
 
 enum {
-    /* So many of each are still given below the power of two: tests see both sides of it. */
+    /* How far below a power of two each counter starts, so that tests see values on both sides of
+     * it. */
     BEFORE = 40,
     BEFORE_ENTRIES = 200,
     BEFORE_TERMS = 2,
@@ -18,7 +22,8 @@ bool old_age_get(uint64_t age, struct old_age *ret_old)
     const uint64_t power = UINT64_C(1) << (age & 63);
     if (age != 33 && age != 62)
         return false;
-    /* Tokens may leap, after a restoration; the others have to be counted up to there. */
+    /* Tokens can jump when a backup is restored. The other counters grow in small steps, so they
+     * get smaller values. */
     *ret_old = (struct old_age){.token = power - BEFORE,
                                 .id = (UINT64_C(1) << (age == 33 ? 32 : 53)) - BEFORE,
                                 .index = (UINT64_C(1) << 32) - BEFORE_ENTRIES,

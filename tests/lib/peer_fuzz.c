@@ -1,4 +1,7 @@
-/* Whatever comes on a connection between nodes must be refused or understood, and nothing else. */
+/*
+ * Fuzzes the bytes that arrive on a connection between nodes. Every input must be either decoded or
+ * cleanly refused.
+ */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -71,7 +74,7 @@ void fuzz_hello(const uint8_t *data, size_t size)
     struct peer_hello hello;
     char buffer[LIMIT_PEER_HELLO_BYTES];
     uint32_t version;
-    /* What was decoded can be encoded again. */
+    /* Anything that decodes must also be safe to encode again. */
     if (peer_decode_hello(payload, FORMAT, &carried, &hello, &version) == PEER_DECODED) {
         (void)peer_encode_hello(&hello, buffer);
         for (int runs = 0; runs <= 1; runs++)
@@ -84,7 +87,8 @@ void fuzz_hello(const uint8_t *data, size_t size)
 static void try_frames(char *bytes, size_t len)
 {
     struct peer_frame frame;
-    /* A checksum that is right by chance is rare: what is behind it would never be reached. */
+    /* Fuzzed frames rarely have a correct checksum, so also pass the payload to the decoders
+     * directly. */
     if (len > PEER_FRAME_HEADER_BYTES)
         try_payload((struct span){bytes + PEER_FRAME_HEADER_BYTES, len - PEER_FRAME_HEADER_BYTES});
     while (len && peer_frame_read(bytes, len, LIMIT_PEER_FRAME_BYTES, &frame) == PEER_FRAME_WHOLE) {
@@ -116,7 +120,8 @@ static void try_handshake(struct span bytes, uint64_t dialled)
     free(out.data);
 }
 
-/* The first byte says whether this node has dialled. */
+/* Fuzzes the TLS handshake. The first byte selects whether this node is the client or the
+ * server. */
 void fuzz_handshake(const uint8_t *data, size_t size)
 {
     if (size >= 2)

@@ -1,4 +1,7 @@
-/* Nodes that talk to each other over loopback. */
+/*
+ * A test rig for fs/net: endpoints that connect over loopback and record their callbacks, and raw
+ * sockets with which tests send arbitrary bytes.
+ */
 #include "peer_rig.h"
 
 #include <arpa/inet.h>
@@ -65,7 +68,7 @@ bool rig_end(void)
 
 /* Handlers */
 
-/* Every one begins so. */
+/* Called first in each callback. Closes or reconnects the node if the test has asked for that. */
 static void called(struct rig_node *node, enum rig_call call)
 {
     if (node->closed)
@@ -172,7 +175,7 @@ static void turn_end(void *context)
         peers_flush(node->peers);
 }
 
-/* It is refused. */
+/* Counts a hello from an unknown node, and leaves the answer at its default, a refusal. */
 static void stranger(void *context, const char *address, const struct peer_hello *hello,
                      struct peer_answer *answer)
 {
@@ -217,7 +220,8 @@ static void check(bool ok, const char *what)
     abort();
 }
 
-/* All are held until the last is chosen: the kernel may give a port again once it is free. */
+/* All ports stay bound until the last is chosen, because the kernel could hand out a freed port
+ * again. */
 void rig_ports(uint16_t *ports, size_t count)
 {
     int files[RIG_PORTS_MAX];
@@ -310,7 +314,7 @@ size_t rig_frame_message(char *frame, uint64_t from, uint64_t to, uint64_t numbe
     return PEER_FRAME_HEADER_BYTES + len;
 }
 
-/* In several parts. */
+/* Passes the message in three parts, one of them empty, to test that they are joined correctly. */
 void rig_send(struct rig_node *node, uint64_t to, size_t bytes)
 {
     const char *payload = frame_buffer + PEER_FRAME_HEADER_BYTES;
@@ -338,7 +342,8 @@ size_t rig_frame_answer(char *frame, const struct peer_answer *answer)
 
 /* Sockets */
 
-/* Of a descriptor. Tests close it; who gets the same number next forgets it. */
+/* The TLS state of a raw socket. Tests just close the socket, and the state is discarded when its
+ * descriptor is reused. */
 struct encryption {
     struct peer__tls *tls;
     struct peer__buffer out;
@@ -415,7 +420,8 @@ static void write_sealed(int file)
     out->len = 0;
 }
 
-/* A context is kept until the test ends, since connections may still use it. */
+/* Returns the TLS context for an id and its keys. Contexts are never freed, since connections may
+ * still use them. */
 static struct peer__tls_context *context_of(uint64_t id, const struct peer_keys *keys)
 {
     static struct {
@@ -502,7 +508,8 @@ void rig_write_raw(int file, const void *bytes, size_t len)
     }
 }
 
-/* Whether the connection goes on. */
+/* Decrypts received bytes, and appends them at `*len`. Returns false if the TLS connection has
+ * ended. */
 static bool decrypt(int file, struct span sealed, char *bytes, size_t size, size_t *len)
 {
     struct peer__tls *tls = encryptions[file].tls;

@@ -16,7 +16,7 @@ enum {
     RIG_FILES_MAX = 4096
 };
 
-/* Callbacks, as bits. */
+/* One bit for each callback that the network layer makes. */
 enum rig_call {
     RIG_MAKE_HELLO = 1,
     RIG_HELLO = 2,
@@ -35,19 +35,19 @@ extern uint64_t rig_learner;                  /* peers from this id on count as 
 struct rig_node {
     struct peers *peers;
     uint64_t id;
-    char carried[32]; /* what its hellos and welcomes carry */
+    char carried[32]; /* the payload of this node's hellos and welcomes */
     /* Behaviour that the test sets. */
-    enum peer_refusal refuses; /* how it refuses hellos; the reason has its name */
-    uint32_t closes_in;        /* enum rig_call: the callbacks in which it closes its peers */
-    uint32_t hello_again_in;   /* likewise, to send another hello once */
+    enum peer_refusal refuses; /* the refusal with which the node answers hellos, if any */
+    uint32_t closes_in;        /* enum rig_call bits: callbacks in which the node closes itself */
+    uint32_t hello_again_in;   /* enum rig_call bits: callbacks in which it reconnects, once */
     /* What the node has observed. */
     uint32_t calls_after_close;
     uint32_t hellos;
-    uint32_t strangers; /* hellos of nodes that are none of its peers */
-    uint32_t gaps;      /* messages that are not the next one */
-    uint64_t hello_ms;  /* when the last one came, and how long after the one before */
+    uint32_t strangers; /* hellos from nodes that are not among its peers */
+    uint32_t gaps;      /* messages that arrived out of sequence */
+    uint64_t hello_ms;  /* when the last hello arrived; below, the time since the one before */
     uint64_t hello_pause_ms;
-    struct peer_hello hello; /* the last one; its `carried` is heard_carried */
+    struct peer_hello hello; /* the last hello; its payload is in `heard_carried` */
     char heard_carried[32];
     char welcome_carried[32];
     uint32_t welcomes;
@@ -56,24 +56,25 @@ struct rig_node {
     uint32_t messages;
     uint64_t message_bytes;
     uint32_t turn_ends;
-    uint32_t wrong;       /* messages that are not whole */
-    uint64_t next[16];    /* by sender: the number expected next */
-    uint64_t numbers[16]; /* by receiver: of the next message to it */
+    uint32_t wrong;       /* messages that arrived corrupted */
+    uint64_t next[16];    /* the next message number expected from each sender */
+    uint64_t numbers[16]; /* the next message number to send to each receiver */
     enum peer_refusal refusal;
     char reason[LIMIT_PEER_REASON_BYTES + 1];
-    bool closed; /* by peer_rig_close() */
+    bool closed; /* peer_rig_close() was called */
     bool refuses_welcome;
     bool sends_when_connected;
 };
 
 uv_loop_t *rig_loop(void);
-/* The address of this process, such as 127.1.2.3, and distinct free ports on it. */
+/* Return this process's loopback address, such as 127.1.2.3, and distinct free ports on it. */
 const char *rig_host(void);
 void rig_ports(uint16_t *ports, size_t count);
 
-/* Opens node `id`, whose peers are all of `ids` at `ports` but itself. */
+/* Opens node `id` of a cluster of `count` nodes that listen on `ports`. All the others are its
+ * peers. */
 int peer_rig_open(struct rig_node *node, uint64_t id, const uint16_t *ports, size_t count);
-/* The same with options of the test's own. */
+/* Opens a node with options that the test provides. */
 int rig_open_with(struct rig_node *node, const struct peers_options *options, char *message,
                   size_t size);
 void peer_rig_close(struct rig_node *node);
@@ -81,7 +82,7 @@ void peer_rig_close(struct rig_node *node);
  * rig_loop() makes a new loop. */
 bool rig_end(void);
 
-/* Runs the loop until the condition holds; false where it does not for RIG_WAIT_MS. */
+/* Runs the event loop until the condition holds. Yields false after RIG_WAIT_MS. */
 #define rig_until(condition)                                                                       \
     ({                                                                                             \
         const uint64_t rig__end_ms = rig_now_ms() + RIG_WAIT_MS;                                   \
@@ -92,7 +93,7 @@ bool rig_end(void);
     })
 
 uint64_t rig_now_ms(void);
-/* One turn of the loop, of a few milliseconds at most. */
+/* Runs one iteration of the event loop, which takes a few milliseconds at most. */
 void rig_turn(void);
 
 struct peer_status rig_status(const struct rig_node *node, size_t i);
@@ -108,9 +109,9 @@ enum { RIG_FRAME_BYTES = LIMIT_PEER_FRAME_BYTES + 8 };
 
 /* Raw sockets. These functions abort if a system call fails. */
 int rig_connect(uint16_t port);
-/* Returns a new local address, since a node limits an address that connects often. */
+/* Returns a new local address, because nodes rate-limit connections from one address. */
 uint32_t rig_other_host(void);
-/* From another address of this machine, such as 0x7f000002. */
+/* Connects from another local address, such as 0x7f000002 for 127.0.0.2. */
 int rig_connect_from(uint32_t host, uint16_t port);
 int rig_connect_from_port(uint32_t host, uint16_t from_port, uint16_t port);
 int rig_listen(uint16_t port);
@@ -119,7 +120,7 @@ int rig_accept(int listener);
 /* Makes rig_write() and rig_read() use TLS as the node `from`: as the client of the node `to`,
  * or as the server if `to` is 0. */
 void rig_encrypt(int file, uint64_t from, uint64_t to);
-/* The same, as a node that dials with an invitation. */
+/* Like rig_encrypt(), as a client that authenticates with a join token. */
 void rig_encrypt_invited(int file, const struct invitation *invitation);
 /* Returns the encrypted form of `bytes` without sending it. */
 struct span rig_seal(int file, const void *bytes, size_t len);

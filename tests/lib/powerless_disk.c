@@ -1,4 +1,7 @@
-/* A disk in memory that can lose its power, see powerless_disk.h. */
+/*
+ * An in-memory disk that simulates power failures and I/O errors. This file handles names, injected
+ * faults and locking; powerless_file.c stores the contents of files.
+ */
 #include "powerless_disk.h"
 #include "powerless_file.h"
 
@@ -22,8 +25,8 @@ struct names {
     size_t capacity;
 };
 
-/* A change of names that is not synced: `path` leads to `file`, or to nothing where that is NULL. A
- * rename is two changes that survive together. */
+/* An unsynced directory change: `path` now names `file`, or is removed if that is NULL. A rename
+ * consists of two changes that survive or are lost together. */
 struct change {
     char *path;
     struct file *file;
@@ -36,10 +39,11 @@ struct powerless_disk {
     uint64_t random;
     bool stopped;
     uint64_t changes;
-    uint64_t stop_at; /* 0: never */
+    uint64_t stop_at; /* value of `changes` at which the power fails; 0: never */
     uint64_t capacity;
     uint64_t counts[POWERLESS_CALLS];
-    uint64_t fail_from[POWERLESS_CALLS]; /* 0: never */
+    /* Number of the first call of each kind that fails; 0: none. */
+    uint64_t fail_from[POWERLESS_CALLS];
     uint64_t fail_until[POWERLESS_CALLS];
     int fail_error[POWERLESS_CALLS];
 
@@ -107,7 +111,8 @@ static bool is_in_directory(const char *path, const char *directory)
     return strncmp(path, directory, len) == 0 && path[len] == '/' && !strchr(path + len + 1, '/');
 }
 
-/* Applies and forgets the first `count` changes of a directory; NULL: of all. */
+/* Makes those of the first `count` pending changes durable that are in `directory`, or all of them
+ * if that is NULL. */
 static void settle_names(struct powerless_disk *disk, const char *directory, size_t count)
 {
     size_t kept = 0;
@@ -123,7 +128,7 @@ static void settle_names(struct powerless_disk *disk, const char *directory, siz
     disk->pending_count = kept;
 }
 
-/* Some of the first changes reach the disk. */
+/* Makes a random prefix of the pending name changes durable, without splitting a rename. */
 static void settle_some_names(struct powerless_disk *disk)
 {
     size_t count = (size_t)powerless__random(&disk->random, disk->pending_count + 1);
@@ -143,11 +148,11 @@ static void forget_changes(struct powerless_disk *disk)
 
 enum verdict {
     GO,
-    FAIL,   /* the call fails, and may do a part */
+    FAIL,   /* the call fails, but may do part of its work */
     REFUSE, /* there is no power: the call does nothing */
 };
 
-/* Called first in each call, with the mutex. */
+/* Counts a call, and decides whether it fails. Each call does this first, with the mutex held. */
 static enum verdict begin(struct powerless_disk *disk, enum powerless_call call, int *ret_error)
 {
     bool changes = call != POWERLESS_OPEN && call != POWERLESS_READ && call != POWERLESS_LIST;
@@ -233,7 +238,8 @@ static int do_write(struct powerless_disk *disk, int at, const char *data, size_
     if (verdict == REFUSE)
         return error;
     if (verdict == FAIL) {
-        /* When the power goes, which sectors were written is decided later. */
+        /* At a power failure, record the whole write. Which of its sectors survive is decided
+         * later. */
         size_t part = disk->stopped ? len : (size_t)powerless__random(&disk->random, len + 1);
         file_write(file, data, part, offset);
         return error;
@@ -336,7 +342,7 @@ static int do_unlink(struct powerless_disk *disk, const char *path)
     return verdict == GO ? 0 : error;
 }
 
-/* The table: each call with the mutex */
+/* The functions of struct disk, which take the mutex around each call */
 
 static int call_open(void *context, const char *path, int flags)
 {
@@ -452,7 +458,7 @@ static int call_list(void *context, const char *path, disk_visitor *visitor, voi
     return result;
 }
 
-/* For the test */
+/* Functions for tests */
 
 struct powerless_disk *powerless_disk_new(uint64_t seed)
 {
@@ -531,7 +537,7 @@ static void restart(struct powerless_disk *disk)
     disk->stop_at = 0;
 }
 
-/* Frees the files that no name leads to. */
+/* Frees the files that have no durable name. */
 static void collect_files(struct powerless_disk *disk)
 {
     struct file **link = &disk->files;

@@ -1,17 +1,16 @@
 /*
- * A disk in memory that can lose its power: a `struct disk` that keeps, for each file, what is
- * durable and what is only written, and likewise for names.
+ * An in-memory `struct disk` that simulates power failures. For file contents and for names, it
+ * tracks what is durable and what is only written.
  *
- * At a loss of power each 512-byte sector of each write that was not synced has reached the disk or
- * not, at random, but of several writes to one sector never a later one without the earlier. A
- * random prefix of the unsynced changes of names survives. An allocation counts as a write of
- * zeros, and an unsynced truncation may or may not survive. A failed sync loses writes as Linux
- * does: they stay readable, no later sync writes them, and they are missing after the next loss of
- * power.
+ * At a power failure, each 512-byte sector of each unsynced write survives or is lost at random,
+ * but a later write to a sector never survives without the earlier ones. A random prefix of the
+ * unsynced name changes survives. An allocation counts as a write of zeros, and an unsynced
+ * truncation may or may not survive. A failed sync loses writes as Linux does: they stay readable,
+ * no later sync writes them, and they are gone after the next power failure.
  *
- * Paths are strings without meaning: there is one flat set of them, and a directory is what stands
- * before the last slash. All functions may be called from any thread. To replay a run, let libuv's
- * pool have one thread only (UV_THREADPOOL_SIZE=1).
+ * Paths form one flat set of strings, and a file's directory is simply the part before its last
+ * slash. All functions are thread-safe. For repeatable runs, limit libuv's pool to one thread
+ * (UV_THREADPOOL_SIZE=1).
  */
 #ifndef TESTS_POWERLESS_DISK_H
 #define TESTS_POWERLESS_DISK_H
@@ -25,7 +24,7 @@ struct powerless_disk;
 /* The calls that can be counted and made to fail. */
 enum powerless_call {
     POWERLESS_CREATE, /* open with O_CREAT */
-    POWERLESS_OPEN,   /* open without */
+    POWERLESS_OPEN,   /* open without O_CREAT */
     POWERLESS_READ,
     POWERLESS_WRITE,
     POWERLESS_ALLOCATE,
@@ -38,7 +37,7 @@ enum powerless_call {
     POWERLESS_CALLS,
 };
 
-/* An empty disk. */
+/* Creates an empty disk. */
 struct powerless_disk *powerless_disk_new(uint64_t seed);
 void powerless_disk_free(struct powerless_disk *disk);
 
@@ -50,17 +49,17 @@ const struct disk *powerless_disk_calls(struct powerless_disk *disk);
  * reads included, fail with EIO until the power is back. 0 turns this off. */
 void powerless_disk_stop_at(struct powerless_disk *disk, uint64_t n);
 bool powerless_disk_stopped(struct powerless_disk *disk);
-/* How many calls changed something so far. */
+/* Returns the number of modifying calls so far. */
 uint64_t powerless_disk_changes(struct powerless_disk *disk);
 
-/* Loss of power, and its return. Every file must be closed. */
+/* Simulates a power failure, and turns the power back on. All files must be closed. */
 void powerless_disk_cut(struct powerless_disk *disk, uint64_t seed);
-/* The process was killed, and the machine was not: nothing is lost, and nothing is synced. Every
- * file must be closed. */
+/* Simulates the death of the process alone: nothing is lost, and nothing is synced. All files must
+ * be closed. */
 void powerless_disk_kill(struct powerless_disk *disk);
 
-/* Makes the n-th call of a kind from now, n >= 1, fail with a negative errno, `times` times in a
- * row. A write that fails may have written a part, a sync that fails may have synced a part. */
+/* Makes `times` consecutive calls of one kind fail with `error`, a negative errno, beginning with
+ * the n-th from now (n >= 1). A failed write or sync may have done part of its work. */
 void powerless_disk_fail(struct powerless_disk *disk, enum powerless_call call, uint64_t n,
                          uint64_t times, int error);
 uint64_t powerless_disk_count(struct powerless_disk *disk, enum powerless_call call);

@@ -1,4 +1,7 @@
-/* One file of a powerless disk, see powerless_file.h. */
+/*
+ * One file on the disk that simulates power failures. Each page exists twice, as programs see it
+ * and as it is durable, and a list records the unsynced writes.
+ */
 #include "powerless_file.h"
 
 #include <stdbool.h>
@@ -32,7 +35,7 @@ static bool is_zero(const char *bytes, size_t len)
     return len == 0 || (bytes[0] == 0 && memcmp(bytes, bytes + 1, len - 1) == 0);
 }
 
-/* The page that has `offset`, made where it is missing. */
+/* Returns the page that contains `offset`, and allocates it if necessary. */
 static struct page *page_at(struct file *file, uint64_t offset)
 {
     size_t at = (size_t)(offset / PAGE_BYTES);
@@ -55,7 +58,8 @@ static bool has_page(const struct file *file, uint64_t offset)
     return offset / PAGE_BYTES < file->pages_count && file->pages[offset / PAGE_BYTES];
 }
 
-/* The length of the piece of `offset` to `end` that lies in one unit. */
+/* Returns the number of bytes from `offset` to the next multiple of `unit`, or to `end` if that is
+ * nearer. */
 static size_t piece(uint64_t offset, uint64_t end, size_t unit)
 {
     uint64_t rest = unit - offset % unit;
@@ -126,7 +130,7 @@ static void drop_pending(struct file *file)
     file->pending_count = 0;
 }
 
-/* Linux writes what the page cache has, by whole sectors. */
+/* Like Linux, writes whole sectors from the page cache. */
 void file_sync(struct file *file)
 {
     for (size_t i = 0; i < file->pending_count; i++) {
@@ -154,7 +158,8 @@ static void set_lost(struct file *file, uint64_t offset)
     file->lost[offset / SECTOR_BYTES / 8] |= (unsigned char)(1 << offset / SECTOR_BYTES % 8);
 }
 
-/* Sectors survive or do not, `percent` of them. The file goes on being seen as it was. */
+/* Each unsynced sector becomes durable with a chance of `percent`. The readable contents do not
+ * change. */
 void file_lose(struct file *file, uint64_t *random, uint64_t percent)
 {
     bool is_cut = file->is_cut && powerless__random(random, 100) < percent;

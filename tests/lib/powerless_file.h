@@ -1,6 +1,6 @@
 /*
- * One file of a powerless disk: its readable contents, its durable contents, and the unsynced
- * writes. Only powerless_disk.c uses this, and does the locking.
+ * One file on the disk that simulates power failures: its readable contents, its durable contents,
+ * and its unsynced writes. Only powerless_disk.c uses this, and provides the locking.
  */
 #ifndef TESTS_POWERLESS_FILE_H
 #define TESTS_POWERLESS_FILE_H
@@ -14,7 +14,7 @@ enum {
     SECTOR_BYTES = 512,
 };
 
-/* Pages that were never written to are NULL: zeros. */
+/* One page of a file. A page that was never written is not allocated, and reads as zeros. */
 struct page {
     unsigned char seen[PAGE_BYTES];
     unsigned char durable[PAGE_BYTES];
@@ -23,7 +23,7 @@ struct page {
 struct pending {
     uint64_t offset;
     size_t len;
-    char *bytes; /* NULL: zeros */
+    char *bytes; /* NULL for a write of zeros */
 };
 
 struct file {
@@ -32,11 +32,11 @@ struct file {
     uint64_t size_durable;
     struct page **pages;
     size_t pages_count;
-    struct pending *pending; /* written, and not synced */
+    struct pending *pending; /* writes that are not synced yet */
     size_t pending_count;
     size_t pending_capacity;
-    bool is_cut;         /* since the last sync */
-    unsigned char *lost; /* during a power loss: sectors that take no further pending write */
+    bool is_cut;         /* the file was truncated since the last sync */
+    unsigned char *lost; /* during a power failure: bitmap of the sectors that have lost a write */
 };
 
 enum side {
@@ -45,11 +45,11 @@ enum side {
 };
 
 void file_put(struct file *file, enum side side, uint64_t offset, const char *bytes, size_t len);
-/* Reads the readable contents. */
+/* Reads what a program would see, including unsynced writes. */
 void file_get(const struct file *file, uint64_t offset, char *bytes, size_t len);
 /* The change is readable at once, and durable after file_sync(). */
 void file_write(struct file *file, const char *bytes, size_t len, uint64_t offset);
-/* Likewise. */
+/* The new size is visible at once, and durable after file_sync(). */
 void file_truncate(struct file *file, uint64_t size);
 void file_sync(struct file *file);
 /* Makes `percent` of the unsynced sectors durable, and drops the other writes. The readable

@@ -1,4 +1,7 @@
-/* Servers of the consensus core over models of disks, see raft_cluster.h. */
+/*
+ * A test harness that runs several Raft servers on simulated disks and a message queue, and checks
+ * Raft's guarantees at every action.
+ */
 #include "raft_cluster.h"
 
 #include <inttypes.h>
@@ -180,7 +183,7 @@ static void put_on_disk(struct cluster_server *server, struct cluster_write *wri
     } else if (write->type == RAFT_ACTION_PERSIST_RESET) {
         server->disk.base = server->disk.last = write->first;
     } else {
-        /* An empty log may begin anywhere. */
+        /* An empty log can begin at any index. */
         if (server->disk.last == server->disk.base && write->first > server->disk.last)
             server->disk.base = server->disk.last = write->first - 1;
         must(write->first > server->disk.base && write->first <= server->disk.last + 1,
@@ -244,7 +247,8 @@ bool cluster_restart(struct cluster *cluster, struct cluster_server *server, uin
     if (recover(cluster, server) != RAFT_OK)
         return false;
     server->commit = server->snapshot.index;
-    /* What the core's log is: behind the snapshot, and without what contradicts it. */
+    /* Adopt the core's log bounds, since it may have dropped entries that the snapshot covers or
+     * contradicts. */
     server->log.last = raft_get_last_index(server->raft);
     server->log.base = raft_get_log_base(server->raft);
     return true;
@@ -278,7 +282,7 @@ enum raft_error cluster_installed(struct cluster *cluster, struct cluster_server
 
     must(server->incoming_whole, "no snapshot is whole");
     server->incoming_whole = false;
-    /* It may have made a later one itself meanwhile. */
+    /* The server may have taken a newer snapshot of its own in the meantime. */
     if (server->incoming.index <= server->snapshot.index)
         return cluster_step(cluster, server,
                             (struct raft_event){.type = RAFT_EVENT_SNAPSHOT_REFUSED});
@@ -329,7 +333,7 @@ void cluster_deliver(struct cluster *cluster, const struct cluster_message *mess
         for (uint32_t i = 0; i < message->raft.append.count; i++)
             entries[i] = message->entries[i].raft;
     if (message->raft.type == RAFT_MESSAGE_SNAPSHOT && !server->incoming_whole) {
-        /* In place before the step, which may ask for it. */
+        /* Store the snapshot before the step, whose actions may need it. */
         struct cluster_snapshot before = server->incoming;
         server->incoming = message->snapshot;
         server->incoming_bytes = message->raft.snapshot.bytes;
@@ -415,7 +419,7 @@ static void persist_entries(struct cluster *cluster, struct cluster_server *serv
     server->log.last = last;
 }
 
-/* An entry, or all up to it, is committed: the same one everywhere. */
+/* Commits the entries up to `index`, and checks that every server commits the same ones. */
 static void commit(struct cluster *cluster, struct cluster_server *server, uint64_t index)
 {
     check(index > server->commit && index <= server->log.last);

@@ -1,12 +1,13 @@
 /*
- * Servers of the consensus core, each with a model of its disk, and the messages between them: for
- * tests that decide themselves what is delivered and what becomes durable, and when. Raft's
- * guarantees are checked at every action, from outside of the core:
+ * A test harness with several Raft servers, each with a simulated disk, and a queue of their
+ * messages. The test decides which messages are delivered and which writes become durable, and
+ * when.
  *
- *     a term has one leader, and it has every committed entry (thesis 3.4, 3.6.3)
- *     no two servers commit different entries at one index; a snapshot holds what was committed
- *     nothing leaves before the writes that it depends on are durable (3.8)
- *     a read sees all that was committed before it began (6.4)
+ * The harness checks Raft's guarantees at every action, independently of the core:
+ * - A term has at most one leader, which has every committed entry (thesis 3.4, 3.6.3).
+ * - No two servers commit different entries at one index, and a snapshot holds what was committed.
+ * - No message is sent before the writes that it depends on are durable (3.8).
+ * - A read sees everything that was committed before it began (6.4).
  */
 #ifndef TESTS_RAFT_CLUSTER_H
 #define TESTS_RAFT_CLUSTER_H
@@ -30,16 +31,16 @@ enum {
     CLUSTER_DRIFT_PERMILLE = 50,
 };
 
-/* An entry, with a number that is unique among all entries. */
+/* A log entry. `name` is a number that is unique among all entries. */
 struct cluster_entry {
     struct raft_entry raft;
     uint64_t name;
 };
 
 struct cluster_snapshot {
-    uint64_t index; /* 0: none */
+    uint64_t index; /* last index covered; 0: there is no snapshot */
     uint64_t term;
-    uint64_t name; /* of that entry */
+    uint64_t name; /* unique number of the entry at that index */
     uint64_t bytes;
     struct raft_member members[RAFT_MEMBERS_MAX];
     size_t members_count;
@@ -47,35 +48,35 @@ struct cluster_snapshot {
 
 struct cluster_message {
     struct raft_message raft;
-    struct cluster_entry *entries; /* of an APPEND */
+    struct cluster_entry *entries; /* the entries of an APPEND */
     struct cluster_snapshot snapshot;
 };
 
 struct cluster_write {
     enum raft_action_type type;
-    uint64_t term; /* of a state */
+    uint64_t term; /* `term` and `vote` are for RAFT_ACTION_PERSIST_STATE */
     uint64_t vote;
-    uint64_t first; /* of entries; of a reset: the index */
+    uint64_t first; /* index of the first entry, or the new base after a reset */
     uint64_t last;
     struct cluster_entry *entries;
 };
 
 struct cluster_log {
-    uint64_t base; /* entries up to here are gone */
+    uint64_t base; /* entries up to this index have been dropped */
     uint64_t last;
     struct cluster_entry entries[CLUSTER_LOG_MAX];
 };
 
 struct cluster_server {
-    uint64_t id;   /* 1 is called A */
-    bool founding; /* it knows the cluster's first configuration */
+    uint64_t id;   /* transcripts show 1 as A, 2 as B, and so on */
+    bool founding; /* the server knows the cluster's first configuration */
     void *memory;
     struct raft *raft;
     bool started;
-    bool has_booted; /* for its next restart: see struct raft_config */
-    bool cut;        /* its messages are lost, both ways */
+    bool has_booted; /* tell the core at its next restart that the machine has rebooted */
+    bool cut;        /* all messages to and from this server are lost */
     uint64_t now_ms;
-    struct cluster_log log; /* as written, durable or not */
+    struct cluster_log log; /* includes entries that are not durable yet */
     uint64_t commit;
     /* The highest commit index that this server has sent since it last became leader. */
     uint64_t commit_sent;
@@ -83,7 +84,7 @@ struct cluster_server {
 
     uint64_t issued;
     uint64_t reported;
-    struct cluster_write writes[CLUSTER_WRITES_MAX]; /* by number, from 1 */
+    struct cluster_write writes[CLUSTER_WRITES_MAX]; /* indexed by write number, from 1 */
 
     uint64_t disk_term;
     uint64_t disk_vote;
@@ -96,7 +97,7 @@ struct cluster_server {
     uint64_t incoming_bytes;
     bool incoming_whole;
 
-    uint64_t reads; /* the number of the last one */
+    uint64_t reads; /* id of the latest read */
     uint64_t read_floor[CLUSTER_READS_MAX];
     uint64_t reads_done;
 };
@@ -115,10 +116,10 @@ struct cluster {
     uint64_t names;
     uint64_t committed_last;
     struct cluster_entry committed[CLUSTER_LOG_MAX];
-    uint64_t leaders[CLUSTER_TERMS_MAX]; /* by term */
+    uint64_t leaders[CLUSTER_TERMS_MAX]; /* id of the leader of each term */
 
     long violations;
-    /* If not NULL, is called after each action. `message` is that of a SEND. */
+    /* Optional callback after each action. For a SEND, `message` is the message sent. */
     void (*watch)(void *context, const struct cluster_server *server,
                   const struct raft_action *action, const struct cluster_message *message);
     void *watch_context;
@@ -130,7 +131,7 @@ void cluster_free(struct cluster *cluster);
 struct cluster_server *cluster_add(struct cluster *cluster, bool founding);
 struct cluster_server *cluster_server(struct cluster *cluster, uint64_t id);
 
-/* One event at the server's time; its actions are carried out. */
+/* Passes one event to the server at its current time, and carries out the resulting actions. */
 enum raft_error cluster_step(struct cluster *cluster, struct cluster_server *server,
                              struct raft_event event);
 enum raft_error cluster_start(struct cluster *cluster, struct cluster_server *server);
@@ -139,7 +140,7 @@ void cluster_turn_end(struct cluster *cluster, struct cluster_server *server);
  * writes up to `kept` have reached the disk, even if they were not reported. Returns false if
  * the core refuses the disk. */
 bool cluster_restart(struct cluster *cluster, struct cluster_server *server, uint64_t kept);
-/* Every write up to `write` is durable, and reported. */
+/* Makes all writes up to number `write` durable, and reports that to the core. */
 enum raft_error cluster_persisted(struct cluster *cluster, struct cluster_server *server,
                                   uint64_t write);
 /* Makes a durable snapshot on the server, and drops the entries up to `log_base`. */

@@ -1,4 +1,7 @@
-/* One server of the consensus core; see raft_lone.h. */
+/*
+ * A test harness for a single Raft server, whose peers exist only as messages written by the test.
+ * For a sole voter, it also simulates the disk and checks each action.
+ */
 #include "raft_lone.h"
 
 #include <signal.h>
@@ -62,7 +65,7 @@ void lone_add_record(struct lone *lone, struct record record)
     lone->records[lone->records_count++] = record;
 }
 
-/* The record of an entry, NULL where the disk (durable or not) has none. */
+/* Returns the disk record of an entry, whether durable or not, or NULL. */
 static const struct record *find_entry(const struct lone *lone, uint64_t index)
 {
     if (index == 0 || index > lone->last)
@@ -95,7 +98,7 @@ static void carry_out(struct lone *lone, const struct raft_action *action)
         check(action->persist_entries.write == lone->issued + 1);
         check(action->persist_entries.entry.term == lone->term);
         check(action->persist_entries.first <= action->persist_entries.last);
-        /* No index of a term is ever given out twice: not in this life, not in two of them. */
+        /* An index is never used twice in one term, even across a restart. */
         check(action->persist_entries.first == lone->last + 1);
         check(action->persist_entries.entry.term >= lone->entry_term_max);
         lone->entry_term_max = action->persist_entries.entry.term;
@@ -143,7 +146,8 @@ static void carry_out(struct lone *lone, const struct raft_action *action)
         break;
 
     default:
-        check(action->type == RAFT_ACTION_ROLE); /* an only voter needs nobody */
+        /* Always fails: a sole voter has no other actions. */
+        check(action->type == RAFT_ACTION_ROLE);
         break;
     }
 }

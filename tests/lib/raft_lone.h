@@ -1,9 +1,9 @@
 /*
- * One server of the consensus core. The other servers exist only as the messages that the test
- * writes, valid or not. For several real servers, use raft_cluster.h.
+ * A test harness for a single Raft server. Its peers exist only as the messages that the test
+ * writes, which need not be valid. For several real servers, use raft_cluster.h.
  *
- * A server from lone_new_only_voter() also has a model of a disk, which keeps a prefix of its
- * writes at a power loss. Each of its steps is checked against what is durable.
+ * A server from lone_new_only_voter() also has a simulated disk, which keeps a prefix of its writes
+ * at a power failure. Each of its steps is checked against what is durable.
  */
 #ifndef TESTS_RAFT_LONE_H
 #define TESTS_RAFT_LONE_H
@@ -36,20 +36,20 @@ extern long violations;
 
 /* One record on the disk: a term and vote (index 0), or an entry. */
 struct record {
-    uint64_t write; /* 0: it was recovered */
+    uint64_t write; /* number of the write; 0: recovered at a restart */
     uint64_t term;
     uint64_t vote;
     uint64_t index;
-    uint64_t name; /* unique among all entries */
+    uint64_t name; /* a number that is unique among all entries */
 };
 
 struct lone {
     void *memory;
     struct raft *raft;
-    struct raft_actions actions; /* of the last step */
+    struct raft_actions actions; /* the actions of the last step */
     uint64_t now_ms;
     uint64_t issued; /* the number of the last write */
-    bool has_disk;   /* the members below are maintained */
+    bool has_disk;   /* the disk is simulated, and the members below are valid */
 
     /* What actions and events have shown since the last start. */
     enum raft_role role;
@@ -67,7 +67,7 @@ struct lone {
     uint64_t names;
     uint64_t leader_term_max;
     uint64_t entry_term_max;
-    uint64_t committed[RECORDS_MAX]; /* names, by index */
+    uint64_t committed[RECORDS_MAX]; /* `name` of the entry committed at each index */
     uint64_t committed_max;
 };
 
@@ -78,16 +78,17 @@ struct raft_event persisted_event(uint64_t write);
 struct raft_event state_event(uint64_t term, uint64_t vote);
 struct raft_event entry_event(uint64_t index, uint64_t term);
 struct raft_event snapshot_event(uint64_t index, uint64_t term);
-/* A snapshot up to `index` was made, and all entries that it covers were dropped. */
+/* Returns the event which says that a snapshot covers the log up to `index`, and that these entries
+ * were dropped. */
 struct raft_event compacted_event(uint64_t index);
 /* A configuration whose only voter is server 1. */
 struct raft_config only_voter(void);
 
-/* Server 1 of `members`. It is not started. */
+/* Creates server 1 of the configuration `members`, without starting it. */
 struct lone *lone_new(const struct raft_member *members, size_t count);
-/* Server 1 of the servers 1 to `count`, of which the first `voters` vote. */
+/* Creates server 1 of the servers 1 to `count`, of which the first `voters` vote. */
 struct lone *lone_new_of(size_t voters, size_t count);
-/* The only voter, with a disk. The second function also elects it and commits its first entry. */
+/* Both create a sole voter with a disk. The second also elects it and commits its first entry. */
 struct lone *lone_new_only_voter(void);
 struct lone *lone_new_only_leader(void);
 void lone_free(struct lone *lone);
@@ -108,14 +109,15 @@ void lone_append(struct lone *lone, struct raft_message message, const struct ra
 void lone_reply(struct lone *lone, uint64_t from, uint64_t match, uint64_t round);
 /* Lets the voters elect the server for the next term. Nothing is committed yet. */
 bool lone_lead(struct lone *lone);
-/* All voters acknowledge the whole log, in their replies to the round `round`. */
+/* Lets all voters acknowledge the whole log, in reply to the heartbeat round `round`. */
 void lone_all_match(struct lone *lone, uint64_t round);
 
 /* These find an action of the last step, or a message that it sent. NULL: there is none. */
 const struct raft_action *lone_action(const struct lone *lone, enum raft_action_type type);
 const struct raft_message *lone_sent(const struct lone *lone, enum raft_message_type type,
                                      uint64_t to);
-/* Returns an action of an invalid type if the last step had too few. */
+/* Returns action number `at` of the last step, or an action of an invalid type if there were
+ * fewer. */
 const struct raft_action *lone_action_at(const struct lone *lone, size_t at);
 
 /* These three need a disk. A restart simulates a power loss that the first `kept` records survive;

@@ -1,4 +1,8 @@
-/* Scripts of the consensus core, see raft_script.h. */
+/*
+ * The interpreter for the Raft test scripts in tests/raft/. It runs each command on a cluster of
+ * Raft servers, and prints a transcript. tests/unit/raft/test_raft_transcripts.c describes the
+ * language.
+ */
 #include "raft_script.h"
 
 #include <errno.h>
@@ -38,7 +42,7 @@ static struct cluster_server *parse_server(struct script *script, const char *wo
     return cluster_server(script->cluster, (uint64_t)(word[0] - 'A') + 1);
 }
 
-/* "5", or "+5" to what it was. */
+/* Parses an absolute time such as "5", or a relative one such as "+5". */
 static bool parse_time(const char *word, uint64_t *time_ms)
 {
     uint64_t number;
@@ -90,7 +94,8 @@ static bool command_cluster(struct script *script, char **words, size_t count)
     return true;
 }
 
-/* The next message from one server to another. */
+/* Returns the queue position of the oldest or newest message from one server to another, or
+ * SIZE_MAX. */
 static size_t find_message(struct script *script, char **words, bool newest)
 {
     const struct cluster_server *from = parse_server(script, words[0]);
@@ -122,7 +127,8 @@ static struct held *find_held(struct script *script, const char *name)
     return NULL;
 }
 
-/* forge B C PREV_INDEX PREV_TERM COMMIT: an append without entries. */
+/* Runs `forge B C PREV_INDEX PREV_TERM COMMIT`, which queues an append without entries from B to
+ * C. */
 static bool command_forge(struct script *script, char **words, size_t count)
 {
     const struct cluster_server *from = count == 6 ? parse_server(script, words[1]) : NULL;
@@ -142,7 +148,8 @@ static bool command_forge(struct script *script, char **words, size_t count)
     return true;
 }
 
-/* deliver, drop, duplicate and hold take the oldest message between two servers. */
+/* Runs `deliver`, `drop`, `duplicate` or `hold`, by default on the oldest message between two
+ * servers. */
 static bool command_message(struct script *script, char **words, size_t count)
 {
     const bool all = count == 4 && strcmp(words[3], "all") == 0;
@@ -178,7 +185,7 @@ static bool command_message(struct script *script, char **words, size_t count)
     }
     if (count == 4 && !all && !newest)
         return false;
-    /* All that are on their way now, and not those that come of them. */
+    /* `all` means the messages that are queued now, not those that their delivery causes. */
     for (size_t left = all ? script->cluster->queue_count : 1; left > 0; left--) {
         at = find_message(script, words + 1, newest);
         if (at == SIZE_MAX)
@@ -208,7 +215,8 @@ static void catch_up_clocks(struct script *script, uint64_t time_ms)
             script->cluster->servers[i]->now_ms = time_ms;
 }
 
-/* Commands that are not one server's; false in `ret_known` where it is none of them. */
+/* Runs a command that is not addressed to one server. Sets `*ret_known` to false if `words` is no
+ * such command. */
 static bool run_global(struct script *script, char **words, size_t count, bool *ret_known)
 {
     const char *verb = words[0];
@@ -254,7 +262,8 @@ static bool run_global(struct script *script, char **words, size_t count, bool *
     return false;
 }
 
-/* Hands a state, a snapshot or an entry over by itself; what is accepted is on the disk, too. */
+/* Passes one recovered state, snapshot or entry to the core. If the core accepts it, it is also put
+ * on the simulated disk. */
 static bool run_recover(struct script *script, struct cluster_server *server, char **words,
                         size_t count)
 {
@@ -303,7 +312,8 @@ static bool run_recover(struct script *script, struct cluster_server *server, ch
     return true;
 }
 
-/* The process ends, and the script says what the next one finds. */
+/* Restarts the script's single server with an empty disk. The following commands supply what it
+ * recovers. */
 static bool restart_alone(struct script *script, struct cluster_server *server)
 {
     server->disk_term = server->disk_vote = 0;
@@ -314,8 +324,8 @@ static bool restart_alone(struct script *script, struct cluster_server *server)
     return cluster_restart(script->cluster, server, 0);
 }
 
-/* disk term T vote X log 1 1 2: what a server that was not started yet has. Entries of one index
- * and term are the same ones on every server. */
+/* Runs a command such as `disk term T vote X log 1 1 2`, which fills the disk of a server before
+ * its start. Entries with the same index and term are identical on all servers. */
 static bool command_disk(struct script *script, struct cluster_server *server, char **words,
                          size_t count)
 {
@@ -346,7 +356,8 @@ static bool command_lose_tail(struct script *script, struct cluster_server *serv
     if (count != 2 || !parse_number(words[1], &first) || first <= server->disk.base ||
         first > server->disk.last)
         return false;
-    /* Raft promises nothing of entries whose only voter has lost them. */
+    /* If the only voter loses committed entries, Raft cannot preserve them, so stop checking
+     * them. */
     if (raft_is_only_voter(server->raft) && script->cluster->committed_last >= first)
         script->cluster->committed_last = first - 1;
     server->high_water_index = server->disk.last;
@@ -355,7 +366,8 @@ static bool command_lose_tail(struct script *script, struct cluster_server *serv
     return cluster_restart(script->cluster, server, 0);
 }
 
-/* The disk has lost the entries from `words[1]` on, if that is given, and has no trace of them. */
+/* Reboots a server. If `words[1]` is given, its disk is rolled back to before that index, which
+ * leaves no trace. */
 static bool command_boot(struct script *script, struct cluster_server *server, char **words,
                          size_t count)
 {
@@ -429,7 +441,7 @@ static bool command_timeout(struct script *script, struct cluster_server *server
     return step(script, server, (struct raft_event){.type = RAFT_EVENT_TICK});
 }
 
-/* Queries, which change nothing. */
+/* Runs a command that only prints state, such as `status` or `log`. */
 static bool run_query(struct script *script, struct cluster_server *server, char **words,
                       size_t count, bool *ret_known)
 {
@@ -582,7 +594,7 @@ static bool run_event(struct script *script, struct cluster_server *server, char
     return false;
 }
 
-/* 32 times COMMAND: what comes of it is shown as by settle. */
+/* Runs `N times COMMAND`. As with `settle`, messages and writes are not printed. */
 static bool run_times(struct script *script, char **words, size_t count)
 {
     uint64_t times;
@@ -624,7 +636,8 @@ static bool run_command(struct script *script, char **words, size_t count)
     return ok;
 }
 
-/* Whether the transcript notes that a command had no effect. It does so for events. */
+/* Returns true if the line is an event for a server. The transcript says so when such a line has no
+ * effect. */
 static bool is_event(const char *line)
 {
     static const char *others[] = {"cluster ", "time ", "cut ", "heal ", "manual-turns", "restart"};

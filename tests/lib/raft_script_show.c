@@ -1,4 +1,4 @@
-/* What a script shows of what its servers do, see raft_script_show.h. */
+/* Prints the transcript of a Raft test script: the servers' actions, messages, logs and status. */
 #include "raft_script_show.h"
 
 #include <inttypes.h>
@@ -39,8 +39,6 @@ char script_name_of(uint64_t id)
     return id >= 1 && id <= 26 ? (char)('A' + id - 1) : id == 0 ? '-' : '?';
 }
 
-/* What is shown */
-
 void script_show(struct script *script, const struct cluster_server *server, const char *format,
                  ...)
 {
@@ -73,7 +71,8 @@ static void print_entry(FILE *out, const struct raft_entry *entry)
     }
 }
 
-/* Entries that follow each other, in runs of one term and kind. */
+/* Prints a sequence of entries, and combines consecutive commands of the same term into one
+ * range. */
 static void print_entries(FILE *out, uint64_t first, const struct cluster_entry *entries,
                           uint64_t count)
 {
@@ -89,7 +88,7 @@ static void print_entries(FILE *out, uint64_t first, const struct cluster_entry 
     }
 }
 
-/* As text to be freed. */
+/* Formats entries as a string, which the caller frees. */
 static char *entries_text(uint64_t first, const struct cluster_entry *entries, uint64_t count)
 {
     char *text = NULL;

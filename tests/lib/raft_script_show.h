@@ -1,4 +1,4 @@
-/* Prints the transcript for raft_script.c. */
+/* The state of a running Raft test script, and the functions that print its transcript. */
 #ifndef TESTS_RAFT_SCRIPT_SHOW_H
 #define TESTS_RAFT_SCRIPT_SHOW_H
 
@@ -19,8 +19,8 @@ struct held {
 
 struct script {
     struct cluster *cluster;
-    bool alone;  /* no `cluster` command: one server, not named, whose disk the script holds */
-    bool manual; /* turns end by command only */
+    bool alone;  /* no `cluster` command: one unnamed server, whose disk the script supplies */
+    bool manual; /* an event loop turn ends only when the script says so */
     bool quiet;  /* messages and writes are not shown */
     size_t shown;
     struct held held[HELD_MAX];
@@ -36,7 +36,7 @@ const char *script_error_name(enum raft_error error);
 void script_show_message(struct script *script, const struct cluster_message *message,
                          const char *note);
 void script_show_lost(struct script *script, const struct cluster_message *message);
-/* The cluster's watcher; `context` is the script. */
+/* Prints one action. This is the cluster's `watch` callback, with the script as `context`. */
 void script_show_action(void *context, const struct cluster_server *server,
                         const struct raft_action *action, const struct cluster_message *message);
 void script_show_status(struct script *script, struct cluster_server *server);

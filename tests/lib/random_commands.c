@@ -1,4 +1,7 @@
-/* Random commands that mostly make sense. See random_commands.h. */
+/*
+ * Generates random commands for the lock table. It looks at the naive model, the table's reference
+ * implementation, so that most commands refer to locks, claims and sessions that exist.
+ */
 #include "random_commands.h"
 
 #include <stdio.h>
@@ -17,7 +20,8 @@ static bool chance(struct random_commands *r, uint32_t percent)
     return below(r, 100) < percent;
 }
 
-/* Handles and owners have the same numbers. Spread over all 64 bits, but the small ones. */
+/* Maps a small number to a handle or an owner. Two thirds are spread over all 64 bits, and the rest
+ * stay small. */
 static uint64_t spread(uint64_t n)
 {
     return n % 3 == 0 ? n : n * 0x9e3779b97f4a7c15u;
@@ -39,7 +43,7 @@ static struct span name_of_file(struct random_commands *r)
     return r->names[chance(r, 90) ? below(r, half) : below(r, r->profile->names)];
 }
 
-/* Names of locks and files are mostly others, so that they are seldom in each other's way. */
+/* Locks mostly get other names than files, so that the two seldom collide. */
 static struct span name_of_lock(struct random_commands *r)
 {
     uint32_t half = r->profile->names / 2;
@@ -67,7 +71,7 @@ static uint64_t deepest_lock(const struct random_commands *r)
     return deepest;
 }
 
-/* A claim or a waiter; NULL where there is none. */
+/* Returns a random claim or waiter, or NULL if there is none. */
 static const struct naive_claim *some_claim(struct random_commands *r)
 {
     const struct naive_model *model = r->model;
@@ -98,7 +102,7 @@ static void choose_permissions(struct random_commands *r, uint32_t *mode, uint32
     *gid = (uint32_t)below(r, 3) * 100;
 }
 
-/* What a handle holds or waits for; NULL where that is nothing. */
+/* Returns a claim or waiter of this handle, or NULL. */
 static const struct naive_claim *claim_of_handle(const struct random_commands *r, uint64_t node,
                                                  uint64_t handle)
 {
@@ -125,7 +129,7 @@ static bool has_created(const struct random_commands *r, uint64_t node, uint64_t
     return false;
 }
 
-/* A file, and a handle that is on no other one. */
+/* Chooses a handle and a file. A handle that is in use nearly always keeps its file. */
 static void choose_place(struct random_commands *r, struct command *command)
 {
     command->handle = handle_number(r);
@@ -139,8 +143,8 @@ static void choose_place(struct random_commands *r, struct command *command)
     }
 }
 
-/* A file where there is somebody already, mostly through another handle, often of the same owner.
- */
+/* Chooses the file of an existing claim or waiter, usually with another handle and often with the
+ * same owner. */
 static void choose_place_beside(struct random_commands *r, struct command *command,
                                 const struct naive_claim *beside)
 {
@@ -160,7 +164,7 @@ static void choose_place_beside(struct random_commands *r, struct command *comma
     }
 }
 
-/* Seldom of less than a whole file where that is refused. */
+/* Chooses a byte range. Pools refuse partial ranges, so they rarely get one. */
 static void choose_range(struct random_commands *r, struct command *command)
 {
     const struct naive_lock *lock = naive_lock(r->model, command->lock);
@@ -185,7 +189,7 @@ static void choose_acquire(struct random_commands *r, struct command *command)
         choose_place_beside(r, command, beside);
     else
         choose_place(r, command);
-    /* A handle makes one file at most: that is its CREATE. */
+    /* A handle can have only one O_EXCL claim, from the CREATE that opened it. */
     if (!has_created(r, command->node, command->handle) && chance(r, profile->creates))
         command->claim.kind = CLAIM_CREATE;
     else
@@ -203,7 +207,7 @@ static void choose_acquire(struct random_commands *r, struct command *command)
         command->claim.outer_token = outer->token;
     command->claim.yields = chance(r, 10);
     choose_range(r, command);
-    /* Often one of a few processes. */
+    /* Mostly use one of four processes, so that a process often has several claims. */
     command->process.pid = (uint32_t)below(r, chance(r, 70) ? 4 : 1000);
     command->process.start = command->process.pid < 4 ? 7 : rng_advance(&r->random);
     const size_t comm_len = below(r, sizeof(comm));
@@ -214,7 +218,7 @@ static void choose_acquire(struct random_commands *r, struct command *command)
     choose_permissions(r, &command->claim.file_mode, &command->uid, &command->gid);
 }
 
-/* The handle of some claim or waiter, or any handle. */
+/* Usually chooses the handle of an existing claim or waiter, and otherwise a random one. */
 static void choose_handle(struct random_commands *r, struct command *command)
 {
     const struct naive_claim *claim = some_claim(r);
@@ -249,7 +253,7 @@ static void choose_unlock(struct random_commands *r, struct command *command)
         command->handle = handle_number(r);
 }
 
-/* FORCE. */
+/* Chooses the target of a FORCE command. */
 static void choose_forced(struct random_commands *r, struct command *command)
 {
     const struct naive_claim *claim = some_claim(r);
@@ -264,7 +268,7 @@ static void choose_forced(struct random_commands *r, struct command *command)
         command->token = claim->token;
 }
 
-/* END_DELAY: of one that lasts, was, or never was. */
+/* Chooses the target of END_DELAY: a current delay, an ended one, or one that never existed. */
 static void choose_delay(struct random_commands *r, struct command *command)
 {
     const struct naive_model *model = r->model;
@@ -301,7 +305,7 @@ static void choose_settings(struct random_commands *r, struct command *command)
     command->set.delay_ms = chance(r, r->profile->delays) ? 1000 + (uint32_t)below(r, 5) : 0;
 }
 
-/* UNLINK and SET_CLAIM. */
+/* Chooses the O_EXCL claim for an UNLINK or SET_CLAIM command. */
 static void choose_creator(struct random_commands *r, struct command *command)
 {
     const struct naive_claim *claim = some_creator(r);
@@ -349,7 +353,7 @@ static void choose_cancel(struct random_commands *r, struct command *command)
     }
 }
 
-/* WRITE and TRUNCATE. */
+/* Chooses the arguments of a WRITE or TRUNCATE command. */
 static void choose_data(struct random_commands *r, struct command *command)
 {
     static char data[LIMIT_CONTENT_BYTES + 200];
@@ -365,7 +369,8 @@ static void choose_data(struct random_commands *r, struct command *command)
         write.offset = UINT64_MAX - below(r, 3);
     if (chance(r, 3))
         write.offset = LIMIT_CONTENT_BYTES + below(r, 3) - 1;
-    /* Whether a write of nothing beyond the end is EFBIG is left open. */
+    /* Avoid an empty write beyond the size limit, for which it is unspecified whether EFBIG
+     * results. */
     if (write.data.len == 0 && write.offset > LIMIT_CONTENT_BYTES)
         write.data.len = 1;
     for (size_t i = 0; i < write.data.len; i++)
@@ -387,7 +392,8 @@ static void choose_incarnation(struct random_commands *r, struct command *comman
         memcpy(command->start.boot_id, session->boot_id, BOOT_ID_BYTES);
     else
         command->start.boot_id[below(r, BOOT_ID_BYTES)] = (uint8_t)rng_advance(&r->random);
-    /* The data directory stays mostly where it was; some are on no local filesystem. */
+    /* The data directory usually stays the same. Inode 0 means that it is not on a local
+     * filesystem. */
     command->start.file_device = 1 + chance(r, 5);
     command->start.file_inode = chance(r, 10) ? 0 : command->node + chance(r, 5);
     command->start.lapsed = chance(r, 10);
@@ -411,8 +417,8 @@ static void choose_incarnation(struct random_commands *r, struct command *comman
     }
 }
 
-/* LOSE, EXPIRE_CLAIM: any claim, often one of a session that is not current, or that was revoked.
- */
+/* Chooses a claim for LOSE or EXPIRE_CLAIM, preferably one that is revoked or belongs to a replaced
+ * session. */
 static const struct naive_claim *some_doomed(struct random_commands *r)
 {
     const struct naive_claim *claim = NULL;
@@ -448,7 +454,8 @@ static void choose_expired_claim(struct random_commands *r, struct command *comm
     command->session.incarnation = claim->incarnation + chance(r, 5);
 }
 
-/* EXPIRE_SESSION, which may become SILENCE, and SUSPECT and SOUND. */
+/* Chooses the session for EXPIRE_SESSION, SUSPECT or SOUND. Sometimes turns the first into
+ * COMMAND_SILENCE. */
 static void choose_session(struct random_commands *r, struct command *command)
 {
     const struct naive_model *model = r->model;
@@ -477,11 +484,11 @@ static void choose_ttl(struct random_commands *r, struct command *command)
         chance(r, 20) ? odd[below(r, sizeof odd / sizeof *odd)] : 40000 + (uint32_t)below(r, 5);
 }
 
-/* SETTINGS, TOKEN_FLOOR. */
+/* Chooses the arguments of a SETTINGS or TOKEN_FLOOR command. */
 static void choose_cluster(struct random_commands *r, struct command *command)
 {
     command->cluster.ttl_ms = chance(r, 20) ? 0 : 30000 + (uint32_t)below(r, 5);
-    /* A chosen TTL of ten seconds is valid with the smaller half of these. */
+    /* With half of these election timeouts, a caller may choose a TTL of ten seconds. */
     command->cluster.election_ms = (uint32_t)rng_advance(&r->random) % 2000;
     command->cluster.heartbeat_ms = (uint32_t)rng_advance(&r->random);
     command->cluster.max_drift_permille = (uint32_t)rng_advance(&r->random);
@@ -599,7 +606,7 @@ void random_commands_next(struct random_commands *r, struct command *command)
             command->incarnation -= chance(r, 50) ? 0x9e3779b97f4a7c15u : 1;
         else
             command->seq += below(r, 5) - 2;
-        /* An older session that still holds something. */
+        /* Sometimes send the command from an older session that still has a claim. */
         const struct naive_claim *claim = some_doomed(r);
         if (claim && chance(r, 30)) {
             command->node = claim->node;

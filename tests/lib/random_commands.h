@@ -15,10 +15,10 @@ struct profile {
     const char *name;
     struct lock_table_limits limits;
     uint32_t steps_share;
-    uint32_t run_steps; /* after which the tables start anew */
+    uint32_t run_steps; /* commands until the test starts again with empty tables */
     uint32_t check_steps;
     uint32_t nodes;
-    uint32_t handles; /* of each node */
+    uint32_t handles; /* number of handles per node */
     uint32_t names;
     uint32_t name_bytes;
     uint32_t data_bytes;
@@ -26,12 +26,12 @@ struct profile {
     uint32_t waits;
     uint32_t shared;
     uint32_t creates;
-    uint32_t fcntls; /* of the claims that are not by creating */
-    uint32_t owners; /* of these, of each node */
-    uint32_t ranges; /* of these, those that are not of whole files */
-    uint32_t deep;   /* MKDIRs that go to the deepest lock */
-    uint32_t limit;  /* the highest one that is set */
-    uint32_t delays; /* of the settings of a delay, those that are not 0 */
+    uint32_t fcntls; /* share of fcntl among the claims that do not use O_EXCL */
+    uint32_t owners; /* number of fcntl owners per node */
+    uint32_t ranges; /* share of fcntl requests that cover only part of a file */
+    uint32_t deep;   /* share of MKDIRs that go into the deepest lock */
+    uint32_t limit;  /* highest limit that a lock is given */
+    uint32_t delays; /* share of delay settings that are not 0 */
     uint32_t wrong_permille;
     uint8_t weights[COMMAND_TYPES];
 };
@@ -49,11 +49,12 @@ struct random_commands {
     struct span names[RANDOM_NAMES_MAX];
 };
 
-/* The caller sets `model`, and may replace it. Each new command is based on it. */
+/* Initializes the generator. The caller must then set `model`, from which each command is derived,
+ * and may replace it later. */
 void random_commands_init(struct random_commands *commands, const struct profile *profile,
                           uint64_t seed);
 
-/* The command's pointers are valid only until the model changes. */
+/* Generates the next command. Its pointers are valid only until the model changes. */
 void random_commands_next(struct random_commands *commands, struct command *ret_command);
 
 #endif

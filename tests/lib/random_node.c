@@ -1,4 +1,7 @@
-/* A node under random requests. */
+/*
+ * Shared code for the tests that send random requests to one node: seeding, failure reports, and
+ * random progress of the disk and the clock.
+ */
 #include "random_node.h"
 
 #include <inttypes.h>
@@ -68,7 +71,7 @@ void random_node_fail(const struct random_node *run, const char *format, ...)
 void random_node_step(struct random_node *run, struct node_event event)
 {
     if (event.type == NODE_EVENT_REQUEST)
-        event.request.account = event.request.process.pid % USERS; /* 0 is root */
+        event.request.account = event.request.process.pid % USERS; /* account 0 is root */
     fixture_step(run->fixture, &event);
     if (!node_inspect_adds_up(run->fixture->node))
         random_node_fail(run, "what users have does not add up to what there is");

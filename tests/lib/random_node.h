@@ -15,10 +15,10 @@ struct random_node {
     uint64_t seed;
     uint64_t steps_max;
     uint64_t step_number;
-    const char *what; /* the current action, for the message of a failure */
+    const char *what; /* the current action, for failure messages */
     uint64_t rng_state;
-    /* The test's callbacks: after each step of the node, and after one that may have brought
-     * replies. */
+    /* The test's callbacks. `stepped` runs after each step of the node, and `collect` after steps
+     * that may have produced replies. */
     void (*stepped)(void);
     void (*collect)(void);
 };
@@ -30,7 +30,7 @@ uint64_t random_node_draw(struct random_node *run);
 uint32_t random_node_below(struct random_node *run, uint32_t bound);
 bool random_node_one_in(struct random_node *run, uint32_t n);
 
-/* Ends the test. */
+/* Reports a failure together with the seed, and ends the test. */
 __attribute__((format(printf, 2, 3), noreturn)) void random_node_fail(const struct random_node *run,
                                                                       const char *format, ...);
 

@@ -1,9 +1,12 @@
-/* The profiles of random commands: what kind of life the tables lead. See random_commands.h. */
+/*
+ * The workloads for the random tests of the lock table. Each sets the table's limits and the mix of
+ * commands.
+ */
 #include "random_commands.h"
 
-/* In the order of enum command_type, from INCARNATION to END_DELAY; behind them, the same for all:
- * LOSE, REFUSED, SET_TTL, EXPIRE_CLAIM, EXPIRE_SESSION, SUSPECT, SOUND,
- * SETTINGS and TOKEN_FLOOR. */
+/* Relative frequencies of the commands, in the order of enum command_type. The arguments cover
+ * INCARNATION to END_DELAY. The fixed values are for LOSE, REFUSED, SET_TTL, EXPIRE_CLAIM,
+ * EXPIRE_SESSION, SUSPECT, SOUND, SETTINGS and TOKEN_FLOOR. */
 #define WEIGHTS(...)                                                                               \
     {                                                                                              \
         0, __VA_ARGS__, 5, 1, 1, 7, 1, 4, 5, 1, 1                                                  \

@@ -1,4 +1,7 @@
-/* Counts what random commands met. See random_stats.h. */
+/*
+ * Counts the cases that random commands reach in the lock table, so that a test can check that it
+ * has covered all of them.
+ */
 #include "random_stats.h"
 
 #include <errno.h>
@@ -120,7 +123,7 @@ static bool is_held(const struct naive_model *model, uint64_t lock)
     return false;
 }
 
-/* Whether somebody waits for what the command asks for. */
+/* Returns true if the lock that the command requests has a waiter. */
 static bool is_waited_for(const struct naive_model *model, const struct command *command)
 {
     for (size_t i = 0; i < model->waiters.count; i++) {
@@ -150,7 +153,7 @@ static bool has_locks(const struct naive_model *model, uint64_t lock)
     return false;
 }
 
-/* Whether a command points to a claim that was revoked, by its token or its handle. */
+/* Returns true if the command's token or handle refers to a revoked claim. */
 static bool is_revoked(const struct naive_model *model, const struct command *command)
 {
     bool by_handle = command->type == COMMAND_WRITE || command->type == COMMAND_TRUNCATE;
@@ -165,7 +168,8 @@ static bool is_revoked(const struct naive_model *model, const struct command *co
     return false;
 }
 
-/* Whether some wait for what the command asks for, all of them in suspect sessions. */
+/* Returns true if the requested lock has waiters, and all are on nodes that are suspected to be
+ * down. */
 static bool are_waiters_suspect(const struct naive_model *model, const struct command *command)
 {
     bool any = false;

@@ -123,20 +123,20 @@ struct random_stats {
     bool is_held; /* ACQUIRE: its owner already holds the file, in held_mode */
     enum claim_mode held_mode;
     bool is_delayed;   /* ACQUIRE: the resource is delayed */
-    bool converted;    /* CANCEL: its target is an exclusive claim by fcntl that replaced another */
-    bool elsewhere;    /* UNLOCK: of a claim by fcntl that came through another handle */
-    uint32_t limit;    /* SET_LOCK */
-    bool in_use;       /* SET_LOCK: held or waited for */
-    bool waited_for;   /* SET_LOCK */
-    bool only_delayed; /* RMDIR: a delay is all that is in the lock */
+    bool converted;    /* CANCEL: the target is an exclusive fcntl claim that replaced another */
+    bool elsewhere;    /* UNLOCK: the fcntl claim was acquired through another handle */
+    uint32_t limit;    /* SET_LOCK: the lock's previous limit */
+    bool in_use;       /* SET_LOCK: the lock is held or waited for */
+    bool waited_for;   /* SET_LOCK: the lock has waiters */
+    bool only_delayed; /* RMDIR: the lock is empty except for a delay */
     bool is_revoked;   /* the claim of the command's handle or token is revoked */
-    bool passed_over;  /* ACQUIRE: there are waiters, and all are suspects */
+    bool passed_over;  /* ACQUIRE: there are waiters, all on nodes suspected to be down */
     size_t sessions;
 };
 
 extern const char *const random_stat_names[RANDOM_STATS];
 
-/* To be called before the model applies the command, and after. */
+/* Call the first before the model applies a command, and the second afterwards. */
 void random_stats_before(struct random_stats *stats, const struct naive_model *model,
                          const struct command *command);
 void random_stats_after(struct random_stats *stats, const struct naive_model *model,

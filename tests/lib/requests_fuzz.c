@@ -1,8 +1,8 @@
 /*
- * Requests of programs to one node: the bytes of the input choose them. What the kernel and the
- * edge keep to is kept here: files are known before they are used, a handle is open, and it is
- * released when nothing is under way on it. Names are those of locks, files and control files, or
- * come from the input, as do all texts that are written.
+ * Fuzzes one node with filesystem requests, which the input bytes select. The requests respect what
+ * the kernel and the I/O layer guarantee: inodes are looked up before use, handles are open, and a
+ * handle is released only when it has no request in flight. Names come from a fixed list of locks,
+ * files and control files, or from the input, which also supplies all written data.
  */
 #include <assert.h>
 #include <string.h>
@@ -14,7 +14,7 @@
 enum { SLOTS = 16, HANDLES = 16, TEXT_BYTES = 512 };
 
 struct open_file {
-    uint64_t handle; /* 0: none */
+    uint64_t handle; /* 0 if this entry is unused */
     uint64_t inode;
     bool is_directory;
 };
@@ -36,8 +36,8 @@ struct run {
     struct input input;
     struct open_file files[HANDLES];
     struct asked asked[SLOTS];
-    bool is_file[FIXTURE_INODES];  /* the kernel sends OPEN for no other inode */
-    char texts[SLOTS][TEXT_BYTES]; /* of requests that may be under way */
+    bool is_file[FIXTURE_INODES];  /* the kernel sends OPEN only for regular files */
+    char texts[SLOTS][TEXT_BYTES]; /* buffers for the requests in flight */
 };
 
 static uint8_t next(struct input *input)
@@ -117,7 +117,7 @@ static bool is_on_handle(enum node_op op)
     }
 }
 
-/* Returns NULL if there is none on which this can be done now. */
+/* Picks an open file. Returns NULL if the kernel could not send `op` for it now. */
 static struct open_file *next_file(struct run *run, enum node_op op)
 {
     struct open_file *file = &run->files[next(&run->input) % HANDLES];
@@ -131,7 +131,7 @@ static struct open_file *next_file(struct run *run, enum node_op op)
     return file;
 }
 
-/* Takes the answers that have come. */
+/* Processes the replies that have arrived, and records newly opened files. */
 static void collect(struct run *run)
 {
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
@@ -241,7 +241,7 @@ static void ask(struct run *run, enum node_op op)
 {
     struct node_request request = {.op = op, .mode = 0644};
     struct open_file *file = NULL;
-    uint32_t slot = 1; /* fixture_release() uses the first */
+    uint32_t slot = 1; /* slot 0 is reserved for fixture_release() */
     while (slot < SLOTS && run->asked[slot].waits)
         slot++;
     if (slot == SLOTS || (is_on_handle(op) && !(file = next_file(run, op))))
@@ -263,7 +263,8 @@ static void ask(struct run *run, enum node_op op)
     fixture_request(run->fixture, request, slot, pid);
 }
 
-/* What is no request. */
+/* Causes an event other than a request: time passes, a request is interrupted, a process exits, or
+ * writes become durable. */
 static void happen(struct run *run, uint8_t what)
 {
     const uint32_t number = next(&run->input);
@@ -293,7 +294,7 @@ static void happen(struct run *run, uint8_t what)
 void fuzz_requests(const uint8_t *data, size_t size)
 {
     struct run run = {.fixture = fixture_open(&fixture_limits), .input = {data, size}};
-    if (size % 2) { /* the root holds files, as in a daemon; otherwise it takes claims */
+    if (size % 2) { /* let the root hold ordinary files, as in the daemon, rather than claims */
         run.fixture->creates_default_directory = true;
         fixture_restart(run.fixture, &fixture_limits);
     }

@@ -1,4 +1,7 @@
-/* Memory that can be put back as it was. See rewindable.h. */
+/*
+ * Memory that can be restored to a saved state. It is write-protected, and a SIGSEGV handler saves
+ * each page before its first change.
+ */
 #include "rewindable.h"
 
 #include <assert.h>
@@ -11,11 +14,11 @@
 
 struct rewindable {
     char *memory;
-    char *saved; /* each changed page, at the same offset */
+    char *saved; /* original content of each changed page, at the same offset */
     size_t bytes;
     struct rewindable *next;
     size_t changed_count;
-    size_t changed[]; /* offsets of pages */
+    size_t changed[]; /* offsets of the changed pages */
 };
 
 static struct rewindable *first;
@@ -43,7 +46,8 @@ static void save_page(int number, siginfo_t *info, void *context)
             abort();
         return;
     }
-    /* This fault is a bug. It happens again on return, and the sanitizer reports it. */
+    /* Any other fault is a real bug. Restore the previous handler, so that the sanitizer reports
+     * the fault when it recurs on return. */
     sigaction(number, &former_action, NULL);
 }
 

@@ -28,7 +28,8 @@ static inline uint64_t rng_next(struct rng *rng)
     return rng_advance(&rng->state);
 }
 
-/* 0 to count - 1; count is not 0. The bias is far below what a simulation could notice. */
+/* Returns a number from 0 to `count` - 1; `count` must not be 0. The modulo bias is too small for a
+ * simulation to notice. */
 static inline uint64_t rng_below(struct rng *rng, uint64_t count)
 {
     return rng_next(rng) % count;
@@ -39,7 +40,8 @@ static inline uint64_t rng_between(struct rng *rng, uint64_t low, uint64_t high)
     return low + rng_below(rng, high - low + 1);
 }
 
-/* Often small, at times near `high`: what delays and sizes are like. */
+/* Returns a number that is usually near `low` and occasionally near `high`, like real delays and
+ * sizes. */
 static inline uint64_t rng_skewed(struct rng *rng, uint64_t low, uint64_t high)
 {
     return rng_between(rng, low, rng_between(rng, low, rng_between(rng, low, high)));

@@ -1,4 +1,7 @@
-/* A lock table as a cluster begins with it: see root_rig.h. */
+/*
+ * A test rig that turns system calls on paths, such as open, rename and flock, into commands for
+ * the lock table of a new cluster.
+ */
 #include "root_rig.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* The bytes of a C string, without its terminating zero. */
+/* Converts a C string to a struct span, without the terminating zero. */
 #ifndef TESTS_SPAN_OF_H
 #define TESTS_SPAN_OF_H
 

@@ -1,4 +1,7 @@
-/* A lock table without a node, for tests. */
+/*
+ * A test fixture that applies commands directly to a lock table, without a node or a log, and
+ * records their effects.
+ */
 #include "table_fixture.h"
 
 #include <assert.h>

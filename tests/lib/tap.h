@@ -1,4 +1,4 @@
-/* A small TAP producer for the tests in C: plain lines that prove(1) reads. */
+/* Lets C tests print their results in the Test Anything Protocol (TAP), which prove(1) reads. */
 #ifndef TESTS_TAP_H
 #define TESTS_TAP_H
 
@@ -39,7 +39,7 @@ __attribute__((unused)) static bool tap_skips_without_root(const char *what)
     return geteuid() != 0 && tap_ok(true, "# SKIP only root can test %s", what);
 }
 
-/* A comment line. */
+/* Prints a TAP comment line. */
 __attribute__((format(printf, 1, 2), unused)) static void tap_note(const char *format, ...)
 {
     va_list args;
@@ -51,7 +51,7 @@ __attribute__((format(printf, 1, 2), unused)) static void tap_note(const char *f
     fflush(stdout);
 }
 
-/* Equality of two integers, both sides printed where they differ. */
+/* Tests that two integers are equal, and prints both if they are not. */
 #define tap_equal(actual, expected, ...)                                                           \
     do {                                                                                           \
         long long tap__a = (long long)(actual);                                                    \
@@ -60,7 +60,7 @@ __attribute__((format(printf, 1, 2), unused)) static void tap_note(const char *f
             tap_note("got %lld, expected %lld", tap__a, tap__e);                                   \
     } while (0)
 
-/* The last call of main(): prints the plan, returns the exit status. */
+/* Prints the number of tests, and returns the exit status. Call it at the end of main(). */
 __attribute__((unused)) static int tap_done(void)
 {
     printf("1..%d\n", tap__count);

@@ -1,4 +1,4 @@
-/* Text that people and programs hand in: what they write to control files, and backups. */
+/* Fuzzes the parsers for text from users: writes to control files, and backups. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +30,8 @@ static struct fixture *open_controls(struct node_request *ret_writes)
     return fixture;
 }
 
-/* The first byte chooses the file. One node serves many inputs, since starting it costs more. */
+/* The first byte selects the control file. One node serves many inputs, because starting it costs
+ * more than a write. */
 void fuzz_control(const uint8_t *data, size_t size)
 {
     static struct node_request writes[CONTROLS];

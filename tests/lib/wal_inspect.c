@@ -1,4 +1,7 @@
-/* What is in a log on a powerless disk, and disks at random, see wal_inspect.h. */
+/*
+ * Helpers that show which entries and files a write-ahead log has on a simulated disk, and that
+ * repeat a test on many random disks.
+ */
 #include "wal_inspect.h"
 
 #include <stdlib.h>

@@ -1,4 +1,7 @@
-/* A log on a powerless disk, with a model beside it, see wal_rig.h. */
+/*
+ * A test rig that runs the write-ahead log on a disk with simulated power failures, and compares
+ * what it recovers with a list of all appended records.
+ */
 #include "wal_rig.h"
 
 #include <assert.h>
@@ -121,7 +124,8 @@ static const struct wal_handler handler = {
 
 /* Opening and comparing */
 
-/* The positions of the living entries, in order. The caller frees. */
+/* Returns the positions in `records` of the entries that no later entry has overwritten, in order.
+ * The caller frees the array. */
 static size_t *live_entries(const struct rig *rig, size_t count, size_t *ret_live_count)
 {
     size_t *live = calloc(count + 1, sizeof *live);

@@ -1,7 +1,7 @@
 /*
- * A test rig with a write-ahead log on a powerless disk, and a list of the appended records as
- * its model. After each open, the log must hold a prefix of the list that includes every record
- * reported durable.
+ * A test rig for the write-ahead log, on a disk that simulates power failures. A list of all
+ * appended records serves as the model. After each open, the log must hold a prefix of that list,
+ * including every record that was reported durable.
  */
 #ifndef TESTS_WAL_RIG_H
 #define TESTS_WAL_RIG_H
@@ -20,11 +20,11 @@
 
 struct rig_record {
     uint64_t write;
-    uint64_t index; /* of an entry */
+    uint64_t index; /* for an entry: its log index */
     uint64_t term;
-    uint64_t vote; /* of a state */
+    uint64_t vote; /* for a state record: the vote */
     size_t len;
-    uint64_t content; /* seed of the data */
+    uint64_t content; /* seed from which the entry's data is generated */
     uint32_t type;
     bool is_entry;
 };
@@ -38,8 +38,8 @@ struct rig {
     uv_loop_t loop;
     struct powerless_disk *disk;
     uint64_t segment_bytes;
-    size_t fixed_len; /* of each random entry, 0: at random */
-    struct wal *wal;  /* NULL: closed */
+    size_t fixed_len; /* length of each random entry; 0: random lengths */
+    struct wal *wal;  /* NULL while the log is closed */
     uint64_t random;
     char message[512];
 
@@ -50,9 +50,10 @@ struct rig {
     size_t durable_count;
     uint64_t write;
     uint64_t term;
-    struct rig_record summarized; /* the last state that was handed over without its record */
+    /* Last term and vote recovered from the log's summary, without their record. */
+    struct rig_record summarized;
 
-    /* What wal_open() handed over. */
+    /* What wal_open() has recovered. */
     size_t states_count;
     uint64_t state_term;
     uint64_t state_vote;
@@ -61,7 +62,7 @@ struct rig {
     size_t entries_capacity;
 
     uint64_t durable_calls;
-    bool holds; /* `durable` calls wal_hold() */
+    bool holds; /* the `durable` callback calls wal_hold() */
     uint64_t durable_write;
     unsigned failed_calls;
     int failed_error;
@@ -92,22 +93,22 @@ void rig_entry(struct rig *rig, bool same_write, uint64_t index, size_t len);
 /* These append the next entry, or a random record. */
 void rig_next_entry(struct rig *rig, size_t len);
 void rig_random_record(struct rig *rig);
-/* As wal_flush(): what is appended next belongs to another write. */
+/* Calls wal_flush(), so that the next record belongs to a new write. */
 void rig_flush(struct rig *rig);
 uint64_t rig_last_index(const struct rig *rig);
 
 /* Appends one batch of entries, and waits until it is durable. */
 void rig_batch(struct rig *rig, size_t count, size_t len);
-/* Closes, opens and compares, contents too. */
+/* Closes and reopens the log, and compares its records and their contents with the model. */
 bool rig_reopen(struct rig *rig);
 
 /* Runs the loop until nothing is in flight. */
 void rig_run(struct rig *rig);
 
-/* Reads all living entries back and compares them with the model. */
+/* Reads back all entries that have not been overwritten, and compares them with the model. */
 bool rig_check_contents(struct rig *rig);
 
-/* Notes the first error. Returns `ok`. */
+/* If `ok` is false, stores the message unless there is an earlier error. Returns `ok`. */
 __attribute__((format(printf, 3, 4))) bool rig_check(struct rig *rig, bool ok, const char *format,
                                                      ...);
 

@@ -1,6 +1,7 @@
 /*
- * Searches for the dearest command (rule C28). An input is a list of calls, each of which is
- * repeated up to 2^15 times with numbers that count up, so a few bytes fill a table to its limits.
+ * Searches for the most expensive command of the lock table, whose work must be bounded (rule C28).
+ * An input is a list of calls. Each is repeated up to 2^15 times with changing arguments, so that a
+ * few bytes can fill a table to its limits.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -11,7 +12,7 @@
 #include "fuzz.h"
 #include "greedy_user.h"
 
-/* An input ends after this much work in all, so that the search stays quick. */
+/* An input is cut off after this much total work, to keep the search fast. */
 enum { INPUT_WORK = 2 * LIMIT_COMMAND_WORK, LEVELS = 128 };
 
 enum call_type {
@@ -42,16 +43,17 @@ enum call_type {
 
 struct call {
     uint8_t type;
-    uint8_t times; /* the low four bits are its logarithm, and the others choose the node */
+    uint8_t times; /* low four bits: log2 of the repeat count; high bits: the node */
     uint8_t flags;
-    uint8_t numbers[5]; /* see number_at() */
+    uint8_t numbers[5]; /* the call's arguments, decoded by number_at() */
 };
 
 /* libFuzzer keeps each input that sets a new byte here, and so climbs towards more work. */
 __attribute__((used,
                section("__libfuzzer_extra_counters"))) static uint8_t reached[CALL_TYPES][LEVELS];
 
-/* A byte chooses the first value of a number, and how that changes with each repetition. */
+/* Returns an argument for repetition `i`. The byte selects its initial value, and how it
+ * changes. */
 static uint32_t number_at(uint8_t byte, uint32_t i)
 {
     const uint32_t changes[] = {0, 0, i, 2 * i, i % 2, i % 64, i / 64, 65536 - 2 * i};

@@ -1,7 +1,10 @@
 /*
- * make_old AGE ARGUMENT...: makes the data directory of a node that has not been started yet, and
- * will be with these arguments, that of one whose cluster is old already (tests/lib/old_age.h). The
- * node finds what a follower has that was sent a snapshot: the daemon knows nothing of this.
+ * Usage: make_old AGE ARGUMENT...
+ *
+ * Prepares the data directory for a daemon that will first be started with these arguments, so that
+ * its cluster begins with very large tokens, terms and indices (tests/lib/old_age.h). The directory
+ * looks like that of a follower that has received a snapshot, so the daemon needs no special
+ * support.
  */
 #include <assert.h>
 #include <stdio.h>

@@ -1,11 +1,12 @@
 /*
- * The calls of an old program. 32_bits.t builds this for i386, without large-file support.
+ * Makes the system calls of an old 32-bit program. 32_bits.t builds this for i386, without
+ * large-file support.
  *
- *   old_program walk DIRECTORY   lists, seeks in, stats and opens all below it, and prints it
+ *   old_program walk DIRECTORY   lists, seeks in, stats, opens and prints the whole tree
  *   old_program empty DIRECTORY  removes each entry as it reads it, and prints their number
  *   old_program hold FILE        locks the bytes 5 to 14, prints the token, and waits
  *   old_program test FILE        prints the range that F_GETLK finds
- *   old_program send FILE        copies it to standard output by sendfile(2)
+ *   old_program send FILE        copies the file to standard output with sendfile(2)
  */
 #include <assert.h>
 #include <dirent.h>
@@ -24,7 +25,8 @@
 
 #include "fs/lockfs.h"
 
-/* The size of its structure is a part of each ioctl's number. */
+/* An ioctl's number includes the size of its structure, so the sizes must not depend on the
+ * architecture. */
 static_assert(sizeof(struct lockfs_label) == 320 && sizeof(struct lockfs_run) == 112 &&
                   sizeof(struct lockfs_cron_run) == 248 && sizeof(struct lockfs_manual) == 400 &&
                   sizeof(struct lockfs_nesting) == 8,

@@ -1,16 +1,16 @@
 /*
- * Scripted faults, for situations that random ones hardly ever produce. An adversary may see
- * everything, the disks and who leads, but does nothing that a network, a disk or a scheduler could
- * not do.
+ * Scripted faults against Raft, for situations that random faults almost never produce. The
+ * adversary can see everything, such as the disks and who leads, but only does what a real network,
+ * disk or scheduler could do.
  *
- *     wake      cut off the leader, stop it, let others elect and write, wake it
- *     hunt      for a while, cut off or crash each new leader, or the one before it
- *     duel      keep back one candidate's requests for votes until another one leads in its term
- *     hand-over cut off a leader when its go-ahead to another has left
- *     strike    when a leader has just committed something, cut it off and crash whoever has writes
- *               under way; in the profile `damage`, one who has it loses it
- *     deafen    cut only the way from the leader to one other server
- *     replay    deliver old acknowledgements again to a new leader
+ * - wake: isolate and pause the leader, let the others elect a new one and write, then wake it.
+ * - hunt: for a while, isolate or crash each new leader, or the previous one.
+ * - duel: hold back a candidate's vote requests until another candidate has won the same term.
+ * - hand-over: isolate a leader just after it has sent TimeoutNow to transfer its leadership.
+ * - strike: just after a commit, isolate the leader and crash the servers with writes in flight. In
+ *   the profile `damage`, one server also loses the committed entry.
+ * - deafen: cut the link from the leader to one other server, in that direction only.
+ * - replay: deliver old acknowledgements again, to a new leader.
  */
 #include "sim.h"
 
@@ -21,7 +21,7 @@ static uint64_t some_time_us(struct sim *sim)
     return rng_skewed(&sim->rng, election_us / 10, election_us * 8);
 }
 
-/* As long as a few messages and writes take. */
+/* Returns a random delay of up to a few messages and disk syncs. */
 static uint64_t a_moment_us(struct sim *sim)
 {
     return rng_skewed(&sim->rng, 0, 4 * sim->plan.delay_max_us + 2 * sim->plan.sync_max_us);
@@ -84,7 +84,7 @@ void adversary_strike(struct sim *sim, const struct event *event)
     switch (event->strike) {
     case STRIKE_ISOLATE:
         sim->stats->leaders_isolated++;
-        /* Nothing that is calm is cut off for nearly as long as a lease. */
+        /* No lease may run out in the profile `calm`, so its cuts are shorter. */
         adversary_cut_off(server, sim->now_us + some_time_us(sim) /
                                                     (sim->plan.profile == PROFILE_CALM ? 4 : 1));
         break;
@@ -120,11 +120,11 @@ void adversary_deafen(struct sim *sim)
         sim->now_us + 1000 * sim->plan.election_ms * rng_between(&sim->rng, 2, 6);
     trace_say(sim, other, "does not hear the leader any more", 0, 0, 0);
     network_cut(sim, leader->slot, other->slot, sim->adversary.deaf_until);
-    /* It misses nothing meanwhile, so that its log could win. */
+    /* Without writes the server's log stays up to date, so it could win an election. */
     sim->callers.quiet_until = sim->adversary.deaf_until;
 }
 
-/* Duel */
+/* The duel between two candidates */
 
 static void release_held(struct sim *sim)
 {
@@ -189,8 +189,8 @@ static bool keep_vote(struct server *server, struct message *message)
     return true;
 }
 
-/* Another candidate has won the term: nobody is to know of it, and those who voted are to forget.
- */
+/* Called when the other candidate has won the term. Isolates the winner so that nobody learns of
+ * its victory, and may crash the voters to test that they remember their votes. */
 static void win_duel(struct server *winner)
 {
     struct sim *sim = winner->sim;
@@ -224,7 +224,7 @@ void adversary_duel_event(struct sim *sim)
     }
 }
 
-/* What it sees */
+/* Reactions to messages, elections and commits */
 
 bool adversary_sends(struct server *server, struct message *message)
 {
@@ -272,7 +272,7 @@ static void replay_to(struct server *leader)
     }
 }
 
-/* The leaders before this one, who may not know yet. */
+/* Isolates earlier leaders that still believe that they lead. */
 static void isolate_others(struct server *leader)
 {
     struct sim *sim = leader->sim;
@@ -306,7 +306,7 @@ void adversary_elected(struct server *server, uint64_t term)
     if (sim->now_us >= adversary->hunt_until)
         return;
     switch (rng_below(&sim->rng, 6)) {
-    case 0: /* before anything of its term leaves (thesis, figure 3.7) */
+    case 0: /* isolate the leader before it sends an entry of its term (thesis, figure 3.7) */
         adversary_cut_off(server, sim->now_us + some_time_us(sim));
         break;
     case 1:
@@ -343,7 +343,7 @@ void adversary_committed(struct server *server)
     }
 }
 
-/* Wake */
+/* Waking a deposed leader */
 
 void adversary_begin_wake(struct sim *sim)
 {
@@ -390,7 +390,7 @@ void adversary_wake_event(struct sim *sim)
     }
     if (scenario->step == SCENARIO_CUT) {
         if (rng_below(&sim->rng, 2) == 0)
-            callers_read(leader); /* waits in its inbox */
+            callers_read(leader); /* the read waits in the inbox until the leader wakes */
         server_pause(leader, UINT64_MAX);
         scenario->step = SCENARIO_STOPPED;
     }

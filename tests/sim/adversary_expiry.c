@@ -1,9 +1,12 @@
 /*
- * Attacks on a leader that logs an expiry before it has applied its whole log (rules C1, C3).
- * The followers' disks are stuck for a while, but the followers still answer heartbeats.
+ * Scripted attacks on a leader that logs the expiry of a lease before it has applied its whole log
+ * (rules C1, C3). To delay commits, the followers' disks hang for a while, although the followers
+ * still answer heartbeats. The victim is the node whose lease expires.
  *
- *     idle       a node without claims is silent, except for a request just before it expires
- *     unlearned  a node does not learn of a grant before its end is logged, and then renews
+ * - idle: the victim has no claims and is silent, except for one request just before its session
+ *   expires.
+ * - unlearned: the victim does not learn of a grant until its expiry is logged, and then renews its
+ *   lease.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,7 +18,7 @@ static const struct lock_table *table_of_leader(const struct sim *sim)
     return node_table(node_of(&sim->servers[sim->attack->leader]));
 }
 
-/* Gives back what the victim's callers hold; true where they hold nothing. */
+/* Makes the victim's callers release their claims. Returns true once they hold none. */
 static bool is_release(struct server *victim)
 {
     struct session_view session;
@@ -37,7 +40,7 @@ static bool can_go_on(const struct sim *sim)
            server_leads(&sim->servers[attack->leader]);
 }
 
-/* Until the next check, and a little longer. */
+/* Isolates the victim until shortly after the attack's next step. */
 static void cut_for_now(struct sim *sim)
 {
     const struct attack *attack = sim->attack;
@@ -50,7 +53,8 @@ static void cut_for_now(struct sim *sim)
     network_break(sim, attack->slot, attack->leader);
 }
 
-/* Nothing of the leader's is committed before then. What the victim has is not enough for that. */
+/* Prevents commits until `until_us`, by hanging all disks except those of the leader and the
+ * victim. These two are not a quorum. */
 static void stick_disks(struct sim *sim, uint64_t until_us)
 {
     struct attack *attack = attack__of(sim);
@@ -68,10 +72,10 @@ static void go_on_idle(struct sim *sim)
     const uint64_t due_us = attack->from_us + attack__ttl_us(sim);
 
     switch (attack->step) {
-    case 0: /* till it holds nothing; the next step is its renewal */
+    case 0: /* wait until the victim holds nothing; its next renewal begins step 1 */
         attack->armed = is_release(victim);
         break;
-    case 1: /* its requests are kept back from now on */
+    case 1: /* hold back the victim's requests from now on */
         attack->step = 2;
         for (int i = 0; i < 4; i++)
             callers_claim(victim);
@@ -99,7 +103,7 @@ static void go_on_idle(struct sim *sim)
     }
 }
 
-/* As the leader knows it. */
+/* Looks up a lock directory in the leader's table. */
 static bool get_lock(const struct sim *sim, uint64_t number, struct lock_view *ret_lock)
 {
     const struct lock_table *table = table_of_leader(sim);
@@ -115,7 +119,7 @@ static bool is_free(const struct lock_view *lock)
     return lock->claims_count == 0 && lock->waiters_count == 0 && lock->delays_count == 0;
 }
 
-/* A place that is free, in a lock with a TTL that ends some time before the session's does. */
+/* Finds a free lock whose TTL is several election timeouts shorter than that of a session. */
 static bool find_short(const struct sim *sim, struct place *ret_place, uint64_t *ret_ttl_us)
 {
     const struct world *world = sim->world;
@@ -165,12 +169,12 @@ static void go_on_unlearned(struct sim *sim)
         attack->armed =
             is_release(victim) && callers_dir(victim, callers_dir_of(sim->world, place)) != 0;
         break;
-    case 1: /* it asks, and is not answered */
+    case 1: /* the victim requests the lock, but will get no answer */
         attack->step = 2;
         callers_contend(victim, place);
         server_post(victim, (struct item){.type = ITEM_NONE});
         break;
-    case 2: /* its request is to come */
+    case 2: /* wait until the victim has sent its request */
         break;
     case 3:
         cut_for_now(sim);
@@ -179,14 +183,14 @@ static void go_on_unlearned(struct sim *sim)
         attack->step = 4;
         attack->from_us = sim->now_us + attack->lasts_us * 1000000 / rate;
         break;
-    case 4: /* its end is logged, and goes nowhere */
+    case 4: /* the leader logs the claim's expiry, but cannot commit it */
         cut_for_now(sim);
         if (sim->now_us + attack__election_us(sim) > attack->from_us)
             stick_disks(sim, attack->from_us + 6 * attack__election_us(sim));
         if (sim->now_us > attack->from_us)
             attack->step = 5;
         break;
-    case 5: /* it renews behind that */
+    case 5: /* the victim renews its lease after the expiry was logged */
         if (is_told(victim, place)) {
             attack->step = 6;
             attack->until_us = sim->now_us + attack->lasts_us;
@@ -196,7 +200,7 @@ static void go_on_unlearned(struct sim *sim)
             attack__end(sim);
         }
         break;
-    default: /* others want it */
+    default: /* other nodes compete for the lock */
         break;
     }
 }
@@ -214,7 +218,7 @@ void attack__continue_expiry(struct sim *sim)
         go_on_unlearned(sim);
 }
 
-/* True where the message is kept. */
+/* Advances the attack when the victim sends a message. Returns true if the message is held back. */
 bool attack__victim_sends(struct sim *sim, const struct session_message *words,
                           struct message *message)
 {
@@ -231,7 +235,7 @@ bool attack__victim_sends(struct sim *sim, const struct session_message *words,
         return true;
     }
     if (asks && attack->kind == ATTACK_UNLEARNED && attack->step == 2) {
-        attack->step = 3; /* nothing reaches it any more */
+        attack->step = 3; /* from now on no message reaches the victim */
         for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
             network_cut(sim, slot, attack->slot, sim->now_us + attack__election_us(sim) / 3);
     }

@@ -1,13 +1,16 @@
 /*
- * Attacks on the rules of leases (rules C1 to C5). Each aims at one node, the victim, while callers
- * on other nodes request its locks. They do only what a network, a scheduler or an operator could:
+ * Scripted attacks on the lease protocol (rules C1 to C5). Each targets one node, the victim, while
+ * callers on other nodes compete for its locks. The attacks only do what a real network, scheduler
+ * or operator could do.
  *
- *     leader     cut off the leader, and let old acknowledgements of its followers come one by one
- *     resent     let the answer to a renewal come late, and cut the node off meanwhile
- *     copy       restart the daemon, and repeat its first message when it holds a claim
- *     stale      restart it with commands under way, which arrive after the new one's first message
- *     moved      start its data directory elsewhere, while the old daemon is cut off
- *     ttl        make the TTL of a lock that it holds shorter, and cut it off
+ * - leader: isolate the leader, and deliver old acknowledgements of its followers one by one.
+ * - resent: delay the answer to a renewal, and isolate the victim in the meantime.
+ * - duplicate: restart the daemon, and once it holds a claim, deliver the first message of the
+ *   previous daemon again.
+ * - stale: restart the daemon with commands in flight, which arrive after the new daemon's first
+ *   message.
+ * - moved: start a daemon elsewhere from the victim's data directory, while the old one is cut off.
+ * - ttl: shorten the TTL of a lock that the victim holds, and isolate the victim.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -37,7 +40,8 @@ void attack__cut_off(struct server *server, uint64_t us)
     }
 }
 
-/* What the victim's callers hold, which others are to want. */
+/* Records the files that the victim's callers hold exclusively, so that others can compete for
+ * them. */
 static void note_places(struct server *victim)
 {
     struct attack *attack = attack__of(victim->sim);
@@ -72,11 +76,13 @@ void attack__contend(struct sim *sim)
             continue;
         for (unsigned i = 0; i < attack->places_count; i++)
             callers_contend(server, &attack->places[i]);
-        server_post(server, (struct item){.type = ITEM_NONE}); /* what comes of it is done */
+        /* Start a turn, which carries out the resulting actions. */
+        server_post(server, (struct item){.type = ITEM_NONE});
     }
 }
 
-/* One that holds something, and leads or not; NULL: none. */
+/* Returns a random server that holds an exclusive claim: the leader if `leads`, otherwise another
+ * one. Returns NULL if there is none. */
 static struct server *choose_victim(struct sim *sim, bool leads)
 {
     struct server *leader = sim_leader(sim);
@@ -117,7 +123,7 @@ void attack__continue_in(struct sim *sim, uint64_t us)
     schedule_add(sim, attack->next_us, (struct event){.type = EVENT_ATTACK});
 }
 
-/* The kinds */
+/* The individual attacks */
 
 void attack__deliver(struct sim *sim, struct message *message, uint64_t us)
 {
@@ -182,7 +188,7 @@ static void begin_stale(struct server *victim)
 
     attack->leader = sim_leader(victim->sim)->slot;
     attack->until_us = victim->sim->now_us + 3 * attack__ttl_us(victim->sim);
-    attack->step = 1; /* its commands are kept back */
+    attack->step = 1; /* hold back the victim's commands */
     for (int i = 0; i < 4; i++)
         callers_claim(victim);
     server_post(victim, (struct item){.type = ITEM_NONE});
@@ -205,7 +211,8 @@ static void go_on_stale(struct sim *sim)
     }
 }
 
-/* The victim's new daemon sends its first message. Those of the previous daemon arrive after it. */
+/* Called when the victim's new daemon sends its first message. Delivers the previous daemon's
+ * commands just after it. */
 static void stale_begins(struct sim *sim)
 {
     struct attack *attack = attack__of(sim);
@@ -225,8 +232,8 @@ static void begin_moved(struct server *victim)
     struct attack *attack = attack__of(sim);
     struct node_callers *callers = callers_of(victim);
     struct node_server *own = node_kind_of(victim);
-    /* Otherwise the daemon starts again on its machine, and holders count on what it has promised.
-     */
+    /* If the data directory does not move, the daemon restarts on the same machine, where holders
+     * still rely on the leases that it has promised. */
     const bool moves = sim->options.takeovers || sim->now_us % 2 == 0;
 
     attack->until_us = sim->now_us + 2 * attack__ttl_us(sim);
@@ -248,7 +255,7 @@ static void begin_moved(struct server *victim)
     }
     if (moves) {
         own->file_inode++;
-        victim->reboots = true; /* it is another machine */
+        victim->reboots = true; /* another machine has another boot id */
     }
     server_crash(victim, sim->now_us + attack__part(sim, attack__election_us(sim), 1, 50));
 }
@@ -355,7 +362,7 @@ void attack_event(struct sim *sim)
     attack__continue_in(sim, attack__election_us(sim) / 4);
 }
 
-/* What it sees */
+/* Reactions to messages */
 
 static void keep(struct message **at, struct message *message)
 {
@@ -364,7 +371,7 @@ static void keep(struct message **at, struct message *message)
     message->refs++;
 }
 
-/* The answer to a renewal is delayed, and nothing follows it. */
+/* Delays the answer to the victim's renewal, and then isolates the victim. */
 static void answer_comes_late(struct sim *sim)
 {
     struct attack *attack = attack__of(sim);

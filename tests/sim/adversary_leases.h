@@ -1,4 +1,7 @@
-/* Tells the oracles of ghosts: claims of a daemon that still runs, but is unreachable. */
+/*
+ * Lets the oracles count "ghosts": the claims of an old daemon that is unreachable but still
+ * running, while a new daemon has started from its data directory.
+ */
 #ifndef TESTS_SIM_ADVERSARY_LEASES_H
 #define TESTS_SIM_ADVERSARY_LEASES_H
 

@@ -1,7 +1,8 @@
 /*
- * Profile `loans`: faults that aim at the rules of raft/loans.c. Most of them hit a server that has
- * a loan just now. As in adversary.c, nothing is done that a network, a disk, a scheduler or an
- * operator could not do.
+ * Scripted faults against read leases, for the profile `loans`. A read lease lets a follower answer
+ * reads locally; in return, the leader's commits wait for that follower. Most faults hit a current
+ * leaseholder, and all are things that a real network, disk, scheduler or operator could do. L1, L2
+ * and so on are the rules in raft/loans.c that they test.
  */
 #include "sim.h"
 
@@ -12,7 +13,7 @@ static uint64_t election_us(const struct sim *sim)
     return 1000 * (uint64_t)sim->plan.election_ms;
 }
 
-/* A time by which a loan of now is over, and often an election, too. */
+/* Returns a time by which the current read leases have ended, and often an election too. */
 static uint64_t a_while_later_us(struct sim *sim)
 {
     return sim->now_us + rng_between(&sim->rng, election_us(sim) * 2 / 3, 3 * election_us(sim));
@@ -25,7 +26,7 @@ static bool has_keyed_loan(const struct server *server)
     return server_knows_keyed_index(server, NULL, 0, &index);
 }
 
-/* NULL: nobody has a loan. */
+/* Returns a random server that holds a read lease, or NULL. */
 static struct server *draw_borrower(struct sim *sim)
 {
     struct server *borrowers[SIM_SERVERS_MAX] = {NULL};
@@ -57,11 +58,13 @@ static void set_cut(struct sim *sim, unsigned a, unsigned b, uint64_t until_us)
 }
 
 /*
- * The deposal (L7). A leader learns of a later term while its loan runs, and is asked for its vote
- * by a candidate that has all of its entries. For that the candidate must have had a majority of
- * pre-votes, and the leader must have got its lease back afterwards. So the leader is muted for
- * a while, and repeated acknowledgements keep it from stepping down. The first candidate is cut
- * off until the leader has lent again.
+ * Deposing a leader (L7). The aim is that a leader learns of a later term while a read lease that
+ * it has granted is still valid, and is asked for its vote by a candidate with a complete log.
+ *
+ * This requires that the candidate wins a majority of pre-votes, and that the leader regains its
+ * own lease afterwards. So the leader's messages are dropped for a while, and duplicated
+ * acknowledgements keep it from stepping down. The first candidate is then isolated until the
+ * leader has granted another read lease.
  */
 
 static void deposal_continue_in(struct sim *sim)
@@ -163,9 +166,9 @@ void deposal_event(struct sim *sim)
     deposal_continue_in(sim);
 }
 
-/* Single strikes */
+/* Faults that take a single step */
 
-/* L1: the leader goes on lending to the one server that it still reaches. */
+/* Isolates the leader together with one leaseholder, which keeps asking it for read leases (L1). */
 static void make_island(struct server *leader, struct server *borrower)
 {
     struct sim *sim = leader->sim;
@@ -176,7 +179,8 @@ static void make_island(struct server *leader, struct server *borrower)
     set_cut(sim, leader->slot, borrower->slot, 0);
 }
 
-/* L1: answers take about as long as a loan, and then the borrower receives nothing at all. */
+/* Delays the leader's grants by about the length of a read lease, and then isolates the leaseholder
+ * (L1). */
 static void delay_answers(struct server *borrower)
 {
     struct sim *sim = borrower->sim;
@@ -190,8 +194,8 @@ static void delay_answers(struct server *borrower)
                                 .strike = STRIKE_ISOLATE});
 }
 
-/* L9: the leader is back before its loans are over. The only voter then leads at once, if a
- * snapshot has taken the place of all changes of the members. */
+/* Restarts the leader before the read leases that it has granted end (L9). If it is the only voter,
+ * and a snapshot covers all membership changes, it leads again at once. */
 static void restart_lender(struct server *leader, struct server *borrower)
 {
     struct sim *sim = leader->sim;
@@ -201,7 +205,7 @@ static void restart_lender(struct server *leader, struct server *borrower)
     server_crash(leader, sim->now_us + rng_skewed(&sim->rng, 100, election_us(sim) / 4));
 }
 
-/* Returns false if there are learners enough. */
+/* Asks the leader to add a learner. Returns false if there are enough learners already. */
 static bool add_learner(struct server *leader)
 {
     struct sim *sim = leader->sim;
@@ -233,9 +237,9 @@ static bool add_learner(struct server *leader)
     return false;
 }
 
-/* L9: a second member goes while the loan of a removed one runs. The leader accepts no second
- * change before the first is committed, so that member can only go by being replaced with its
- * clone. */
+/* Drops a second member while the read lease of a removed one is still valid (L9). The leader
+ * accepts no second membership change before the first is committed, so the only way is to replace
+ * that member with its clone. */
 static void replace_another(struct server *leader, const struct server *removed)
 {
     struct sim *sim = leader->sim;
@@ -255,23 +259,23 @@ static void strike_borrower(struct server *leader, struct server *borrower)
     const bool is_only_voter = raft_is_only_voter(sim->kind->get_raft(leader));
 
     switch (rng_below(&sim->rng, 12)) {
-    case 0: /* L1 to L3: commits wait until the loan is over, and no longer */
+    case 0: /* commits must wait until the read lease ends, but no longer (L1 to L3) */
         adversary_isolate(borrower, a_while_later_us(sim));
         break;
-    case 1: /* its disk hangs, and it goes on reading */
+    case 1: /* the leaseholder keeps reading while its disk hangs */
         borrower->disk.stuck_until_us = a_while_later_us(sim);
         break;
     case 2:
         server_stop_clock(borrower, a_while_later_us(sim));
         break;
-    case 3: /* the core leaves it to its caller to distrust the lease after that */
+    case 3: /* only a node, not the plain core, distrusts its leader lease after a clock stop */
         server_stop_clock(sim->kind->trusts_clock != NULL ? leader : borrower,
                           a_while_later_us(sim));
         break;
     case 4:
         delay_answers(borrower);
         break;
-    case 5: /* L9 */
+    case 5: /* remove the leaseholder while its lease is valid (L9) */
         faults_ask_change(leader, RAFT_CHANGE_REMOVE, borrower->id);
         if (sim->kind == &server_raft)
             replace_another(leader, borrower);
@@ -279,7 +283,7 @@ static void strike_borrower(struct server *leader, struct server *borrower)
     case 6:
         restart_lender(leader, borrower);
         break;
-    case 7: /* L6: the borrower does not learn of the next leader */
+    case 7: /* the leaseholder does not learn of the next leader (L6) */
         adversary_cut_off(borrower, a_while_later_us(sim));
         callers_transfer(leader);
         break;
@@ -299,8 +303,9 @@ static void strike_borrower(struct server *leader, struct server *borrower)
     }
 }
 
-/* L9 and L10: the disk of a keyed borrower hangs while the members change and its keys may. The
- * removal of an older member moves what the leader knows of that borrower. */
+/* Hangs the disk of a server with a keyed read lease, while a member is removed and new commands
+ * may write the leased keys (L9, L10). Removing an older member also moves the leaseholder's record
+ * in the leader's array of peers. */
 static void strike_keyed(struct server *leader, struct server *borrower)
 {
     struct sim *sim = leader->sim;

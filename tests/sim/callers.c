@@ -1,7 +1,7 @@
 /*
- * Clients of the servers. They read, and propose commands that each have a unique number. A
- * proposal succeeds only if its server logs it as the leader and then applies it. Otherwise the
- * client never learns the outcome.
+ * Simulated clients, which read and propose commands. Each command has a unique number. A proposal
+ * succeeds only if its server logs it as the leader and then applies it; otherwise the client never
+ * learns the outcome.
  */
 #include "sim.h"
 
@@ -50,7 +50,8 @@ void callers_transfer(struct server *server)
     server_post(server, (struct item){.type = ITEM_CALL, .call = call});
 }
 
-/* Any server, or nearly always one that takes itself for the leader. */
+/* Returns a random running server. Unless `any` is set, it is nearly always one that believes it is
+ * the leader. */
 static struct server *pick_server(struct sim *sim, bool any)
 {
     struct server *up[SIM_SERVERS_MAX];
@@ -81,7 +82,8 @@ void callers_event(struct sim *sim)
         return;
     waits_check(sim);
     for (uint64_t i = 0; i < count; i++) {
-        struct server *server = pick_server(sim, sim->options.nodes); /* which serve all alike */
+        /* Nodes serve callers whether or not they lead. */
+        struct server *server = pick_server(sim, sim->options.nodes);
         if (server == NULL)
             break;
         if (rng_below(&sim->rng, 100) < plan->reads_percent ||

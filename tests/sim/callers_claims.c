@@ -1,4 +1,8 @@
-/* What callers do with claims, one descriptor and one request at a time. */
+/*
+ * Simulated callers that acquire, use and release claims with O_EXCL, flock and fcntl, and check
+ * the replies. Each descriptor has at most one request in flight. A caller "relies on" a claim from
+ * the grant until it asks to end the claim.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -9,7 +13,7 @@
 #include "node_kind.h"
 
 enum {
-    NAMES = 3, /* in a lock, at a time */
+    NAMES = 3, /* file names in use in each lock directory at a time */
 };
 
 static const struct caller_request no_ask = {.file = -1, .job = -1, .claim = -1, .read = -1};
@@ -102,7 +106,8 @@ static void set_range(struct node_request *request, const struct place *place)
                              : (uint64_t)PLACE_PART_BYTES * (PLACE_PARTS - place->behind) - 1;
 }
 
-/* Bytes are locked where nothing else is watched that takes files for whole. */
+/* Returns true if callers may lock byte ranges here. They do not where an oracle or an attack
+ * assumes that files are locked as a whole. */
 static bool uses_ranges(const struct server *server, const struct place *place)
 {
     const enum profile profile = server->sim->plan.profile;
@@ -120,7 +125,8 @@ static void draw_range(struct server *server, struct place *place)
     server->sim->stats->ranges_asked++;
 }
 
-/* Gives back some of the bytes that it has. Its caller goes on to rely on the others. */
+/* Unlocks the first or the last part of the descriptor's byte range. The caller still relies on the
+ * rest. */
 static void unlock_part(struct server *server, int at)
 {
     struct caller_file *file = &callers_of(server)->files[at];
@@ -132,7 +138,7 @@ static void unlock_part(struct server *server, int at)
                                    .handle = file->handle,
                                    .fcntl = {.how = NODE_FLOCK_UNLOCK, .owner = file->owner}};
 
-    /* While two unlocks of parts are not applied, the node cannot say at once what is left. */
+    /* With two partial unlocks in flight, the node could not say at once what is still held. */
     if (parts < 2 || file->doubtful)
         return;
     asked.file = at;
@@ -150,8 +156,8 @@ static void unlock_part(struct server *server, int at)
     callers_send(server, &asked, &request);
 }
 
-/* Whether a process has, or asks for, more than this file: what it has asked for may be granted and
- * given up before it is told. */
+/* Returns true if the file's fcntl owner may hold another claim. Requests count too, because a
+ * claim can be granted and abandoned before the caller hears of it. */
 static bool has_more(const struct node_callers *callers, const struct caller_file *file)
 {
     for (int i = 0; i < CALLERS_FILES; i++) {
@@ -179,7 +185,7 @@ void callers_lock(struct server *server, int at, enum node_flock how, bool wait)
     asked.acquires = how != NODE_FLOCK_UNLOCK;
     asked.waits = wait && asked.acquires;
     asked.was = file->kind == CLAIM_FCNTL && asked.acquires ? file->mode : 0;
-    /* F_SETLK is refused only for what somebody holds. */
+    /* F_SETLK conflicts only with holders, so it may overtake waiters. */
     asked.passes = asked.was != 0 || (file->kind == CLAIM_FCNTL && !wait);
     /* Now and then the caller is a child of process 1, which may hold the lock. */
     const struct process ancestors[] = {request.process, callers_process(server, 1)};
@@ -255,8 +261,8 @@ static uint64_t draw_name(struct server *server)
            callers_draw(server, callers_keeps_locks(server->sim) ? 2 * NAMES : NAMES);
 }
 
-/* What becomes of a request comes to its server inside a snapshot: what it is sent meanwhile is
- * lost, and others make snapshots of that. */
+/* Makes a follower learn the result of its requests from a snapshot. Messages to it are dropped for
+ * a while, and the other servers take snapshots in the meantime. */
 void callers_lag(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -320,14 +326,14 @@ void callers_contend(struct server *server, const struct place *place)
 
     if (dir == WORLD_DIRS || (place->name & PLACE_OBSERVED) != 0)
         return;
-    for (int i = 0; i < CALLERS_FILES; i++) /* one is enough */
+    for (int i = 0; i < CALLERS_FILES; i++) /* one waiting request per server is enough */
         if (callers_of(server)->files[i].used && callers_of(server)->files[i].slot != 0 &&
             place_is_same_resource(server->sim, &callers_of(server)->files[i].place, place))
             return;
     callers_create(server, file, callers_dir(server, dir));
 }
 
-/* Work on a claim */
+/* Using a claim */
 
 static void write_content(struct server *server, int at)
 {
@@ -392,7 +398,7 @@ static bool mark_forced(struct server *server, struct caller_file *file, void *c
     return true;
 }
 
-/* Of its own claim, or of whatever others hold on the file. */
+/* Breaks the descriptor's own claim or, if it has none, the claims of others on the file. */
 static void force(struct server *server, int at)
 {
     struct caller_file *file = &callers_of(server)->files[at];
@@ -403,7 +409,7 @@ static void force(struct server *server, int at)
                                    .handle = file->handle,
                                    .force = {file->token}};
 
-    if (are_waits_watched(server)) /* this may take as long as a lease */
+    if (are_waits_watched(server)) /* breaking a claim can delay waiters for a whole lease */
         return;
     asked.file = at;
     asked.place = file->place;
@@ -454,7 +460,7 @@ void callers_use(struct server *server, int at)
     }
     if (server->sim->plan.profile == PROFILE_ATTACK && !server->sim->recovering &&
         file->mode != 0 && callers_draw(server, 16) != 0)
-        return; /* they are patient */
+        return; /* hold claims for long, so that the attacks find some */
     if (file->mode != 0 && file->unsure && what < 14) {
         oracle_ask_held(server, file, &known);
         return;
@@ -482,7 +488,8 @@ void callers_use(struct server *server, int at)
         unlock_part(server, at);
     else if (file->kind != CLAIM_CREATE && what < 17)
         callers_lock(server, at, NODE_FLOCK_UNLOCK, false);
-    else if (file->kind != CLAIM_CREATE) /* two who keep what they have would wait for ever */
+    /* Convert the lock; two holders that both waited for an upgrade would deadlock. */
+    else if (file->kind != CLAIM_CREATE)
         callers_lock(server, at,
                      file->mode == NODE_FLOCK_SHARED ? NODE_FLOCK_EXCLUSIVE : NODE_FLOCK_SHARED,
                      file->kind == CLAIM_FLOCK && callers_draw(server, 2) == 0);
@@ -491,9 +498,10 @@ void callers_use(struct server *server, int at)
         callers_interrupt(server, file->slot);
 }
 
-/* Answers */
+/* Handling replies */
 
-/* A local caller is already ending the claim, so nothing can be checked. */
+/* Returns true if a caller on this server is unlinking the file. The claim is then about to end,
+ * and cannot be checked. */
 static bool is_being_unlinked(const struct server *server, const struct place *place)
 {
     for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++) {
@@ -531,7 +539,7 @@ static void told_of_claim(struct server *server, const struct caller_request *as
     number = node_kind_ask_now(server, &request);
     if (linear != NULL && asked->claim >= 0)
         callers_doubt_asks(server->sim, asked);
-    if (callers_error(&number) == -ESTALE) { /* decided in time, and told late */
+    if (callers_error(&number) == -ESTALE) { /* the claim was lost before the reply arrived */
         server->sim->stats->claims_told_late++;
         callers_file_lost(server, file);
         return;
@@ -551,7 +559,7 @@ static void told_of_claim(struct server *server, const struct caller_request *as
                  asked->downgrades);
     if (linear != NULL && asked->claim >= 0)
         callers_check_linear(server, asked, linear_granted(linear, asked->claim));
-    if (asked->interrupted) /* its process may be no more */
+    if (asked->interrupted) /* the calling process may have exited */
         callers_close(server, file);
 }
 
@@ -563,7 +571,8 @@ static void refused_create(struct server *server, const struct caller_request *a
     if (linear == NULL || asked->claim < 0)
         return;
     if (error == -ETIMEDOUT || error == -EINTR || error == -ESTALE) {
-        /* Others may see its grant, which its own node hides, until the CANCEL (rule C8). */
+        /* The claim may have been granted. Its own node hides it, but others can see it until the
+         * CANCEL is applied (rule C8). */
         linear_unanswered(linear, asked->claim);
         linear_lost(linear, asked->claim);
     } else {
@@ -571,8 +580,8 @@ static void refused_create(struct server *server, const struct caller_request *a
     }
 }
 
-/* A conversion by fcntl that is refused leaves what there was; one that is given up, the weaker of
- * both. */
+/* Updates the descriptor after a failed fcntl conversion. A refusal leaves the previous mode. After
+ * a timeout or an interrupt, the caller can only rely on the weaker of the two modes. */
 static void keep_older(struct server *server, struct caller_file *file,
                        const struct caller_request *asked, int error)
 {
@@ -585,7 +594,8 @@ static void keep_older(struct server *server, struct caller_file *file,
     file->unsure = file->unsure || given_up;
 }
 
-/* Only who has something may close a cycle of waits by waiting for more. */
+/* Checks an EDEADLK: only a caller that waits while it holds another claim can be part of a
+ * deadlock. */
 static void check_deadlock(struct server *server, const struct caller_request *asked)
 {
     server->sim->stats->deadlocks_told++;
@@ -608,10 +618,11 @@ static void refused(struct server *server, const struct caller_request *asked, i
     if (error == -EDEADLK)
         check_deadlock(server, asked);
     if (asked->downgrades != 0)
-        file->unsure = true; /* it may still be exclusive */
+        file->unsure = true; /* the claim may still be exclusive */
     if (asked->was != 0 && !file->lost)
         keep_older(server, file, asked, error);
-    /* Nobody could have told how it is with a claim that was given back late. */
+    /* After a release has timed out or was interrupted, nobody knows whether the claim still
+     * exists. */
     if (!asked->acquires && (error == -ETIMEDOUT || error == -EINTR) &&
         (asked->op == NODE_OP_UNLINK || asked->op == NODE_OP_IOC_FORCE ||
          asked->how == NODE_FLOCK_UNLOCK))
@@ -620,7 +631,8 @@ static void refused(struct server *server, const struct caller_request *asked, i
         callers_file_lost(server, file);
 }
 
-/* Each marker at most once, and what was surely written is there. */
+/* Checks the content of a claim's file, which is a list of unique numbers (markers). None may
+ * appear twice, and an exclusive holder must find its last successful write. */
 static void check_content(struct server *server, struct caller_file *file, struct span data)
 {
     struct sim *sim = server->sim;
@@ -660,8 +672,8 @@ static bool may_have_file(const struct server *server, uint64_t owner, const str
     return false;
 }
 
-/* A process locks several files, but each through one descriptor: there it is not in its own way.
- */
+/* Chooses the fcntl owner for a descriptor. An owner may lock several files, but each through only
+ * one descriptor, because its own locks on one file would not conflict. */
 static uint64_t draw_owner(struct server *server, const struct caller_file *file)
 {
     struct node_callers *callers = callers_of(server);
@@ -727,7 +739,8 @@ void callers_give_back(struct server *server, const struct caller_request *asked
 {
     struct claim_view claim;
 
-    /* Its handle is closed, and what any other request was granted went with that. */
+    /* The handle is closed, which has also released any late grant. Only check that a successful
+     * close has really ended its fcntl claim. */
     if (asked->closes != 0 && callers_error(reply) == 0 && !reply->uncommitted &&
         lock_table_find_token(ledger_table(server->sim), asked->closes, &claim))
         sim_fail(server->sim, SIM_SAFETY,

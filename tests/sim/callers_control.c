@@ -1,4 +1,8 @@
-/* Locks and their settings, and reads of control files: work of several requests. */
+/*
+ * Simulated callers that create and remove lock directories, change their settings and read control
+ * files. An access to a control file takes several requests, and is tracked in a struct
+ * control_job.
+ */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -67,7 +71,7 @@ void callers_remove_dir(struct server *server)
     asked.place.dir = world->dirs[at].number;
     callers_set_name(&name, 'd', world->dirs[at].number);
     request.name = name.span;
-    world->dirs[at].usable = false; /* whatever comes of it */
+    world->dirs[at].usable = false; /* stop using the lock even if the rmdir fails */
     world->dirs[at].removed = true;
     callers_send(server, &asked, &request);
 }
@@ -83,7 +87,7 @@ void callers_make_dir(struct server *server)
 
     if (is_kept(server->sim, at))
         return;
-    /* The one before it, if any, is left alone from now on. */
+    /* Callers no longer use the lock that had this index before. */
     world->dirs[at] = (struct world_dir){.number = ++world->dirs_made};
     world->limits = sim_grow(world->limits, &world->limits_capacity, world->dirs_made + 1,
                              sizeof(*world->limits));
@@ -102,7 +106,7 @@ static const char lockfs[] = ".lockfs";
 static void step(struct server *server, int at, enum node_op op)
 {
     struct control_job *job = &callers_of(server)->jobs[at];
-    /* The reader must be a bystander, so this process has no claim. */
+    /* A checked read must come from a process that holds no claim. */
     const struct process self =
         job->reads ? (struct process){.pid = CALLERS_PIDS + 1, .start = 1, .comm = "cat"}
                    : callers_process(server, 1);
@@ -138,7 +142,7 @@ static void step(struct server *server, int at, enum node_op op)
         return;
     if (asked.read >= 0)
         callers_cancel_read(server, &asked);
-    job->used = false; /* an inode or a handle is left behind, as by a caller that hangs */
+    job->used = false; /* this leaks an inode or a handle, as a hanging caller would */
 }
 
 static struct control_job *begin(struct server *server, unsigned dir, const char *name, bool writes)
@@ -176,7 +180,7 @@ static uint64_t least_ttl_s(const struct server *server)
     return (10 * (uint64_t)server->sim->plan.election_ms + 999) / 1000;
 }
 
-/* One that its session's TTL cannot be, mostly. */
+/* Formats a random TTL for a lock, which usually differs from the TTL of the sessions. */
 static void ttl_text(struct server *server, char text[24])
 {
     const uint64_t least_s = least_ttl_s(server);
@@ -199,7 +203,7 @@ static void set_ttl(struct server *server, unsigned at, bool last)
     go(server, job);
 }
 
-/* What a new lock is for, before anybody uses it. */
+/* Gives a new lock random settings (TTL, limit or delay) before callers use it. */
 static void set_up_lock(struct server *server, unsigned at)
 {
     struct world_dir *dir = &world_of(server->sim)->dirs[at];
@@ -233,8 +237,9 @@ static void set_up_lock(struct server *server, unsigned at)
     go(server, job);
 }
 
-/* The TTL of all sessions, from the shortest one to one by which renewals are further apart than
- * that. Only where nothing is wrong: elsewhere what happens is timed by the TTL of the plan. */
+/* Sets the TTL of all sessions, either to the minimum or to a value so long that renewals are more
+ * than one minimum TTL apart. Only used in runs without faults, because faults are timed by the
+ * plan's TTL. */
 static void set_cluster_ttl(struct server *server)
 {
     struct control_job *job = begin(server, 0, "settings", true);
@@ -290,7 +295,8 @@ void callers_shorten(struct server *server, const struct place *place)
     go(server, job);
 }
 
-/* `cat holders` and `cat token` of the root tell of each claim there. */
+/* Reads the root's `holders` or `token`. Both list every claim in the root, so the result can be
+ * checked for linearizability. */
 static void check_list(struct server *server)
 {
     struct place place;
@@ -323,7 +329,8 @@ void callers_read_control(struct server *server)
         go(server, job);
 }
 
-/* Whether a line has this name: in `holders` in the seventh column, in `token` in the second. */
+/* Returns true if a line of `text` has this file name. The name is in column 7 of `holders`, and in
+ * column 2 of `token`. */
 static bool is_listed(struct span text, const char *control, struct span name)
 {
     const unsigned column = strcmp(control, "holders") == 0 ? 7 : 2;
@@ -380,7 +387,7 @@ static void end_job(struct server *server, struct control_job *job, int error)
         return;
     }
     if (error != 0 || dir->number != job->number)
-        return; /* nobody knows */
+        return; /* the lock's settings are now unknown */
     stats->settings_changed++;
     dir->setting = false;
     if (job->limit != UINT32_MAX)
@@ -409,7 +416,8 @@ void callers_job_told(struct server *server, const struct caller_request *asked,
             break;
         }
         job->inode = reply->inode;
-        /* The oracle knows the root's own lines. Their file shares its lookups with the link. */
+        /* The oracle expects the root's own list, so open that file rather than the link. The two
+         * share their lookup count. */
         if (tree_control(job->inode) == CONTROL_HOLDERS_LINK)
             job->inode = tree_number(TREE_ROOT, CONTROL_HOLDERS);
         step(server, asked->job, NODE_OP_OPEN);
@@ -424,7 +432,7 @@ void callers_job_told(struct server *server, const struct caller_request *asked,
     }
 }
 
-/* Answers of locks */
+/* Replies to mkdir, rmdir and lookup of a lock */
 
 static void found_dir(struct server *server, const struct caller_request *asked,
                       const struct node_reply *reply)

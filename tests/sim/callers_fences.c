@@ -1,4 +1,7 @@
-/* Workers, and the faults that pause them: see fences.h. */
+/*
+ * The callers and faults of the profile `fences`. A "worker" is a simulated program that takes a
+ * lock and works under it until it releases the lock, or until the fencer pauses or kills it.
+ */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -8,9 +11,9 @@
 #include "fs/view/tree.h"
 #include "server_node.h"
 
-/* The first file is in a lock, and the others are in the root. */
+/* The files that workers lock. The first is in a lock directory, and the others are in the root. */
 enum { FILE_IN_LOCK, FIRST_LOCKFILE = 4, FILES = 6 };
-enum { FIRST_PID = 100, PID_STEP = 4 }; /* such processes count for root's account */
+enum { FIRST_PID = 100, PID_STEP = 4 }; /* these PIDs are charged to root's quota */
 
 bool worker_lives(const struct worker *worker)
 {
@@ -50,7 +53,8 @@ uint64_t worker_look_up(const struct lock_table *table, const struct worker *wor
 
 /* Requests */
 
-/* The leader gets a request, but its server learns the result late, or from a snapshot. */
+/* Lets a request reach the leader, but makes its server learn the result late, or from a
+ * snapshot. */
 static void hide_result(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -140,7 +144,8 @@ static void open_holders(struct server *server, struct worker *worker)
     send(server, worker, on_handle(worker, NODE_OP_OPEN, 0));
 }
 
-/* The lockfile of a machine that is cut off is mostly left alone, so that it can expire. */
+/* Breaks the lock on the worker's file. While a machine is cut off, lockfiles are rarely broken, so
+ * that they get a chance to expire. */
 static void break_lock(struct server *server, struct worker *worker)
 {
     struct node_request request = on_handle(worker, NODE_OP_IOC_FORCE, 0);
@@ -156,7 +161,8 @@ static void break_lock(struct server *server, struct worker *worker)
     send(server, worker, request);
 }
 
-/* Until the reply, the worker relies on the weaker one of what it has and what it asks for. */
+/* Sends a flock or fcntl request. Until the reply, the worker relies at most on the weaker of its
+ * current and its requested mode. */
 static void lock(struct server *server, struct worker *worker, enum node_flock how, bool is_whole)
 {
     const bool by_fcntl = worker->manner == WORKS_BY_FCNTL;
@@ -194,7 +200,8 @@ static void lock_somehow(struct server *server, struct worker *worker)
          worker->manner != WORKS_BY_FCNTL || callers_draw(server, 3) == 0);
 }
 
-/* Returns false if the node refuses the signal. */
+/* May set a TTL and a signal on loss for the worker's handle. Returns false if the node refuses the
+ * signal. */
 static bool choose_options(struct server *server, const struct worker *worker)
 {
     const struct plan *plan = &server->sim->plan;
@@ -212,7 +219,8 @@ static bool choose_options(struct server *server, const struct worker *worker)
     return node_kind_ask(server, &request).type != NODE_REPLY_ERROR;
 }
 
-/* The node answers at once only if no unlock is under way. */
+/* Returns true if the node can answer a query for the worker's lease at once, which requires that
+ * no unlock is in flight. */
 static bool can_ask_lease(const struct worker *worker)
 {
     return worker_lives(worker) && worker->step == WORKER_HOLDS &&
@@ -220,7 +228,8 @@ static bool can_ask_lease(const struct worker *worker)
            !worker->is_ahead && worker_relies(worker);
 }
 
-/* The caller may be a process that the fencer spares, so this also happens in a pause. */
+/* Asks the node how long the lease is guaranteed to last. This also happens while the worker is
+ * paused, since the query may come from a process that the fencer does not stop. */
 static void ask_lease(struct server *server, struct worker *worker)
 {
     struct sim *sim = server->sim;
@@ -330,7 +339,8 @@ static void take_locks_for_stop(struct server *server)
     node_kind_step(server, &(struct node_event){.type = NODE_EVENT_DRAIN});
 }
 
-/* Now and then a stop overtakes the request, or an expiry of which only a snapshot tells. */
+/* Changes the mode of a worker's lock. Sometimes the request races with a shutdown of the node, or
+ * with an expiry that the node only learns of from a snapshot. */
 static void convert(struct server *server, struct worker *worker)
 {
     struct sim *sim = server->sim;
@@ -413,7 +423,7 @@ static void act(struct server *server, struct worker *worker)
 
 void workers_act(struct server *server)
 {
-    /* The root has ordinary files once the default directory is made. */
+    /* The root accepts ordinary files only after the directory `files` has been created. */
     for (unsigned i = 0; i < WORKERS && files_top(node_table(node_of(server))) != 0; i++)
         act(server, &fencer_of(server)->workers[i]);
     if (node_kind_of(server)->stop_us != 0 && callers_draw(server, 2) == 0)
@@ -473,7 +483,8 @@ void workers_told(struct server *server, unsigned number, enum node_op op,
         granted(server, worker);
 }
 
-/* Those that the fencer has not killed keep working, but their descriptors are of no more use. */
+/* Handles the end of the daemon. Workers that the fencer has not killed keep working, but their
+ * descriptors are dead. */
 void workers_daemon_gone(struct server *server)
 {
     fencer_mount_ended(server);
@@ -493,7 +504,7 @@ void workers_daemon_gone(struct server *server)
 
 /* Faults */
 
-/* All servers are cut off from each other, or hang. */
+/* Cuts all servers off from each other, or pauses them all. */
 static void begin_outage(struct sim *sim, uint64_t until_us)
 {
     const bool hangs = rng_below(&sim->rng, 2) == 0;
@@ -506,7 +517,8 @@ static void begin_outage(struct sim *sim, uint64_t until_us)
             adversary_cut_off(&sim->servers[slot], until_us);
 }
 
-/* Prefers a machine with a lockfile. Its workers keep their locks for longer than the cut lasts. */
+/* Isolates one machine, preferably one that holds a lockfile. Its workers keep their locks until
+ * after the cut. */
 static void isolate_holders(struct server *server, uint64_t until_us)
 {
     struct sim *sim = server->sim;

@@ -1,7 +1,8 @@
 /*
- * Programs in a file directory. Most open a name, lock it, compare stat and fstat, and are then
- * inside, where they write and read. Others unlink, rename and link these names meanwhile, revoke
- * locks, or lock by making a name of their own.
+ * Simulated programs for the profile `files`. Most of them open a file, lock it, check with stat
+ * and fstat that it still has its name, and are then "inside" their critical section, where they
+ * write and read. Meanwhile others unlink, rename and link the same names, break locks, or lock by
+ * creating a name of their own.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -28,7 +29,8 @@ static void send_by_name(struct server *server, struct program *program, enum pr
     program_send(server, program, step, request);
 }
 
-/* Whether a program is inside without its lock, and its name still leads to its file. */
+/* Returns true if a program in its critical section has lost its lock, although the name still
+ * leads to its file. */
 static bool has_lost_its_file(struct server *server, const struct program *program)
 {
     const struct lock_table *table = node_table(node_of(server));
@@ -54,7 +56,7 @@ static void remove_name(struct server *server, struct program *program)
     send_by_name(server, program, PROGRAM_ENDS, (struct node_request){.op = NODE_OP_UNLINK});
 }
 
-/* As the kernel does, this sends no request if both lookups have found the same number. */
+/* Sends the RENAME request. Like the kernel, skips it if both lookups have found the same inode. */
 static void rename_name(struct server *server, struct program *program)
 {
     struct name to = {.text = ""};
@@ -110,7 +112,8 @@ static void begin(struct server *server, struct program *program)
 
 static void work_inside(struct server *server, struct program *program);
 
-/* Holders on this node go on at once, so that their writes meet the revocation. */
+/* Breaks the lock on the program's file. Holders on this node act immediately afterwards, so that
+ * their writes race with the break. */
 static void force(struct server *server, struct program *program)
 {
     program_send_by_handle(server, program, PROGRAM_ENDS,
@@ -122,7 +125,8 @@ static void force(struct server *server, struct program *program)
     }
 }
 
-/* All programs of a run lock in one way, since flock and fcntl do not exclude each other. */
+/* Locks, links or breaks the open file. A run uses either flock or fcntl throughout, because the
+ * two do not exclude each other. */
 static void use_open_file(struct server *server, struct program *program)
 {
     const uint64_t what = callers_draw(server, 10);
@@ -142,7 +146,8 @@ static void use_open_file(struct server *server, struct program *program)
     }
 }
 
-/* A marker is the last bytes of a write, at the same place whether that is short or long. */
+/* Takes a random action in the critical section. Each write ends with a unique number, the marker,
+ * which has the same file offset in short and long writes. */
 static void work_inside(struct server *server, struct program *program)
 {
     static char data[LONG_WRITE_BYTES];
@@ -200,7 +205,7 @@ static void told_inside(struct server *server, struct program *program,
                         const struct node_reply *reply)
 {
     if (reply->type == NODE_REPLY_WRITTEN && reply->number == LIMIT_CONTENT_BYTES)
-        program->marker = 0; /* a short write */
+        program->marker = 0; /* a partial write, which did not reach the marker */
     if (reply->type != NODE_REPLY_DATA || program->marker == 0)
         return;
     if (reply->data.len != sizeof program->marker ||
@@ -254,7 +259,7 @@ void callers_files_told(struct server *server, unsigned at, enum node_op op,
         break;
     case PROGRAM_LOCKS:
         if (callers_draw(server, 2) == 0)
-            enter(server, program); /* it trusts that nobody removes the name */
+            enter(server, program); /* skip the comparison of stat and fstat */
         else
             send_by_name(server, program, PROGRAM_COMPARES,
                          (struct node_request){.op = NODE_OP_LOOKUP});

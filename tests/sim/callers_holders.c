@@ -1,7 +1,8 @@
 /*
- * Scripts with lockfiles. One that gets its name keeps it for a while, renews it by its path, and
- * then removes it or is killed. One that does not get it may try to break it. Scripts outlive their
- * daemon, which learns of the end of a process only if it has asked to watch that.
+ * Simulated shell scripts for the profile `holders`. A script that succeeds in creating its
+ * lockfile keeps it for a while, refreshes it by path, and then removes it or is killed. A script
+ * that fails may try to break the lockfile. Scripts outlive the daemon, which learns that a process
+ * has exited only if it has asked to watch that process.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -11,10 +12,11 @@
 #include "fs/view/tree.h"
 #include "server_node.h"
 
-/* Process numbers are used again at once, and on all machines. These count for root's account. */
+/* PIDs are reused immediately, and are the same on all machines. All of these are charged to root's
+ * quota. */
 enum { STRANGER_PID = 100, PID_STEP = 4, PIDS_OF_PLACE = 100 };
 
-/* A long hold outlasts the absence of its machine. */
+/* How long scripts hold a lockfile. The long time exceeds a simulated absence of the machine. */
 enum { SHORT_HOLD_US = 3000000, LONG_HOLD_US = 90000000 };
 
 static size_t add_script(struct holders_world *holders, struct script script)
@@ -110,7 +112,7 @@ static struct relative describe(struct sim *sim, const struct script *script, un
                              .is_subshell = is_child && script->manner == MANNER_SUBSHELL};
 }
 
-/* Finds what the edge would read in /proc. */
+/* Fills in the caller's ancestors, which the real daemon would read from /proc. */
 static void find_lineage(struct sim *sim, const struct script *script, struct lineage *lineage)
 {
     if (script->step == SCRIPT_MAKES && script->manner != MANNER_ITSELF)
@@ -135,7 +137,8 @@ static void close_file(struct server *server, struct script *script)
         callers_ask_handle(server, NODE_OP_RELEASE, script->inode, handle, 1);
 }
 
-/* The shell has inherited the descriptor of its child. */
+/* Lets some of a script's processes exit. The shell and its child share the descriptor, so it is
+ * closed when both have exited. */
 static void end_processes(struct server *server, struct script *script, unsigned processes)
 {
     script->running &= ~processes;
@@ -194,7 +197,8 @@ static void send_by_name(struct server *server, struct script *script, struct no
     send(server, script, request);
 }
 
-/* No two texts are equal, and each covers the one before it. */
+/* Builds the next content of a lockfile. All contents are unique and have the same length, so each
+ * write replaces the previous one completely. */
 static struct span make_text(struct server *server, const struct script *script, char *buffer)
 {
     const enum script_text text = next_text(script);
@@ -242,7 +246,8 @@ static void begin(struct server *server, unsigned place)
 
 enum change { CHANGE_TOUCH, CHANGE_WRITE, CHANGE_RENAME, CHANGE_REMOVE };
 
-/* Changes whatever has the script's name now, or the file in it. */
+/* Modifies whichever file now has the name of the script's lockfile or, if that is a directory, the
+ * file in it. */
 static void change(struct server *server, struct script *script, enum change how)
 {
     const struct lock_table *table = node_table(node_of(server));
@@ -256,8 +261,8 @@ static void change(struct server *server, struct script *script, enum change how
     if (how == CHANGE_TOUCH) {
         request.op = NODE_OP_SETATTR;
         request.setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME;
-        request.setattr.gid =
-            (uint32_t)holders_of(server->sim)->calls_count; /* the log has no other group id */
+        /* The oracle identifies a call by its group id, and SETATTR logs only this one. */
+        request.setattr.gid = (uint32_t)holders_of(server->sim)->calls_count;
         request.setattr.mtime_ns = (int64_t)server->sim->now_us;
         send(server, script, request);
     } else if (how == CHANGE_WRITE && (within != 0 || found.type == FILE_PLAIN)) {
@@ -286,7 +291,8 @@ static enum change draw_change(struct server *server)
                                    : (enum change)callers_draw(server, CHANGE_REMOVE);
 }
 
-/* The files of machines that are away are mostly left alone, so that they can expire. */
+/* Decides at random whether to break a lockfile. Those of unavailable machines are rarely broken,
+ * so that they get a chance to expire. */
 static bool wants_to_break(struct server *server, const struct script *script)
 {
     const struct holders_world *holders = holders_of(server->sim);

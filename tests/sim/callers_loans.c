@@ -1,10 +1,11 @@
 /*
- * Profile `loans`, and far nodes: reads of just what a node has not applied yet (rule C12).
+ * Reads that try to get a stale answer from a node with a read lease (rule C12). They are used in
+ * the profile `loans` and on far nodes, which have a long network delay.
  *
- * The caller compares the node's lock table with the newest one that any server has, and asks about
- * something in which they differ. The node must not answer that at once. If there is no difference,
- * the caller asks about anything, so that the node keeps its loan. A far node is nearly always
- * behind, so its callers mostly ask about anything.
+ * The caller compares the node's lock table with the newest one in the cluster, and asks a
+ * "question" about something that differs. The node must not answer that at once. If nothing
+ * differs, the caller asks about anything, so that the node keeps its read lease. A far node nearly
+ * always lags, so most of its questions are of the second kind.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -15,19 +16,20 @@
 
 struct question {
     enum question_type {
-        QUESTION_LOOKUP,    /* of a name in the lock */
-        QUESTION_STAT_FILE, /* of the file that has this name on the node */
+        QUESTION_LOOKUP,    /* look up a name in the lock directory */
+        QUESTION_STAT_FILE, /* stat the file that has this name in the node's table */
         QUESTION_STAT_LOCK,
         QUESTION_LIST,
         QUESTION_TOKEN,
     } type;
     uint64_t lock;
-    uint64_t inode; /* that is asked */
+    uint64_t inode; /* the inode to which the request is sent */
     size_t name_len;
     char name[LIMIT_NAME_BYTES];
 };
 
-/* What an answer depends on, as a hash. These functions do not use the node's code for answers. */
+/* Hashes of the state that an answer depends on. They are computed independently of the node's code
+ * for answers. */
 
 static uint64_t mix(uint64_t hash, uint64_t number)
 {
@@ -43,8 +45,8 @@ static uint64_t hash_ordinary(const struct lock_table *table, uint64_t id)
     return mix(mix(mix(mix(id, inode.links), inode.size), inode.mode), (uint64_t)inode.mtime_ns);
 }
 
-/* The times and the link count of a lock may be shown inexactly, so oracles_answers.c checks them.
- */
+/* Leaves out the lock's times and link count, which may be inexact. oracles_answers.c checks
+ * those. */
 static uint64_t hash_lock(const struct lock_table *table, uint64_t id)
 {
     struct lock_view lock;
@@ -103,8 +105,8 @@ static uint64_t hash_answer(const struct lock_table *table, const struct questio
     return hash_contents(table, &lock);
 }
 
-/* Whether a node may answer from its own table, however old that is: about a name that it holds
- * itself, and about a lock that it has just seen. */
+/* Returns true if the node may answer from its own table even when it lags: if it holds the name
+ * itself, or has the lock's attributes cached. */
 static bool needs_nobody(const struct server *server, const struct question *question)
 {
     const struct node *node = node_of(server);
@@ -136,7 +138,7 @@ struct choice {
     bool wants_change;
     struct question question;
     bool must_wait;
-    uint64_t count; /* of the questions that were as good as this one */
+    uint64_t count; /* number of equally good candidates seen so far */
 };
 
 static void offer(struct choice *choice, enum question_type type, uint64_t lock, uint64_t inode,
@@ -184,7 +186,7 @@ static void offer_names(struct choice *choice, const struct lock_table *table,
     }
 }
 
-/* Only inodes that the kernel knows can be asked. */
+/* Chooses a random question about an inode that the kernel has already looked up. */
 static struct choice choose(struct server *server)
 {
     const struct lock_table *table = node_table(node_of(server));
@@ -213,7 +215,7 @@ static struct choice choose(struct server *server)
 
 /* Asking */
 
-/* It holds nothing. */
+/* The process that asks the questions. It holds no claims. */
 static const struct process bystander = {.pid = CALLERS_PIDS + 1, .start = 1, .comm = "cat"};
 
 static void close_file(struct server *server, const struct caller_request *asked)
@@ -223,7 +225,7 @@ static void close_file(struct server *server, const struct caller_request *asked
                            1);
 }
 
-/* Returns the slot of the request; 0 if it was not made. */
+/* Sends the question. Returns the slot of the request, or 0 if it could not be sent. */
 static uint32_t ask(struct server *server, const struct question *question)
 {
     static const enum node_op ops[] = {[QUESTION_LOOKUP] = NODE_OP_LOOKUP,
@@ -256,7 +258,8 @@ static uint32_t ask(struct server *server, const struct question *question)
     return slot;
 }
 
-/* Whether the node has given an answer that tells something of its table. */
+/* Returns true if the node has queued a reply that reveals the state of its table: success or
+ * ENOENT. */
 static bool has_answered(const struct server *server, uint32_t slot)
 {
     const struct node_server *own = node_kind_of(server);
@@ -269,7 +272,8 @@ static bool has_answered(const struct server *server, uint32_t slot)
     return false;
 }
 
-/* So many requests may wait before questions leave the other slots to those who write. */
+/* Returns true if half of the request slots are in use. Questions leave the other half to callers
+ * that write. */
 static bool is_crowded(const struct node_callers *callers)
 {
     return callers->asks[CALLERS_SLOTS / 2].used;
@@ -302,7 +306,7 @@ void callers_question(struct server *server)
     const uint32_t slot = choice.count != 0 ? ask(server, question) : 0;
 
     sim->stats->questions_of_changes += slot != 0 && choice.must_wait;
-    /* Without a majority the node shows the way to a lost claim as it knows it. */
+    /* A node without a quorum may resolve the path to a lost claim from its own table. */
     if (slot == 0 || !has_answered(server, slot) || node_inspect_is_stalled(node_of(server)))
         return;
     count_keyed_answer(server, question);

@@ -1,7 +1,7 @@
 /*
- * The programs that call a node. Each has one descriptor and one request at a time, and knows
- * only its replies. A caller relies on a claim from the reply that grants it until it sends a
- * request that ends it.
+ * Sends the requests of simulated programs (callers) to a node, and dispatches the replies. Each
+ * caller has one descriptor and one request at a time, and knows only what its replies say. It
+ * relies on a claim from the reply that grants it until it sends a request that ends it.
  */
 #include <assert.h>
 #include <errno.h>
@@ -61,7 +61,7 @@ struct node_reply callers_ask_handle(struct server *server, enum node_op op, uin
     return node_kind_ask(server, &request);
 }
 
-/* Whether a process may hold something else than what it asks for through a file. */
+/* Returns true if the process has a descriptor other than `but`, and so may hold another claim. */
 static bool may_hold_more(const struct node_callers *callers, const struct process *process,
                           int but)
 {
@@ -73,8 +73,9 @@ static bool may_hold_more(const struct node_callers *callers, const struct proce
     return false;
 }
 
-/* Who is waited for by those before him does not wait for his turn. Nobody here knows who waits for
- * whom, but it takes a process that has more than one thing. */
+/* Marks the requests that may overtake the queue. A process may do so if earlier waiters are
+ * waiting for it. The simulator does not track who waits for whom, so it allows this for every
+ * process with several descriptors. */
 static void note_passers(struct node_callers *callers, uint32_t slot, const struct process *process)
 {
     struct caller_request *ask = &callers->asks[slot];
@@ -96,7 +97,7 @@ uint32_t callers_send(struct server *server, const struct caller_request *ask,
     struct node_event event = {.type = NODE_EVENT_REQUEST, .request = *from};
     uint32_t slot = 1;
 
-    event.request.account = from->process.pid % USERS; /* 0 is root */
+    event.request.account = from->process.pid % USERS; /* account 0 is root */
     event.is_followed = server->in_turn && rng_below(&sim->rng, 2) == 0;
 
     while (slot < CALLERS_SLOTS && callers->asks[slot].used)
@@ -188,7 +189,7 @@ void callers_tell_of_dead(struct server *server)
     }
 }
 
-/* A process ends: what it waits for is given up, and all that it has open is closed. */
+/* Lets a process exit: interrupts its waiting requests, and closes its descriptors. */
 static void die(struct server *server, uint32_t pid)
 {
     struct node_callers *callers = callers_of(server);
@@ -201,7 +202,7 @@ static void die(struct server *server, uint32_t pid)
         if (file->slot != 0) {
             struct caller_request *asked = &callers->asks[file->slot];
             if (!asked->acquires && asked->op != NODE_OP_CREATE)
-                continue; /* is answered soon */
+                continue; /* this request does not block, and is answered soon */
             callers_interrupt(server, file->slot);
             if (asked->op == NODE_OP_CREATE)
                 continue; /* there is nothing to close */
@@ -214,7 +215,7 @@ static void die(struct server *server, uint32_t pid)
     callers_tell_of_dead(server);
 }
 
-/* The daemon */
+/* Start and end of the daemon */
 
 void callers_ready(struct server *server)
 {
@@ -228,7 +229,8 @@ void callers_ready(struct server *server)
     oracle_claims(server);
     if (callers_keeps_locks(sim) && world->names_from != 0)
         return;
-    /* What others left behind blocks the names that they used, and locks; for some time. */
+    /* The claims of the previous daemon block their names and locks for a while, so move on to new
+     * ones. */
     world->names_from++;
     if (rng_below(&sim->rng, 4) == 0)
         world->dirs[1 + rng_below(&sim->rng, WORLD_DIRS - 1)].usable = false;
@@ -266,7 +268,8 @@ void callers_daemon_gone(struct server *server)
         for (unsigned i = 0; i < CALLERS_PIDS; i++)
             next.lives[i]++;
     } else {
-        next.lives[rng_below(&sim->rng, CALLERS_PIDS)]++; /* somebody goes meanwhile */
+        /* One process exits while the daemon is down. */
+        next.lives[rng_below(&sim->rng, CALLERS_PIDS)]++;
     }
     *callers = next;
 }
@@ -275,7 +278,8 @@ void callers_notice(struct server *server, const struct node_notice *notice)
 {
     struct sim *sim = server->sim;
     const uint64_t calm_us = 1000 * (3 * (uint64_t)sim->plan.ttl_ms + 20 * sim->plan.election_ms);
-    /* A removal that waits for claims may end long after the faults. */
+    /* Removed members are exempt, because a removal that waits for claims may complete long after
+     * the faults. */
     const bool calm = sim->plan.profile == PROFILE_CALM ||
                       (sim->plan.profile == PROFILE_STORM && !sim->options.takeovers) ||
                       (sim->recovering && sim->now_us > sim->recovering_us + calm_us &&
@@ -308,7 +312,7 @@ void callers_notice(struct server *server, const struct node_notice *notice)
     }
 }
 
-/* What they do */
+/* Choosing the next action */
 
 static void knock(struct server *server)
 {
@@ -334,7 +338,7 @@ void callers_act(struct server *server)
         return;
     }
     kernel_resume_calls(server);
-    /* A far node mostly reads, since its own commands keep it from using its loan. */
+    /* A far node mostly reads, because its own commands keep it from using its read lease. */
     if (network_is_far(server)
             ? callers_draw(server, 8) != 0
             : server->sim->plan.profile == PROFILE_LOANS && callers_draw(server, 4) == 0) {
@@ -426,7 +430,7 @@ bool callers_is_busy(const struct server *server, char *ret_why, size_t why_size
     return false;
 }
 
-/* Answers */
+/* Handling replies */
 
 static void count_answer(struct server *server, const struct caller_request *asked, int error)
 {

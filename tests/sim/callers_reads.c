@@ -1,6 +1,6 @@
 /*
- * Reads that are checked for linearizability: lookups, and listings and control files of the
- * root.
+ * Reads of whether a file exists, whose results go to the linearizability checker: lookups, and
+ * listings and control files of the root.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -81,7 +81,8 @@ void callers_observe(struct server *server)
     callers_create(server, file, NODE_ROOT_INODE);
 }
 
-/* What is still under way may end unseen: its node stands still, or has not answered for long. */
+/* A request in flight may gain and lose its claim unnoticed if its node is paused, if it was
+ * interrupted, or if it has waited for long. Tells the checker about such requests. */
 void callers_doubt_asks(struct sim *sim, const struct caller_request *than)
 {
     struct observed *observed = &world_of(sim)->observed[than->observed];

@@ -1,9 +1,11 @@
 /*
- * Programs in the root. Some make lockfiles by O_EXCL, link, symlink or mkdir, also in `files`, and
- * mostly leave them there; a directory gets a file, and some are renamed. Others open a name by
- * O_CREAT, lock it without comparing stat and fstat, and unlink it at any time. Now and then such a
- * name is made in another way. Where nodes are far, some programs take manual claims on other
- * names.
+ * Simulated programs for the profile `root`.
+ *
+ * Some create lockfiles in the root or in `files`, with O_EXCL, link, symlink or mkdir, and usually
+ * leave them behind. They put a file into each directory, and rename some lockfiles. Others use
+ * flock files: they open a name with O_CREAT, lock it without comparing stat and fstat, and unlink
+ * it at any time. Occasionally such a name is created in another way. In runs with far nodes, some
+ * programs also take manual claims on other names.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,12 +14,13 @@
 #include "fs/view/tree.h"
 #include "node_kind.h"
 
-/* The mode tells a program how the file that it has opened was made. */
+/* A program can tell from a file's mode how the file was created. */
 enum { MODE_OF_FLOCK_FILE = 0666, MODE_OF_OTHERS = 0755 };
 
-enum { CLEAN_US = 20000 }; /* between two removals in the end */
+enum { CLEAN_US = 20000 }; /* time between two removals in the final cleanup */
 
-/* The first flock file has a plain name, and the others that of a lockfile. */
+/* Formats a file name. All contended names end in `.lock`, except for that of the first flock
+ * file. */
 void root_set_name(struct name *name, uint64_t number)
 {
     const int len = snprintf(name->text, sizeof(name->text), "n%" PRIu64 "%s", number,
@@ -69,7 +72,8 @@ static bool remove_within(struct server *server, struct program *program, enum p
     return true;
 }
 
-/* `step` is where the program goes on afterwards. */
+/* Removes the program's name, or first the file in it if it is a directory. The program continues
+ * in `step`. */
 static void remove_name(struct server *server, struct program *program, enum program_step step)
 {
     const struct lock_table *table = node_table(node_of(server));
@@ -122,15 +126,15 @@ static void make_name(struct server *server, struct program *program)
     }
 }
 
-/* The first program of a node keeps the lockfile of a silent machine open, and locks it when it has
- * expired. */
+/* Returns true for the first program of a node. It keeps the lockfile of an unreachable machine
+ * open, and locks that file after it has expired. */
 static bool is_patient(const struct server *server, const struct program *program)
 {
     return program_pid(server, program) == 1 && !server->sim->recovering;
 }
 
-/* The file has its name only while it has a manual claim, or the claims that follow one (rule C27).
- */
+/* Opens an unnamed file for a manual claim. Its name is visible only while it has a manual claim,
+ * or the claims that follow one (rule C27). */
 static void open_for_manual_claim(struct server *server, struct program *program)
 {
     struct name name = {.text = ""};
@@ -187,7 +191,8 @@ static void begin(struct server *server, struct program *program)
         remove_name(server, program, PROGRAM_ENDS);
     } else {
         if (what < 21)
-            program->name = new_name(server); /* these make others the least recently locked */
+            /* New names push older flock files towards eviction. */
+            program->name = new_name(server);
         open_name(server, program, false);
     }
 }
@@ -283,13 +288,14 @@ static void made(struct server *server, struct program *program, enum node_op op
         send_by_name(server, program, PROGRAM_MAKES,
                      (struct node_request){.op = NODE_OP_LINK, .link.inode = program->inode});
     } else if (program->name >= ROOT_FLOCK_NAMES && callers_draw(server, 2) == 0) {
-        /* A lockfile with bytes is set aside when it expires. */
+        /* Write some content, because an expired lockfile with content is set aside rather than
+         * deleted. */
         program_send_by_handle(server, program, PROGRAM_ENDS,
                                (struct node_request){.op = NODE_OP_WRITE, .write.data = {"x", 1}});
     }
 }
 
-/* The temporary name goes whether or not the link was made. */
+/* Removes the temporary name, whether or not link(2) has succeeded. */
 static void linked(struct server *server, struct program *program)
 {
     program->name = program->old_name;
@@ -348,7 +354,8 @@ void callers_root_told(struct server *server, unsigned at, enum node_op op,
     }
 }
 
-/* Removes any one name of a directory, since some are protected from this node. */
+/* Removes one name from a directory. The choice is random, because this node is not allowed to
+ * remove some of them. */
 static void clean(struct server *server, struct program *cleaner, uint64_t directory,
                   uint64_t inode)
 {

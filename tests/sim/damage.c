@@ -1,11 +1,13 @@
 /*
- * Profile `damage`: disks that lose the end of a log after they have called it durable. The summary
- * of fs/store/wal.h survives that. Damage elsewhere makes a daemon refuse to start, and is left to
- * tests/unit/store/test_wal_damage.c.
+ * The profile `damage`: disks that lose the end of the log after reporting it as durable. The log's
+ * summary (term, vote and highest entry; fs/store/wal.h) survives. There are three cases:
  *
- *     damaged      a record of the last batch is unreadable, and the log ends before it
- *     lost         the last batch never reached its place, and what it has replaced is back
- *     misdirected  a write that was meant for another place has hit the last batches
+ * - damaged: a record of the last batch is unreadable, so the log ends before it.
+ * - lost: the last batch was never written, so the entries that it replaced are back.
+ * - misdirected: a write meant for another location has overwritten the last batches.
+ *
+ * Damage elsewhere makes the daemon refuse to start, which tests/unit/store/test_wal_damage.c
+ * covers.
  */
 #include "sim.h"
 
@@ -27,7 +29,8 @@ static bool is_any_unrepaired(const struct sim *sim)
     return false;
 }
 
-/* Whether the entries from `first` on are ones that raft/README.md promises to survive the loss. */
+/* Returns true if the cluster is guaranteed to survive this server's loss of the entries from
+ * `first` on (see "Lost tails" in raft/README.md). */
 static bool may_lose(const struct server *server, uint64_t first)
 {
     const struct raft *raft = server->sim->kind->get_raft(server);
@@ -38,7 +41,7 @@ static bool may_lose(const struct server *server, uint64_t first)
     if (first <= disk->log.base || first <= raft_get_log_base(raft) ||
         (disk->snapshot != NULL && first <= disk->snapshot->index))
         return false;
-    /* The core is asked for the configurations, so it must have the log of the disk. */
+    /* The configurations below come from the Raft core, so its log must match the one on disk. */
     if (raft_get_term_at(raft, disk->log.last) != entries_term_at(&disk->log, disk->log.last))
         return false;
     for (uint64_t index = first - 1; index <= disk->log.last; index++) {

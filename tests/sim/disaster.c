@@ -1,10 +1,10 @@
 /*
- * Profile `restore`: a cluster loses its majority for good, and a new one takes its place, from an
- * earlier backup or from the table of a survivor (rule C14). The survivors and their callers go on
- * beside the new cluster.
+ * The profile `restore`: a cluster loses its quorum permanently, and a new cluster is started from
+ * an earlier backup or from a survivor's lock table (rule C14). The survivors and their callers
+ * keep running beside it.
  *
- * Each token of the new cluster is larger than all of the old one, and the new cluster grants
- * nothing while a node of the old one says that it holds anything.
+ * The oracle checks that every token of the new cluster is larger than all tokens of the old one,
+ * and that the new cluster grants nothing while an old node still reports a claim as held.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -15,7 +15,7 @@
 
 struct disaster {
     struct sim *old;
-    struct node *node; /* it is never started, and holds the first state of the new cluster */
+    struct node *node; /* never started; only holds the initial state of the new cluster */
     struct backup_restoring restoring;
     uint64_t backup_token;
 };
@@ -64,11 +64,11 @@ void disaster_strike(struct disaster *disaster, struct sim *successor)
         server_crash(&old->servers[slot], old->now_us);
     }
     if (old->servers[0].state == SERVER_UP && rng_below(&old->rng, 2) == 0)
-        back_up(disaster, &old->servers[0]); /* a recovery */
+        back_up(disaster, &old->servers[0]); /* use a survivor's table instead of the backup */
     struct lock_table_counts counts = lock_table_get_counts(node_table(disaster->node));
     disaster->backup_token = counts.token;
-    /* The longest TTL of this run stands for the hour that a real claim may have. Simulated
-     * time begins at 0, too early for tokens to begin at the clock. */
+    /* The longest TTL of this run replaces the real maximum of one hour. Simulated time begins at
+     * 0, so the clock is too small to determine the first token. */
     backup_begin_cluster(node_first_table(disaster->node), &disaster->restoring,
                          (int64_t)(old->now_us / 1000), true,
                          others_stopped ? 0 : old->plan.ttl_ms + world_of(old)->longest_ttl_ms);

@@ -1,8 +1,8 @@
 /*
- * Disks. A write is handed over, then synced together with others, and durable only then. A crash
- * keeps some of what was not durable: the writes up to one of them, which may be torn. A server
- * that starts reads all that is left and makes it durable first (raft.h, duty 2), and may crash
- * again meanwhile.
+ * Simulated disks. A write is queued, and becomes durable when a sync covers it together with
+ * others. A crash keeps a random prefix of the queued writes, the last of which may be torn. A
+ * starting server first makes all surviving writes durable (raft.h, duty 2), and may crash again
+ * while it does so.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -62,7 +62,8 @@ static void raise_high_water(struct disk *disk, uint64_t index, uint64_t term)
         disk->high_water.term = term;
 }
 
-/* The part of a write that goes into the summary of fs/store/wal.h, which never goes back. */
+/* Updates the log's summary: the term, the vote and the highest entry ever written. As in
+ * fs/store/wal.h, these never go backwards. */
 static void summarize(struct disk *disk, const struct disk_write *write)
 {
     switch (write->type) {
@@ -115,7 +116,7 @@ void disk_begin_old(struct server *server, struct blob *snapshot)
     entries_reset(&server->disk.log, snapshot->index, snapshot->term);
 }
 
-/* Not before the writes that came first are durable. */
+/* Drops the log prefix that a snapshot covers, but only when all earlier writes are durable. */
 static void drop_log(struct disk *disk)
 {
     if (disk->pending_count == 0 && disk->snapshot != NULL &&
@@ -125,7 +126,7 @@ static void drop_log(struct disk *disk)
     }
 }
 
-/* The first `count` pending writes are done with. */
+/* Frees the first `count` pending writes, and removes them from the queue. */
 static void forget_pending(struct disk *disk, size_t count)
 {
     if (count == 0)
@@ -147,7 +148,7 @@ void disk_synced(struct server *server, bool failed)
     first = disk->pending[0].number;
     last = disk->pending[disk->syncing - 1].number;
     if (failed) {
-        /* They stay pending: what is left of them, a crash decides. */
+        /* The writes stay pending. The crash that follows decides which of them survive. */
         sim->stats->writes_failed++;
         server->stops = true;
         server_post(server, (struct item){.type = ITEM_PERSIST_FAILED});
@@ -180,7 +181,7 @@ void disk_store_snapshot(struct server *server, struct blob *blob, bool own)
                                 .blob = blob});
 }
 
-/* A file, renamed into place: there is the old one or the new one. */
+/* Completes the storing of a snapshot. This is atomic, like renaming a file into place. */
 void disk_snapshot_stored(struct server *server, struct blob *blob, bool own)
 {
     struct disk *disk = &server->disk;
@@ -191,7 +192,8 @@ void disk_snapshot_stored(struct server *server, struct blob *blob, bool own)
     bool good = machine_load(&machine, blob, members, &members_count);
 
     assert(!own || good);
-    /* A disk error on the way: nothing was promised yet. */
+    /* Sometimes simulate a disk error. That is safe, because the snapshot is not acknowledged
+     * yet. */
     if (!own && rng_below(&server->sim->rng, 20) == 0)
         good = false;
     if (!newer || !good) {
@@ -209,7 +211,7 @@ void disk_snapshot_stored(struct server *server, struct blob *blob, bool own)
 
 void disk_drop_log(struct server *server, uint64_t base)
 {
-    /* As whole files are dropped: often less than may be. */
+    /* The real log drops only whole files, so it often keeps more entries than it has to. */
     if (rng_below(&server->sim->rng, 3) != 0)
         server->disk.drop_wanted = base;
     drop_log(&server->disk);
@@ -222,7 +224,7 @@ void disk_crash(struct server *server)
     size_t kept = rng_between(&sim->rng, 0, disk->pending_count);
     size_t gone;
 
-    /* The summary may reach the disk without its batch. */
+    /* The log's summary may reach the disk even though its batch of writes does not. */
     if (sim->plan.profile == PROFILE_DAMAGE && !sim->recovering && disk->syncing > kept &&
         rng_below(&sim->rng, 2) == 0) {
         for (size_t i = 0; i < disk->syncing; i++)

@@ -1,4 +1,7 @@
-/* A log of entries, as disks and servers hold them. */
+/*
+ * A growable array of log entries whose prefix can be dropped. It holds both the log on a simulated
+ * disk and a server's copy in memory.
+ */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -35,7 +38,7 @@ void entries_write(struct entries *entries, uint64_t first, const struct entry *
 
     assert(first > entries->base && first <= entries->last + 1);
     kept = first - entries->base - 1;
-    if (entries->gone > kept) { /* more is gone than kept: move it to the front */
+    if (entries->gone > kept) { /* most of the array is unused, so compact it */
         if (kept > 0)
             memmove(entries->items, entries->items + entries->gone, kept * sizeof(*list));
         entries->gone = 0;

@@ -1,4 +1,7 @@
-/* What goes wrong: at random, by the weights of the plan. */
+/*
+ * Injects random faults, such as crashes, partitions, disk errors and membership changes. The run's
+ * plan gives each type of fault a weight.
+ */
 #include <string.h>
 
 #include "fences.h"
@@ -15,7 +18,7 @@ static struct server *random_server(struct sim *sim)
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
         if (sim->servers[slot].state == SERVER_UP)
             up[count++] = &sim->servers[slot];
-    /* Else faults would hardly ever hit a voter. */
+    /* With many learners, favour the first servers, or faults would almost never hit a voter. */
     if (sim->plan.learners != 0 && count > SIM_VOTERS_MAX && rng_below(&sim->rng, 2) == 0)
         count = SIM_VOTERS_MAX;
     return count == 0 ? NULL : up[rng_below(&sim->rng, count)];
@@ -28,7 +31,7 @@ static struct server *leader_or_random(struct sim *sim)
     return leader != NULL ? leader : random_server(sim);
 }
 
-/* Mostly about as long as an election, at times much longer. */
+/* Returns a random duration, usually about one election timeout and sometimes much longer. */
 static uint64_t some_time_us(struct sim *sim)
 {
     const uint64_t election_us = 1000 * sim->plan.election_ms;
@@ -36,7 +39,7 @@ static uint64_t some_time_us(struct sim *sim)
     return rng_skewed(&sim->rng, election_us / 10, election_us * 8);
 }
 
-/* About as long as a lease, or longer. */
+/* Returns a random duration between 0.5 and 2.5 times the TTL. */
 static uint64_t a_lease_us(struct sim *sim)
 {
     return rng_between(&sim->rng, 500 * sim->plan.ttl_ms, 2500 * (uint64_t)sim->plan.ttl_ms);
@@ -58,7 +61,7 @@ static void crash(struct sim *sim, struct server *server)
         server_crash(server, us);
 }
 
-/* With nodes, a disk may hang for longer than a lease. */
+/* Hangs the server's disk for a while. If servers are nodes, this may outlast a lease. */
 static void hang_disk(struct sim *sim, struct server *server)
 {
     if (server == NULL)
@@ -116,7 +119,8 @@ static void fail_write(struct sim *sim, struct server *server)
     if (server == NULL)
         return;
     server->disk.fail_next = true;
-    /* So that something is written, and on its way to others first. */
+    /* Cause a write, and slow the disk so that the entry is sent to the followers before the write
+     * fails. */
     if (server_leads(server) && rng_below(&sim->rng, 2) == 0) {
         server->disk.slow_until_us = sim->now_us + some_time_us(sim);
         callers_propose(server, 1);
@@ -141,8 +145,8 @@ static bool is_member(const struct machine *machine, uint64_t id)
     return false;
 }
 
-/* A removed server may go, or keep its disk and come back under its id. A new one takes its place.
- */
+/* Occasionally wipes a removed server, which frees its slot for a new one. Until then it keeps its
+ * disk, and may be added again under its old id. */
 void faults_tidy_members(struct sim *sim)
 {
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
@@ -169,7 +173,7 @@ static void change_members(struct sim *sim, struct server *leader)
     for (size_t i = 0; i < count; i++)
         voters += members[i].voter;
     if (rng_below(&sim->rng, 3) == 0) {
-        /* Add one that there is, or a new one. */
+        /* Add an existing server, or create a new one. */
         const unsigned slot = (unsigned)rng_below(&sim->rng, SIM_SERVERS_MAX);
         struct server *server = &sim->servers[slot];
         if (server->state == SERVER_UNUSED) {
@@ -193,7 +197,8 @@ static void change_members(struct sim *sim, struct server *leader)
                           member->id);
 }
 
-/* One change, or several at once, of which one at most may be taken; by whoever thinks it leads. */
+/* Requests a membership change from every server that believes it leads. Sometimes requests several
+ * at once, of which a leader may accept at most one. */
 static void ask_changes(struct sim *sim)
 {
     const uint64_t count = rng_below(&sim->rng, 3) == 0 ? rng_between(&sim->rng, 2, 8) : 1;
@@ -212,7 +217,7 @@ static void ask_transfer(struct sim *sim)
         return;
     callers_transfer(leader);
     switch (rng_below(&sim->rng, 3)) {
-    case 0: /* the go-ahead may come late, when it was given up */
+    case 0: /* delay TimeoutNow, so that it may arrive after the transfer was abandoned */
         sim->network.slow_type = RAFT_MESSAGE_TIMEOUT_NOW;
         sim->network.slow_until = sim->now_us + some_time_us(sim);
         break;
@@ -231,7 +236,8 @@ static void restart_daemon(struct sim *sim, struct server *server, bool reboots)
     server_crash(server, sim->now_us + rng_skewed(&sim->rng, 100, 500 * sim->plan.election_ms));
 }
 
-/* A server is cut off, stopped or down, or all the others are stopped. */
+/* Keeps a server from the cluster for about as long as its lockfiles last. It is isolated, paused
+ * or crashed, or all other servers are paused. */
 static void be_absent(struct sim *sim, struct server *server)
 {
     const uint64_t kept_ms = sim->plan.ttl_ms + ROOT_GRACE_MS;
@@ -252,7 +258,7 @@ static void be_absent(struct sim *sim, struct server *server)
             server_pause(&sim->servers[slot], until_us);
 }
 
-/* What only nodes have. */
+/* Injects one of the faults that apply only to servers that run a node. */
 static void strike_node(struct sim *sim, enum fault fault)
 {
     struct server *server = rng_below(&sim->rng, 3) == 0 ? sim_leader(sim) : random_server(sim);
@@ -447,7 +453,8 @@ void faults_event(struct sim *sim)
     at = rng_below(&sim->rng, all);
     while (at >= plan->weights[fault])
         at -= plan->weights[fault++];
-    /* By chance alone, the power would hardly ever fail while a follower is ahead of its log. */
+    /* Make a power failure likely while a follower has got ahead of its durable log. Chance alone
+     * would almost never hit that moment. */
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX && plan->weights[FAULT_POWER_LOSS]; slot++)
         if (is_ahead_of_log(&sim->servers[slot]) && rng_below(&sim->rng, 4) == 0)
             fault = FAULT_POWER_LOSS;
@@ -456,13 +463,14 @@ void faults_event(struct sim *sim)
                  (struct event){.type = EVENT_FAULT});
 }
 
-/* A voter may stay down for good where every configuration that a server has can do without it,
- * also after the removals that are under way. */
+/* Chooses a server that stays down during the recovery phase, or returns NULL. Every configuration
+ * in use must keep a quorum without it, even after the removals in progress. */
 static struct server *choose_victim(struct sim *sim)
 {
     struct server *victim = &sim->servers[rng_below(&sim->rng, SIM_SERVERS_MAX)];
 
-    /* A vote that moves at this moment may count on the victim, so votes.c chooses its own. */
+    /* A vote that is just being moved may depend on the victim, so the profile `votes` chooses its
+     * own. */
     if (victim->state == SERVER_UNUSED || sim->plan.profile == PROFILE_VOTES ||
         rng_below(&sim->rng, 2) == 0)
         return NULL;
@@ -473,7 +481,7 @@ static struct server *choose_victim(struct sim *sim)
         size_t count;
         if (server->state == SERVER_UNUSED)
             continue;
-        if (server->state != SERVER_UP) /* who knows what it has */
+        if (server->state != SERVER_UP) /* its configuration is unknown */
             return NULL;
         if (raft_lacks_tail(sim->kind->get_raft(server))) /* an election may need all voters */
             return NULL;

@@ -1,5 +1,11 @@
-/* The fencer of a machine. It is late by up to most of the shortest margin, and works whether or
- * not its server does. Unlike the real one, it also watches lockfiles while no daemon runs. */
+/*
+ * The simulated fencer of a machine, which pauses or kills the simulated lock holders (workers)
+ * when their lease runs out. It keeps a row for each fence, that is, for each holder that the node
+ * asks it to watch.
+ *
+ * It reacts late, by up to most of the shortest safety margin, and keeps working when its server
+ * hangs. Unlike the real fencer, it also watches lockfiles while no daemon runs.
+ */
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,7 +36,7 @@ static void wake_in(struct server *server, uint64_t ms)
     schedule_add(sim, us, (struct event){.type = EVENT_FENCER, .slot = server->slot});
 }
 
-/* Reports */
+/* Reports to the node */
 
 static void send_report(struct server *server, const struct fence_report *report)
 {
@@ -73,7 +79,7 @@ void fencer_deliver_reports(struct server *server)
     }
 }
 
-/* The table */
+/* The table of fences */
 
 bool fencer_takes(struct server *server, const struct node_action *action)
 {
@@ -138,13 +144,14 @@ void fencer_step_committed(struct server *server)
     }
     fencer->staged_count = 0;
     wake_in(server, 0);
-    /* A server that has stalled after reading its clock may tell of a grant that is in doubt by now
-     * (promise B3). The few moments until the fencer reacts to that are left out. */
+    /* A server that stalled after reading its clock may report a grant whose lease has run out
+     * since (promise B3). React at once, so that the oracles do not count the fencer's short delay
+     * as a violation. */
     if (node_kind_of(server)->now_ms < server_clock_ms(server))
         follow_verdicts(server);
 }
 
-/* Jobs */
+/* Pausing and killing */
 
 struct worker *fencer_worker_of(const struct server *server, const struct fence *fence)
 {
@@ -194,7 +201,8 @@ static void report_outcome(struct server *server, struct fencer_row *row,
     send_report(server, &row->last);
 }
 
-/* Returns the worker that the row keeps paused, or NULL. */
+/* Pauses, resumes or kills as the row's fence requires now. Returns the worker that the row keeps
+ * paused, or NULL. */
 static struct worker *follow_verdict(struct server *server, struct fencer_row *row)
 {
     const struct fence_times times = {(int64_t)server_clock_ms(server),
@@ -272,7 +280,8 @@ void fencer_event(struct server *server, const struct event *event)
     }
 }
 
-/* The kernel kills the paused with their tracer. The next fencer knows only the rows. */
+/* Simulates a crash of the fencer. The kernel kills the paused workers, because the fencer was
+ * their tracer. The next fencer knows only the published fences. */
 void fencer_dies(struct server *server)
 {
     struct fencer *fencer = fencer_of(server);

@@ -1,7 +1,7 @@
 /*
- * The keys that commands change, for servers that are the bare core. A command's number decides
- * them. The keys in use change as the run goes on, since a leader soon bars those that it has had
- * to wait for (raft/loan_keys.c).
+ * Write sets for servers that run only the Raft core: the keys that a command changes, derived from
+ * its number. The keys in use shift during a run, because a leader soon stops granting read leases
+ * for keys that have delayed a commit (raft/loan_keys.c).
  */
 #include "sim.h"
 

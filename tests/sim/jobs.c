@@ -1,16 +1,16 @@
 /*
- * The profile `jobs`: callers also choose labels and TTLs, and run jobs in periods of a second
- * (rule C25). What must hold:
+ * The profile `jobs`: callers also choose labels and TTLs, and run jobs with a period of one
+ * second, as `lockfs run --once-per` does (rule C25). The oracles check that:
  *
- * No more callers are told to begin in a period than it has attempts. None is told so who asks
- * after a success was acknowledged, or while another one runs. EALREADY is returned only if a
- * caller has succeeded. A run is recorded as under way only while its claim exists.
- *
- * In the end the records tell what callers did: a beginning that was refused is not there, and an
- * end that was accepted is, unless the daemon that knew of it has died.
- *
- * A claim has the label and the TTL that its caller chose. The oracles of all profiles then check
- * rules B1 and B3 with that TTL.
+ * - No more runs begin in a period than the job has attempts.
+ * - No run begins if it was requested after a success was acknowledged, or while another run is in
+ *   progress.
+ * - EALREADY is returned only if a run has succeeded.
+ * - A run is recorded as in progress only while its claim exists.
+ * - At the end, the records match what the callers did. A refused run is not recorded and an
+ *   accepted outcome is, unless the daemon that knew of it has died.
+ * - A claim has the label and the TTL that its caller chose. The general oracles then check mutual
+ *   exclusion with that TTL (promises B1 and B3).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -30,7 +30,7 @@ static const struct ending {
     uint32_t how;
     enum run_end end;
 } endings[] = {
-    {0, RUN_EXITED}, /* the only success */
+    {0, RUN_EXITED}, /* the only outcome that counts as a success */
     {1, RUN_EXITED},
     {LOCKFS_END_SIGNAL | 9, RUN_SIGNALLED},
     {LOCKFS_END_OVERTIME, RUN_EXITED},
@@ -104,11 +104,12 @@ void jobs_check_claim(struct server *server, const struct caller_file *file)
     if (!is_on(sim) || !lock_table_find_token(node_table(node_of(server)), file->token, &claim))
         return;
     snprintf(label, sizeof(label), "%" PRIu64, file->label);
-    /* A full table keeps no label. */
+    /* The label may be missing, because the table drops labels when it has no room for them. */
     if (claim.label.command.len != 0 && !text_equals(claim.label.command, label))
         sim_fail(sim, SIM_SAFETY, "claim %" PRIu64 " has the label of another", file->token);
     sim->stats->labels_checked += claim.label.command.len != 0;
-    /* A lock may have had a `.ttl`, which comes first. */
+    /* Check only claims in the root, because a lock directory's `.ttl` overrides the caller's
+     * choice. */
     if (file->ttl_ms == 0 || file->place.dir != 0)
         return;
     if (claim.ttl_ms != file->ttl_ms)
@@ -144,7 +145,8 @@ static void begin(struct server *server, int at)
     const struct caller_request asked = {
         .file = at, .job = -1, .claim = -1, .read = -1, .place = file->place};
 
-    if (before != NULL && before->told != 0) /* the records could not tell the two apart */
+    /* Two runs with the same token and period would look alike in the records. */
+    if (before != NULL && before->told != 0)
         return;
     if (callers_draw(server, 8) != 0) {
         run.attempts = 1 + (uint32_t)((run.dir + run.name + (uint64_t)due_s) % 3);
@@ -189,13 +191,14 @@ static void end(struct server *server, int at)
         callers_of(server)->asks[file->slot].acknowledges = number;
 }
 
-/* Whoever runs a job does that sooner than others use their claims. */
+/* Takes the next step on a descriptor. Beginning or ending a run is preferred to other uses of the
+ * claim. */
 static void go_on(struct server *server, int at)
 {
     struct caller_file *file = &callers_of(server)->files[at];
 
     if (file->run != 0 && run_of(server, file->run)->token != file->token)
-        file->run = 0; /* it has ended with a conversion */
+        file->run = 0; /* a lock conversion has ended the run */
     if (file->run != 0)
         end(server, at);
     else if (file->mode != 0 && !file->unsure && !file->doubtful && callers_draw(server, 4) != 0)
@@ -224,7 +227,7 @@ bool jobs_act(struct server *server)
     return false;
 }
 
-/* What callers are told */
+/* Checking replies */
 
 static bool is_same_period(const struct asked_run *a, const struct asked_run *b)
 {
@@ -279,7 +282,7 @@ void jobs_told(struct server *server, const struct caller_request *asked, struct
     struct sim *sim = server->sim;
     const uint64_t now = world_of(sim)->asked;
 
-    /* The unlock of a lost claim waits for nothing. */
+    /* The unlock of a lost claim does not wait for a commit, so it acknowledges nothing. */
     if (asked->acknowledges != 0 && error == 0 && !file->lost &&
         run_of(server, asked->acknowledges)->ending == &endings[0]) {
         run_of(server, asked->acknowledges)->acknowledged = now;
@@ -316,7 +319,7 @@ void jobs_check_running(struct sim *sim, const struct lock_table *table)
                          run->token);
 }
 
-/* NULL: the record is true. */
+/* Returns how the record of a run contradicts what its caller did, or NULL if it is correct. */
 static const char *untruth_of(struct sim *sim, const struct run *run)
 {
     const struct asked_run *asked = find(world_of(sim), run->token, run->due_s);

@@ -1,4 +1,8 @@
-/* The linearizability checker; see linear.h. */
+/*
+ * The linearizability checker for the history of one lock file. It keeps the set of states that the
+ * file could be in. Open operations add states, and each reply removes those that contradict it. If
+ * none is left, the history is not linearizable.
+ */
 #include "linear.h"
 
 #include <limits.h>
@@ -39,7 +43,7 @@ static void give_up(struct linear *linear)
     linear->over = linear->skipped = true;
 }
 
-/* Notes the results that the open reads may have now. */
+/* Records in `state` which results the open reads could return in it. */
 static void note_readable(const struct linear *linear, struct linear_state *state)
 {
     const uint64_t holder = state->holder == 0 ? 0 : UINT64_C(1) << (unsigned)(state->holder - 1);
@@ -55,7 +59,8 @@ static void note_readable(const struct linear *linear, struct linear_state *stat
     }
 }
 
-/* Whether whatever may come of one state may come of the other one, too. */
+/* Returns true if `state` makes `other` redundant, because it allows every future that `other`
+ * allows. */
 static bool stands_for(const struct linear *linear, const struct linear_state *state,
                        const struct linear_state *other)
 {
@@ -89,7 +94,7 @@ static bool are_alike(const struct linear *linear, unsigned a, unsigned b)
     return true;
 }
 
-/* How far a claim that is never answered has got: not granted, held, ended. */
+/* Returns the stage of an unanswered claim in this state: 0 not granted, 1 held, 2 ended. */
 static unsigned progress(const struct linear_state *state, unsigned claim, uint64_t granted)
 {
     if ((state->done & granted) == 0)
@@ -97,7 +102,7 @@ static unsigned progress(const struct linear_state *state, unsigned claim, uint6
     return state->holder == claim + 1 ? 1 : 2;
 }
 
-/* Of claims that are alike the earlier ones are granted first. */
+/* Normalizes a state, so that the earlier of two interchangeable claims is granted first. */
 static void put_in_order(const struct linear *linear, struct linear_state *state)
 {
     for (unsigned i = 0; i < linear->pairs_count; i++) {
@@ -119,11 +124,12 @@ static void put_in_order(const struct linear *linear, struct linear_state *state
             state->done |= late->granted;
             state->holder = late->claim + 1;
         }
-        i = UINT_MAX; /* from the beginning */
+        i = UINT_MAX; /* restart the loop */
     }
 }
 
-/* The claims that are never answered, and which of those before them is like them. */
+/* Lists the claims that are never answered, and links each to an earlier one that is
+ * interchangeable with it. */
 static void find_pairs(struct linear *linear)
 {
     linear->pairs_count = 0;
@@ -156,7 +162,7 @@ static void add_state(struct linear *linear, struct linear_state state)
         linear->states[linear->count++] = state;
 }
 
-/* All that may have come to pass by now. */
+/* Adds every state that can be reached by letting open grants and releases take effect. */
 static void come_to_pass(struct linear *linear)
 {
     const size_t before = linear->count;
@@ -180,7 +186,7 @@ static void come_to_pass(struct linear *linear)
 
 typedef bool wanted_state(const struct linear_state *state, uint64_t bit);
 
-/* False: none is left. */
+/* Keeps only the states that `wanted` accepts. Returns false if none is left. */
 static bool keep(struct linear *linear, wanted_state *wanted, uint64_t bit)
 {
     size_t kept = 0;
@@ -214,7 +220,7 @@ static bool may_be_absent(const struct linear_state *state, uint64_t bit)
     return (state->absent & bit) != 0;
 }
 
-/* States that are equal now are one. */
+/* Clears the given bits in all states, and merges the states that become equal. */
 static void forget_bits(struct linear *linear, uint64_t changes, uint32_t reads)
 {
     struct linear_state *states = linear->states;
@@ -238,7 +244,7 @@ static void forget_change(struct linear *linear, unsigned at)
     forget_bits(linear, bit_of(at), 0);
 }
 
-/* What has surely taken effect needs no place, unless an answer is yet to come. */
+/* Frees the changes that have taken effect in every state, unless they still wait for a reply. */
 static void forget_certain(struct linear *linear)
 {
     uint64_t all = UINT64_MAX;
@@ -359,7 +365,7 @@ int linear_begin_read(struct linear *linear, uint64_t node)
         struct linear_read *read = &linear->reads[i];
         if (read->used)
             continue;
-        /* What may have come to pass before it began. */
+        /* First add the states that could be reached before this read began. */
         come_to_pass(linear);
         *read = (struct linear_read){.used = true, .node = node};
         for (unsigned claim = 0; claim < linear->claims; claim++) {

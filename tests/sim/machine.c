@@ -1,7 +1,7 @@
 /*
- * The state machine below the log: exactly what the oracles need. A chain of hashes over all
- * entries, a register that holds the last command, and the members, told from the changes alone so
- * that the core's own account of them can be compared.
+ * A minimal replicated state machine with just what the oracles need: a hash chain over all
+ * entries, a register with the last command, and the list of members. The list is derived from the
+ * log entries alone, so that it can be compared with that of the Raft core.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 
 #include "sim.h"
 
-/* A snapshot's bytes: this, then padding. */
+/* The header of a snapshot, which is followed by padding or a node's records. */
 struct saved {
-    uint64_t checksum; /* of all behind it */
+    uint64_t checksum; /* covers all bytes after this field */
     uint64_t core_members_count;
     struct raft_member core_members[SIM_MEMBERS_MAX];
     struct machine machine;

@@ -1,7 +1,7 @@
 /*
- * The program: one run for a seed, or many, each in a process of its own so that a crash is one
- * more way for a run to end. How it ended, the trace and the command that replays it are printed by
- * the process that started it.
+ * The simulator's command line. It runs one seed or many, each in a child process, so that a crash
+ * is reported like any other failure. The parent prints the result, the trace and the command that
+ * replays the run.
  */
 #include <assert.h>
 #include <errno.h>
@@ -19,11 +19,11 @@
 
 enum {
     JOBS_MAX = 64,
-    RUN_SECONDS_MAX = SIM_LEARNERS_MAX ? 3600 : 120, /* of one run, in CPU time */
+    RUN_SECONDS_MAX = SIM_LEARNERS_MAX ? 3600 : 120, /* CPU time limit of one run */
 };
 
 struct job {
-    pid_t pid; /* 0: free */
+    pid_t pid; /* the child that runs the seed; 0: this entry is free */
     uint64_t seed;
     struct sim_shared *shared;
 };
@@ -31,19 +31,19 @@ struct job {
 struct program {
     const char *name;
     struct options options;
-    uint64_t total_events; /* 0: no limit */
+    uint64_t total_events; /* stop after this many events in all runs; 0: no limit */
     uint64_t minutes;
-    uint64_t runs; /* that many seeds at most */
+    uint64_t runs; /* maximum number of seeds to run */
     unsigned jobs;
     bool keep_going;
     bool want_all;
-    uint64_t search; /* 0: this is none */
+    uint64_t search; /* nonzero when searching for a seed that exposes a mutant */
 
     struct job job[JOBS_MAX];
     struct sim_stats stats;
     uint64_t runs_begun, runs_done, runs_failed;
     enum sim_exit result;
-    uint64_t found_seed; /* of a search; 0: none yet */
+    uint64_t found_seed; /* the seed that has exposed the mutant; 0: none yet */
     double began;
 };
 
@@ -331,7 +331,7 @@ static const char *mutant_by_name(const char *name)
     exit(SIM_USAGE);
 }
 
-/* Whether there are options that mean nothing to daemons. */
+/* Returns true if an option is set that does not apply to `--kind daemon`. */
 static bool has_profile_options(const struct options *options)
 {
     return options->profile >= 0 || options->old != 0 || options->members != 0 ||
@@ -449,7 +449,8 @@ static void read_options(struct program *program, int argc, char **argv)
     }
 }
 
-/* A search for a mutant: the seed that finds it must pass without it. */
+/* Searches for a seed that fails with the mutant (a deliberate bug), and then checks that this seed
+ * passes without it. */
 static int search(struct program *program)
 {
     const char *mutant = program->options.mutant;

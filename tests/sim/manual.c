@@ -1,13 +1,15 @@
 /*
- * The profile `manual`: callers also keep their flock claims, renew them, and give them back (rule
- * C27). What must hold:
+ * The profile `manual`: callers also turn flock claims into manual claims, which need no process,
+ * and renew and release them (rule C27). The oracles check that:
  *
- * A claim that is revoked does not become manual. A manual claim ends only when its holder gives it
- * back, when it is forced, or when its time is over by the slowest clock that there may be. Until
- * then it takes a place of its lock beside the claims that callers hold (rule B1). The caller is
- * told the token that it had (B2), and its handle no longer answers for the claim.
+ * - A revoked claim does not become manual.
+ * - A manual claim ends only when its holder releases it, when it is broken, or when its time is
+ *   over, allowing for clock drift. Until then it counts towards the limit of its lock (promise
+ *   B1).
+ * - The claim keeps its token (promise B2), and no longer belongs to the caller's handle.
  *
- * Each has a time here, so whoever waits behind one that does not end is found in the end.
+ * All manual claims here have a time limit. If one fails to expire, its waiters are still blocked
+ * at the end, and the run fails.
  */
 #include <inttypes.h>
 #include <string.h>

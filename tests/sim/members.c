@@ -1,10 +1,11 @@
 /*
- * Members of a cluster of nodes (rule C15). A server's data directory has its id as identity, and a
- * new member gets the next id, so servers join in the order in which they are made.
+ * The simulated operator who adds and removes nodes, and the oracles for these changes (rule C15).
+ * A server uses its id as the identity of its data directory, and a new member gets the next id, so
+ * servers must join in the order of their creation.
  *
- * In the profile `operator` each server has an invitation of its own, as a voter, a learner, an
- * ephemeral one or a successor, and removals may wait for claims. In the others one invitation
- * serves all.
+ * In the profile `operator`, each server gets its own join token, as a voter, a learner, an
+ * ephemeral member or a replacement, and removals may wait for claims. In the other profiles, all
+ * servers share one join token.
  */
 #include "members.h"
 
@@ -21,14 +22,16 @@
 enum { COMMON_INVITATION = 1 };
 
 struct membership {
-    uint64_t identities[SIM_IDS_MAX]; /* by id, as first recorded */
-    uint64_t left_at[SIM_IDS_MAX];    /* by id: the entry that deleted its record; 0: none has */
-    uint32_t uses[SIM_IDS_MAX];       /* by invitation: that are left */
-    /* By the slots of a leader and of another server: the latest term in which that one answered.
-     */
+    uint64_t identities[SIM_IDS_MAX]; /* the first identity recorded for each member id */
+    /* For each id: index of the entry that deleted its record, or 0. */
+    uint64_t left_at[SIM_IDS_MAX];
+    uint32_t uses[SIM_IDS_MAX]; /* remaining uses of each join token */
+    /* The latest term in which a server has answered a leader, indexed by [leader's slot][server's
+     * slot]. */
     uint64_t answered[SIM_SERVERS_MAX][SIM_SERVERS_MAX];
-    uint64_t answered_us[SIM_SERVERS_MAX][SIM_SERVERS_MAX]; /* likewise: when it did so last */
-    /* By the id of a server and the slot of another one: the id whose address it has stored. */
+    uint64_t answered_us[SIM_SERVERS_MAX][SIM_SERVERS_MAX]; /* time of that answer */
+    /* The addresses that each server has stored: [its id][a peer's slot] holds the id of that
+     * peer. */
     uint16_t addresses[SIM_IDS_MAX][SIM_SERVERS_MAX];
 };
 
@@ -76,8 +79,8 @@ static bool has_ephemerals(const struct sim *sim)
     return sim->options.seed % 3 == 0;
 }
 
-/* Nobody removes an ephemeral member. It is cut off instead, for about as long as its claims and
- * `away` last. Returns false if the member is not ephemeral. */
+/* Isolates an ephemeral member for about as long as its claims and the setting `away` last, since
+ * such members expire instead of being removed. Returns false if the member is not ephemeral. */
 static bool cut_off_ephemeral(struct sim *sim, const struct lock_table *table, uint64_t id)
 {
     const struct server *server = server_by_id(sim, id);
@@ -94,8 +97,9 @@ static bool cut_off_ephemeral(struct sim *sim, const struct lock_table *table, u
     return true;
 }
 
-/* Invites the server `id`, perhaps in place of `member`, or lets it join. Now and then it comes
- * with the invitation of the server before it, which any leader must refuse. */
+/* Returns the command that creates a join token for server `id`, perhaps to replace `member`, or
+ * that lets it join if the token exists. Sometimes the join uses the previous server's token, which
+ * every leader must refuse. */
 static struct command take_in(struct sim *sim, const struct lock_table *table, uint64_t id,
                               uint64_t member)
 {
@@ -152,7 +156,8 @@ bool members_operate(struct server *server, const struct raft_change *change,
     }
     if (lock_table_check_join(table, COMMON_INVITATION, 0, 0) == -ENOKEY) {
         *ret_command = invite(COMMON_INVITATION, UINT32_MAX);
-        /* Mostly those who join stay learners, which borrow, too. */
+        /* With most seeds the new members stay learners, so that read leases of learners are tested
+         * too. */
         if ((sim->plan.profile == PROFILE_LOANS && sim->options.seed % 4 != 0) || sim->is_growing)
             ret_command->invite.learner = true;
         return true;
@@ -163,8 +168,8 @@ bool members_operate(struct server *server, const struct raft_change *change,
     return change->type == RAFT_CHANGE_ADD_LEARNER && change->id == next;
 }
 
-/* Addresses. As the daemon does, a server has those of the voters at its join, those in the records
- * that it has applied, and those of the servers whose hellos it has accepted. */
+/* Addresses. Like the real daemon, a server knows the addresses of the voters at the time of its
+ * join, of the members in its lock table, and of the servers whose hellos it has accepted. */
 
 static void store_address(struct sim *sim, uint64_t id, const struct server *of)
 {
@@ -205,8 +210,9 @@ bool members_connect(const struct server *one, const struct server *other)
     return true;
 }
 
-/* The voters must accept the new member even before they have heard of its join. It may become the
- * leader, from which alone a voter that lags can learn of that. */
+/* Gives a new member the voters' addresses, and checks that they would accept it even before they
+ * hear of its join. It may become the leader, and a lagging voter could then learn of the join from
+ * nobody else. */
 static void welcome(struct sim *sim, uint64_t id)
 {
     const struct machine *newest = &sim->oracles.newest;
@@ -223,7 +229,7 @@ static void welcome(struct sim *sim, uint64_t id)
     }
 }
 
-/* Records */
+/* Checks of member records */
 
 static void check_expired(struct sim *sim, const struct lock_table *table, uint64_t id)
 {
@@ -294,7 +300,7 @@ void oracle_member_answer(const struct server *server, uint64_t to, struct span 
                  to);
 }
 
-/* Configurations */
+/* Checks of Raft configurations */
 
 static uint64_t *answered_term(const struct server *server, uint64_t from)
 {
@@ -317,7 +323,8 @@ void oracle_member_received(const struct server *server, const struct raft_messa
             server->sim->now_us;
 }
 
-/* Half of `away` allows for any drift of the leader's clock. */
+/* Checks that a leader does not expire a member that has answered recently. The limit is half of
+ * the setting `away`, to allow for clock drift. */
 void oracle_member_logged(const struct server *server, struct span bytes)
 {
     static struct codec_storage storage;
@@ -360,7 +367,8 @@ void oracle_member_entry(const struct server *server, uint64_t index,
     oracle_votes_entry(server, entry);
     if (sim->plan.profile != PROFILE_OPERATOR)
         return;
-    /* An entry changes one member, so configurations that are in use differ by one voter. */
+    /* Only one change may be uncommitted, so that the configurations in use differ by at most one
+     * voter. */
     for (uint64_t at = raft_get_commit(node_inspect_raft(own->node)) + 1; at < index; at++)
         if (entries_at(&own->log, at)->raft.type == RAFT_ENTRY_CHANGE)
             sim_fail(sim, SIM_SAFETY,
@@ -375,7 +383,7 @@ void oracle_member_entry(const struct server *server, uint64_t index,
                  only_dead_voter(own->node));
 }
 
-/* Returns NULL if nothing is left to do. */
+/* Describes a membership change that the leader has yet to complete, or returns NULL. */
 static const char *left_to_do(struct sim *sim, const struct node *leader)
 {
     const struct lock_table *table = node_table(leader);
@@ -410,7 +418,7 @@ bool oracle_members_settled(struct sim *sim, char *ret_why, size_t why_size)
 {
     if (sim->plan.profile != PROFILE_OPERATOR && sim->plan.profile != PROFILE_VOTES)
         return true;
-    /* A change of the operator may rightly wait for a server that stays down. */
+    /* An operator's change may legitimately be waiting for a server that stays down. */
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
         if (sim->servers[slot].held_down && sim->plan.profile == PROFILE_OPERATOR)
             return true;

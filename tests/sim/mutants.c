@@ -1,6 +1,6 @@
 /*
- * Which deliberate bug the simulated code has. Compiled twice: for the simulator that runs what
- * ships, which has none, and for sim-mutants.
+ * Selects the mutant, a deliberate bug that the simulator must detect. This file is compiled twice:
+ * without mutants for the normal simulator, and with all of them for sim-mutants.
  */
 #include "mutants.h"
 
@@ -8,7 +8,7 @@
 
 #include "sim.h"
 
-/* The Makefile defines it for sim-mutants, as X(NAME, "text") for each bug. */
+/* For sim-mutants, the Makefile defines this list with one X(NAME, "text") for each bug. */
 #ifndef MUTANT_LIST
 #define MUTANT_LIST(X)
 #endif
@@ -31,7 +31,7 @@ static const struct {
 
 static uint64_t *failed_assertions;
 
-/* Called by counting/assert.h, which only the core with mutants is built with. */
+/* Called for a failed assertion in the mutated sources, which are built with counting/assert.h. */
 void sim_count_failed_assertion(void);
 
 void sim_count_failed_assertion(void)

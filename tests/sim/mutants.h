@@ -1,6 +1,7 @@
 /*
- * The switches of the deliberate bugs in tests/sim/mutants/. The Makefile includes this header in
- * the mutated copies of the sources, from which only sim-mutants is built.
+ * Run-time switches for mutants, the deliberate bugs listed in tests/sim/mutants/. The Makefile
+ * includes this header in the mutated copies of the sources, which are only used to build
+ * sim-mutants.
  */
 #ifndef TESTS_SIM_MUTANTS_H
 #define TESTS_SIM_MUTANTS_H
@@ -14,7 +15,7 @@
 #define MUTANT(name) false
 #endif
 
-/* The member that RELEASE_OVERTAKEN adds behind struct pending_part. */
+/* An extra field that the mutant RELEASE_OVERTAKEN stores after struct pending_part. */
 #define HELD_BACK(requests) (*(uint64_t *)((requests)->pending + 1))
 
 #endif

@@ -86,7 +86,8 @@ void network_break(struct sim *sim, unsigned a, unsigned b)
                  (struct event){.type = EVENT_CONNECT, .slot = a, .peer = b});
 }
 
-/* Among many members, two are connected from their first message on. Most never send one. */
+/* Returns true if two members of a large cluster have never exchanged a message, and so have no
+ * connection. That is the case for most pairs. */
 static bool are_strangers(const struct sim *sim, unsigned a, unsigned b)
 {
     return sim->plan.learners != 0 && sim->network.last_us[a][b] == 0 &&
@@ -114,7 +115,7 @@ void network_connect(struct sim *sim, const struct event *event)
     bool *broken = a < b ? &sim->network.broken[a][b] : &sim->network.broken[b][a];
 
     if (one->state == SERVER_UNUSED || other->state == SERVER_UNUSED) {
-        *broken = false; /* until somebody starts there */
+        *broken = false; /* stop reconnecting until a new server uses the slot */
         return;
     }
     if (one->state != SERVER_UP || other->state != SERVER_UP || one->paused_until != 0 ||
@@ -129,7 +130,8 @@ void network_connect(struct sim *sim, const struct event *event)
     server_post(other, (struct item){.type = ITEM_CONNECTED, .write = one->id});
 }
 
-/* Whether it takes the connection with it. */
+/* Drops a message. The connection breaks too if this is a session message, or if the link is
+ * cut. */
 static void lose(struct server *server, const struct server *to, struct message *message)
 {
     struct sim *sim = server->sim;
@@ -144,8 +146,8 @@ static void lose(struct server *server, const struct server *to, struct message 
     message_unref(message);
 }
 
-/* The last of the first voters is far, unless a majority needs it. So are two in three of the
- * servers that join later. */
+/* Returns true if the server has a long network delay. This applies to the last initial voter,
+ * unless a quorum needs it, and to two thirds of the servers that join later. */
 bool network_is_far(const struct server *server)
 {
     const unsigned voters = server->sim->plan.servers;

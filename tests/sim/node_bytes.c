@@ -1,4 +1,7 @@
-/* What a node writes and sends, as its bytes: entries, messages, snapshots. */
+/*
+ * Converts between the simulator's structures and the real encoding of a node's log entries,
+ * messages and snapshots.
+ */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,7 +29,8 @@ bool node_kind_entry(struct sim *sim, uint64_t term, uint32_t type, struct span 
     return true;
 }
 
-/* Of what the node itself keeps, or of what is on the disk. */
+/* Reads a log entry from the node's memory or, failing that, from its disk. Returns false if
+ * neither has it. */
 static bool read_entry(struct server *server, uint64_t index, struct entry *ret_entry)
 {
     struct node_server *own = node_kind_of(server);
@@ -115,8 +119,7 @@ struct message *node_kind_session(struct server *server, uint64_t to, struct spa
 
 /* Snapshots */
 
-/* Records, each behind its length. */
-/* Records, each behind its length. */
+/* A buffer of snapshot records, each preceded by its length. */
 struct records {
     uint8_t *bytes;
     size_t size;
@@ -179,7 +182,7 @@ struct blob *node_kind_snapshot(struct server *server)
     free(records.bytes);
     node_kind_members(blob, members, &count);
     if (!server->sim->options.daemons)
-        oracle_restored(server, members, count); /* as it will be restored */
+        oracle_restored(server, members, count); /* check the members that a restore would find */
     return blob;
 }
 
@@ -229,7 +232,7 @@ void node_kind_restore(struct server *server, const struct blob *blob)
     node_kind_stop_reading(server);
 }
 
-/* As the node finds them in the records. */
+/* Decodes the members from a snapshot's records, with the node's own decoder. */
 void node_kind_members(const struct blob *blob, struct raft_member *ret_members, size_t *ret_count)
 {
     size_t size;

@@ -1,7 +1,8 @@
 /*
- * The oracles of Raft. These failures end any run: states that differ at the same index, a
- * command applied twice, an answer without an entry, a stale read. The other checks are
- * invariants of the core (raft/README.md), whose failures a run with a mutant only counts.
+ * The basic safety checks (oracles) for Raft. Four failures end any run: states that differ at the
+ * same index, a command that is applied twice, an answer without a log entry, and a stale read. The
+ * other checks cover internal invariants of the core (raft/README.md). A run with a deliberate bug
+ * only counts violations of those, because the bug must become visible to callers.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -27,7 +28,7 @@ struct known_leader *oracle_leader(struct sim *sim, uint64_t term)
     return sparse_at(&sim->oracles.leaders, term, sizeof(struct known_leader));
 }
 
-/* What callers and states show */
+/* Checks of applied states and of answers to callers */
 
 uint64_t oracle_floor(const struct sim *sim)
 {
@@ -59,7 +60,7 @@ void oracle_applied(struct server *server, uint64_t index, const struct entry *e
         (struct applied_entry){.hash = machine->hash, .command = entry->command};
     if (entry->raft.type == RAFT_ENTRY_CHANGE)
         oracles->newest = *machine;
-    /* Nodes resend commands, and the lock table ignores the copies. The oracles of tables check
+    /* A node may log a command twice, since the lock table ignores duplicates. Other oracles check
      * that. */
     if (entry->command != 0 && !sim->options.nodes) {
         struct known_command *command = known_command(sim, entry->command);
@@ -230,7 +231,7 @@ void oracle_persist_state(struct server *server, uint64_t term, uint64_t vote)
     marks->vote = (struct disk_state){.term = term, .vote = vote};
 }
 
-/* The end */
+/* Checks at the end of a run */
 
 bool oracle_caught_up(struct sim *sim, uint64_t index, char *ret_why, size_t why_size)
 {

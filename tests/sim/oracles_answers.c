@@ -1,18 +1,17 @@
 /*
- * Each answer that a node could give now without asking anybody is that of the committed state
- * (rules B6, C12), whether or not a caller asks just then. The committed state is the ledger.
+ * Checks that every read which a node could answer locally right now would match the committed
+ * state, whether or not a caller actually reads (promise B6, rule C12). The committed state is kept
+ * in an extra lock table, the ledger. There are two exceptions: a lock's attributes may be 10 ms
+ * old, and for a name that the node holds itself, only its existence must be right.
  *
- * There are two exceptions. The attributes of a lock may be 10 ms old. About a
- * name that a node holds itself, it need only be right in that the name exists.
+ * Write sets are checked even when the node has no keyed read lease. If none of the entries that
+ * the node lacks has a key of the read in its write set, such a lease could serve the read, so the
+ * answer must be right.
  *
- * Footprints are checked without waiting for a lucky loan: if the keys of a read are in no
- * footprint of the entries that a node lacks, a keyed loan could serve it, so its answer must be
- * right.
- *
- * To be cheap, the oracle asks a node only about what has changed since the last entry that the
- * node has applied. It finds the changes by walking the ledger after each step that has changed it,
- * and never examines a command: that is how the node decides, and the oracle must not share its
- * mistakes.
+ * To save time, the oracle asks only about the subjects (locks, files and names) that have changed
+ * since the node's last applied entry. It finds them by walking the ledger after each step that
+ * changes it. It deliberately does not derive them from the commands as the node does, so that it
+ * cannot share the node's bugs.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -27,24 +26,24 @@
 enum {
     ATTRIBUTES_VALID_US = 10000,
     WATCHED_MAX = 4096,
-    /* A node that is far behind is asked about so many of the latest changes at a time. */
+    /* A lagging node is asked about at most this many of the latest changes at a time. */
     ASKED_MAX = 12,
-    /* A node without the lease or a loan is asked everything after one in so many entries, and
-       after each if some nodes are far. */
+    /* A node without a leader lease or read lease gets the full set of questions only once in this
+     * many entries. In runs with far nodes, it gets them after every entry. */
     FULL_EVERY_ENTRIES = 32,
     FOOTPRINTS_KEPT = 16,
-    /* For so many entries, something that has ended is still asked about. */
+    /* A deleted subject is still asked about for this many entries. */
     ENDED_KEPT_ENTRIES = 256,
 };
 
-/* A subject that the ledger has or had. */
+/* A lock, file or name that exists in the ledger, or did so recently. */
 struct watched {
     uint64_t id;
-    uint64_t key; /* 0: the slot is free */
+    uint64_t key; /* hash of the id and the name; 0: the slot is free */
     struct chain by_key;
-    uint64_t state;      /* a hash of all that an answer may show; 0: it does not exist */
-    uint64_t next_state; /* during a walk */
-    uint64_t changed;    /* the entry that has changed it last */
+    uint64_t state;      /* hash of everything that a read can show; 0: does not exist */
+    uint64_t next_state; /* the new `state`, summed up during a walk of the ledger */
+    uint64_t changed;    /* index of the last entry that changed the subject */
     struct link in_order;
     size_t name_len;
     char name[LIMIT_NAME_BYTES];
@@ -53,19 +52,19 @@ struct watched {
 struct answers_oracle {
     struct slab watched;
     struct index by_key;
-    struct list in_order; /* of their last changes */
+    struct list in_order; /* the subjects, ordered by their last change */
     void *memory;
     struct inquiry *inquiry;
     uint64_t applied;
-    uint64_t *applied_us; /* by entry, from the first one of this run */
+    uint64_t *applied_us; /* when each entry of this run was first applied */
     size_t applied_capacity;
     struct examined {
         struct footprint footprint;
         uint64_t known_to;
-    } examined[FOOTPRINTS_KEPT]; /* the last entries, by their indexes */
+    } examined[FOOTPRINTS_KEPT]; /* write sets of the latest entries, by log index */
     struct asked {
-        uint64_t entry;     /* the value of `applied` at the time */
-        uint64_t situation; /* a hash of the server's progress and its loan */
+        uint64_t entry;     /* the value of `applied` when the server was last asked */
+        uint64_t situation; /* hash of the server's applied index and its read lease */
     } asked[SIM_SERVERS_MAX];
 };
 
@@ -109,7 +108,7 @@ void answers_oracle_destroy(struct answers_oracle *oracle)
     free(oracle);
 }
 
-/* What has changed */
+/* Finding changes */
 
 static uint64_t hash_numbers(const uint64_t *numbers, size_t count)
 {
@@ -124,7 +123,8 @@ static uint64_t hash_numbers(const uint64_t *numbers, size_t count)
     hash_numbers((const uint64_t[]){__VA_ARGS__},                                                  \
                  sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
 
-/* Adds a part to the state of a subject. */
+/* Adds the hash `part` to the new state of a subject, and starts to watch the subject if
+ * necessary. */
 static void note(struct answers_oracle *oracle, uint64_t id, struct span name, uint64_t part)
 {
     const uint64_t key = hash_bytes(hash_number(id), name.data, name.len) | 1;
@@ -157,7 +157,7 @@ static uint64_t hash_claim(const struct lock_table *table, const struct claim_vi
     return hash;
 }
 
-/* Returns 0 if there is no such file. */
+/* Returns a hash of an ordinary file's attributes and content, or 0 if it does not exist. */
 static uint64_t hash_ordinary(const struct lock_table *table, uint64_t id)
 {
     struct inode_view inode;
@@ -248,7 +248,8 @@ static void conclude_walk(struct answers_oracle *oracle, const struct lock_table
     for (uint32_t slot = 1; slot <= oracle->watched.touched; slot++) {
         struct watched *watched = slab_at(&oracle->watched, slot);
         if (watched->name_len == 0 && watched->state != 0 && watched->next_state == 0)
-            watched->next_state = hash_ordinary(table, watched->id); /* it has no name */
+            /* The walk misses unlinked files that still exist. */
+            watched->next_state = hash_ordinary(table, watched->id);
         if (watched->next_state != watched->state) {
             watched->state = watched->next_state;
             watched->changed = oracle->applied;
@@ -345,7 +346,8 @@ static bool holds(const struct server *server, const struct subject *subject)
                                     &claim);
 }
 
-/* A conversion by fcntl replaces claims by a new one, which is hidden until its caller is told. */
+/* Returns true if the ledger has a newer claim of this node on the subject. An fcntl conversion
+ * replaces claims with a new one, which the node hides until it has reported the grant. */
 static bool is_converted(struct server *server, const struct subject *subject)
 {
     const struct claim_selection own = {.node = server->id};
@@ -357,7 +359,8 @@ static bool is_converted(struct server *server, const struct subject *subject)
            claim.token > counts.token;
 }
 
-/* A clock that has stood still prolongs the time, as it does for the kernel's cache. */
+/* Returns true if the node has lagged so briefly that its cached attributes are still valid. A
+ * stopped clock extends that time, as it does for the kernel's cache. */
 static bool is_just_behind(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -403,7 +406,8 @@ static void check_answer(void *context, const struct possible_answer *answer)
                  subject->id, grounds[answer->ground], applied_by(server), oracle_of(sim)->applied);
 }
 
-/* A server whose clock has stood still learns of that before it gets a request. */
+/* Returns true if the node could serve a request now. After a clock stop it cannot, until it has
+ * been informed of the missed time. */
 static bool can_answer(const struct server *server)
 {
     const struct node_server *own = node_kind_of(server);
@@ -412,7 +416,7 @@ static bool can_answer(const struct server *server)
            server->missed_ms == 0 && server->stopped_clock_us == 0;
 }
 
-/* What a node may answer at once without the lease or a loan. */
+/* Returns true if the node may answer about this subject without a leader lease or read lease. */
 static bool needs_nobody(const struct server *server, const struct subject *subject)
 {
     return subject->name.len != 0 ? holds(server, subject)
@@ -443,8 +447,8 @@ static void ask_server(struct server *server, uint64_t since, enum questions que
     inquiry_end(oracle->inquiry, server->sim->plan.far_us != 0);
 }
 
-/* A node is asked about each change once. With the lease or a loan it is asked again whenever it
- * has applied an entry or got a loan, since it may then answer more. */
+/* Asks a node once about each change. A node with a leader lease or read lease is asked again
+ * whenever it has applied an entry or got a new lease, since it may then answer more. */
 static void check_server(struct server *server)
 {
     struct answers_oracle *oracle = oracle_of(server->sim);

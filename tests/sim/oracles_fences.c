@@ -1,19 +1,20 @@
 /*
- * What must hold of workers (rule C30):
+ * Checks fencing (rule C30). A worker is a simulated program that works under a lock, and a fence
+ * is the record by which the fencer watches it.
  *
- * Two never work under one lock, and none works beyond its lease or under a lock that has expired.
- * One that the fencer cannot stop works only within a promised lease, so this also shows that such
- * a lease is kept at a break, a stop and a restart.
+ * - Two workers never work under one lock, and none works beyond its lease or under an expired
+ *   lock. A worker that the fencer cannot stop works only within a lease that the node has
+ *   promised, so this also shows that such promises survive a break, a stop and a restart.
+ * - A worker that holds nothing has no fence, and none gets a grace period without being paused.
+ * - No worker is killed without a cause. An outage of all servers is not a cause, however long it
+ *   lasts.
+ * - No fence is left at the end of the run.
  *
- * One that holds nothing has no fence, and none has grace without being paused. None is killed
- * without a cause, and an outage of all servers is no cause, however long it lasts. In the end no
- * fence is left.
- *
- * The causes are an expiry, a break, the end of the daemon or its fencer, and a job that cannot be
- * paused or whose pause is not reported. A handle loses all its claims together, so a process that
- * shares one with the holder of a lost claim is killed too, although its own claim had not ended.
- * So is a process that locks one file through two handles, if a cancelled conversion may have moved
- * its bytes to a lost one.
+ * Valid causes are an expiry, a break, the end of the daemon or its fencer, and a process tree that
+ * cannot be paused or whose pause is not reported. A handle loses all its claims together, so a
+ * process that shares a handle with the holder of a lost claim is killed too. So is a process that
+ * locks one file through two handles, if a cancelled conversion may have moved its byte ranges to
+ * the lost one.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -43,7 +44,7 @@ static bool are_in_conflict(const struct worker *a, const struct worker *b)
     return false;
 }
 
-/* Whether anybody could get its lock. */
+/* Returns true if the worker's lock has ended, so that somebody else could get it. */
 static bool has_lost(struct sim *sim, const struct worker *worker)
 {
     if (worker->manner == WORKS_BY_LOCKFILE)
@@ -78,7 +79,7 @@ void oracle_works_alone(struct server *server, const struct worker *worker)
         }
 }
 
-/* Causes */
+/* Valid causes for a kill */
 
 void oracle_may_kill(struct server *server, uint64_t handle)
 {
@@ -140,7 +141,8 @@ void oracle_fences_effect(struct sim *sim, const struct effect *effect)
     for (unsigned i = 0;
          i < WORKERS && effect->type == EFFECT_ENDED && effect->cause >= CAUSE_FORCED; i++) {
         struct worker *worker = &fencer_of(server)->workers[i];
-        /* The claim may be an fcntl claim whose unlock is under way. */
+        /* Skip an fcntl worker that relies on only part of the file: the claim may be one that it
+         * is unlocking. */
         if (worker->process.pid != effect->process.pid || !worker_relies(worker) ||
             (worker->manner == WORKS_BY_FCNTL && !relies_on_all(worker)))
             continue;
@@ -164,10 +166,11 @@ void oracle_killed(struct server *server, const struct worker *worker, enum fenc
     may_kill_sharers(server, worker);
 }
 
-/* Rows */
+/* Checks of the published fences */
 
-/* The node waits only so long for the report of a pause. A stall of the node counts for at most a
- * third of that time. The steps of a server that is taking over are not seen here. */
+/* Checks that the node waits only a limited time for the fencer to report a pause. A stall of the
+ * node counts for at most a third of that time. This function does not see the steps of a server
+ * during a live restart. */
 static void check_grace(struct server *server, struct fencer_row *row, const struct worker *worker)
 {
     const int64_t heard_ms = fencer_of(server)->heard_ms;
@@ -193,12 +196,12 @@ static void check_grace(struct server *server, struct fencer_row *row, const str
     row->doubted_heard_ms = heard_ms;
 }
 
-/* The fencer needs the whole margin. The first step of a server that takes over is not seen here.
- */
+/* Checks that a lock is granted only while enough of the lease is left to pause its holder. Skipped
+ * with live restarts, because the new server's first step is not seen here. */
 static void check_new_fence(struct server *server, struct fencer_row *row,
                             const struct worker *worker)
 {
-    struct claim_view claim; /* its TTL may be longer than that of an inherited handle */
+    struct claim_view claim; /* the claim's TTL may be longer than that of an inherited handle */
 
     if (!row->is_checked && worker->step < WORKER_HOLDS && !server->sim->options.takeovers &&
         lock_table_find_token(node_table(node_of(server)), row->fence.token, &claim) &&
@@ -228,7 +231,7 @@ void oracle_fences(struct server *server, bool is_followed)
             fail(server, worker, "holds nothing, and has a fence");
         if (worker->reach == REACH_EXEMPT)
             fail(server, worker, "has asked for a signal, and has a fence");
-        /* A conversion that was given up may move the bytes to a handle that is lost by then. */
+        /* A cancelled conversion may move the byte ranges to a handle that is lost by then. */
         if (worker->state == WORKER_PAUSED && worker->handles[1] != 0 && worker->is_unsure)
             may_kill_sharers(server, worker);
         if (row->fence.kind == FENCE_LOCKFILE)

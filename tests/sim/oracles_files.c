@@ -1,16 +1,17 @@
 /*
- * What must hold in a file directory (rules A6 and C19):
- *  - After each entry of the log the lock table is what a naive filesystem says.
- *  - Each name is a linearizable register whose value is an inode. The log gives the order of its
- *    values, so an answer must be one that the name had between the request and the reply.
- *  - At most one program is inside for an inode. The same holds for a name, as long as no program
- *    removes or replaces it.
- *  - Nothing is written through a handle that holds no lock at that entry.
- *  - A name that was given up is gone when a later command of its node is applied.
- *  - In the end no orphan is left, and nothing that is counted.
+ * Checks ordinary files in the profile `files` (rules A6 and C19):
  *
- * Two faults are aimed from here: a node is cut off when it has made a name and may not know it
- * yet, and a node dies right after an unlink.
+ * - After each log entry, the lock table agrees with a simple reference filesystem.
+ * - Each name is a linearizable register whose value is an inode. The log gives the order of the
+ *   values, so a reply must show one that the name had between the request and the reply.
+ * - At most one program is in its critical section for each inode. The same holds for each name, as
+ *   long as no program removes or replaces it.
+ * - Nothing is written through a handle that holds no lock at that log entry.
+ * - A name whose creation timed out is gone by the time a later command of its node is applied.
+ * - At the end, no orphaned inode is left, and the usage counters are back at zero.
+ *
+ * This file also injects two faults: it isolates a node that has created a name and may not know it
+ * yet, and it crashes a node right after an unlink.
  */
 #include <inttypes.h>
 #include <stdio.h>

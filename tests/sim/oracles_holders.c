@@ -1,15 +1,19 @@
 /*
- * What must hold of the holders of lockfiles. Who holds a name, and whether it is signed, follows
- * here from what the scripts did, and not from the verdicts in the commands.
- *  - Unless a program removes or overwrites them, no bytes are lost but those of a signed lockfile.
- *  - Data keep their name, as does an unsigned file whose holders were reported to have ended.
- *  - So does `Lock` while it lacks its holder's PID, and it is not protected then.
- *  - A report removes only a signed lockfile, and only after its container has ended.
- *  - No other node changes a signed lockfile while its holder lives. After the report it may.
- *  - While a loser and the next holder live, the loser's node does not change the next one's file.
- *    If both are on one node, the loser does not.
- *  - No holder is reported while it lives, nor one that has died with its machine and still has its
- *    lockfile. In the end all others are, and no record is left.
+ * Checks how lockfs treats the holders of lockfiles. The oracle works out who holds a lockfile, and
+ * whether it contains its holder's PID, from what the simulated scripts did. It does not trust the
+ * verdicts that nodes put into commands. A "report" is a node's command saying that a holder has
+ * exited.
+ *
+ * - lockfs itself discards no content, except that of a lockfile with a PID.
+ * - A file with other data keeps its name. So does a file without a PID whose holders were
+ *   reported.
+ * - A file named `Lock` keeps its name, and is not protected, while it lacks its holder's PID.
+ * - A report removes only a lockfile with a PID, and only after its container has ended.
+ * - No other node changes a lockfile with a PID while its holder lives. After the report it may.
+ * - While a script that has lost its lockfile and the next holder are both alive, the loser's node
+ *   does not change the new file. If both are on one node, the loser itself does not.
+ * - No living holder is reported, nor one that died with its machine and still has its lockfile. By
+ *   the end all others are reported, and no holder record is left.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -136,7 +140,7 @@ static void note_text(const struct applied *applied, struct held_name *name)
     struct script *maker = &applied->world->scripts[name->maker];
     const enum script_text text = applied->call.text;
 
-    /* A node that writes the file of another one has taken it over. */
+    /* A lockfile becomes an ordinary file when another node writes to it. */
     if (applied->command->node != maker->node && maker->manner != MANNER_MKDIR)
         *name = (struct held_name){.state = name->state};
     if (name->type == HELD_ORDINARY)
@@ -161,7 +165,7 @@ static void note_made(const struct applied *applied, struct held_name *name)
     struct script *maker = &applied->world->scripts[applied->call.script];
 
     name->is_symlink = maker->manner == MANNER_SYMLINK;
-    maker->has_lost = false; /* a restarted call makes the name again if it was taken away */
+    maker->has_lost = false; /* a restarted system call creates the name again if it was removed */
     if (maker->name >= HOLDERS_BARE && (maker->manner == MANNER_MKDIR || !maker->is_visible)) {
         applied->world->contents += name->state.content;
         return;
@@ -177,7 +181,7 @@ static void note_made(const struct applied *applied, struct held_name *name)
     note_text(applied, name);
 }
 
-/* Names that go */
+/* Names that disappear */
 
 static void check_expiry(const struct applied *applied, unsigned number)
 {
@@ -219,15 +223,15 @@ static void note_gone(const struct applied *applied, unsigned number)
         check_expiry(applied, number);
     if (command->type == COMMAND_HOLDER_ENDED)
         check_container(applied, number);
-    /* The maker of that link was told that it had failed. */
+    /* The creator of this symlink got an error, so discarding its content is no loss. */
     if (command->type == COMMAND_FILE_UNDO && name->is_symlink)
         applied->world->contents -= name->state.content;
     maker->has_lost = name->maker != 0 && !is_ordinary(applied->world, number) &&
                       (expires || command->node != maker->node);
 }
 
-/* The expiry of a machine has left a name. A directory with data has become ordinary, unless the
- * batch was full. */
+/* Handles a name that has survived the expiry of its creator's machine. A directory with data has
+ * become an ordinary one, unless the command's batch was full before it got there. */
 static void note_kept(const struct applied *applied, struct held_name *name)
 {
     if (applied->world->scripts[name->maker].node != applied->command->session.node)
@@ -263,7 +267,7 @@ static void follow_name(const struct applied *applied, unsigned number)
         name->type = HELD_UNSIGNED;
 }
 
-/* Reports */
+/* Reports that a holder has exited */
 
 static void check_report(const struct applied *applied, size_t number)
 {
@@ -283,7 +287,8 @@ static void check_report(const struct applied *applied, size_t number)
         name->type = HELD_ORDINARY;
 }
 
-/* A report names its holder by the id of a record. */
+/* Maps the lock table's new holder records to scripts, because a report identifies its holder by
+ * the record's id. */
 static void note_records(const struct applied *applied)
 {
     struct holders_world *world = applied->world;
@@ -328,8 +333,8 @@ void oracle_holders_entry(struct sim *sim, const struct lock_table *table,
     note_records(&applied);
 }
 
-/* The records of a former member stay until their room is needed, since its machine may join again.
- * Returns how many holders there are of such nodes, or else of the others. */
+/* Counts the holder records of former members, or those of current ones. The records of a former
+ * member stay until their space is needed, because its machine may join again. */
 static uint64_t count_holders(struct sim *sim, bool of_former_members)
 {
     const struct lock_table *table = ledger_table(sim);

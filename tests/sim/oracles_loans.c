@@ -1,15 +1,16 @@
 /*
- * What loans (raft/loans.c) promise, checked after every step, in all profiles.
+ * Checks the guarantees of read leases (raft/loans.c) after every step, in all profiles. A read
+ * lease lets a follower answer reads locally; a keyed one covers only certain keys.
  *
- * A server that would answer a read without asking, by the lease or by a loan, waits for every
- * entry that any server has committed. This holds whether or not somebody reads just then. If
- * the loan is keyed, it holds for each key, and for the entries of other servers that change it.
- * A read that a leader confirms waits for every entry that was committed when the read began.
- *
- * A leader commits what a majority has, unless it waits for a borrower. It does so for no longer
- * than one loan after it has first sent the entry there, or has removed or replaced a member. A
- * keyed loan delays only an entry that may change one of its keys. It does so for one loan from
- * when the commit began to wait for it, and for no longer than two after the entry was sent.
+ * - A server that would answer a read under the leader lease or a read lease first waits for every
+ *   entry that any server has committed. This is checked whether or not anybody reads. For a keyed
+ *   lease it applies to each key, and to the entries of other servers that write it.
+ * - A read that the leader confirms waits for every entry that was committed when the read began.
+ * - A leader commits what a majority has stored, unless it waits for a leaseholder. It waits for at
+ *   most one lease period after it first sent the entry there, or after it removed or replaced a
+ *   member.
+ * - A keyed lease delays only entries that may write one of its keys. The delay ends one lease
+ *   period after the commit began to wait, and at most two periods after the entry was sent.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -79,9 +80,10 @@ void oracle_loans_committed(struct sim *sim)
         check_keyed_index(&sim->servers[slot]);
 }
 
-/* The price */
+/* How long read leases delay commits */
 
-/* A probe does not count: a server that is being probed gets no loan. */
+/* Records when a leader first sends each entry to a peer. Probes for the end of the peer's log do
+ * not count, because a peer gets no read lease in that state. */
 void oracle_loans_append(struct server *server, const struct raft_message *append)
 {
     struct sim *sim = server->sim;
@@ -105,7 +107,8 @@ void oracle_loans_append(struct server *server, const struct raft_message *appen
             sent->ms[at] = server_clock_ms(server);
 }
 
-/* Whether the peer lacks the entry, and has had less than `loans` loans to acknowledge it. */
+/* Returns true if a leaseholder lacks the entry, and has had less than the given number of lease
+ * periods to acknowledge it. */
 static bool is_in_time(const struct server *leader, const struct raft__peer *peer, uint64_t index,
                        uint64_t loans)
 {
@@ -116,14 +119,16 @@ static bool is_in_time(const struct server *leader, const struct raft__peer *pee
     const uint64_t at = index - sim->old.index;
     const bool was_sent =
         sent != NULL && sent->term == raft->term && at < sent->capacity && sent->ms[at] != 0;
-    /* A borrower may have got its loan rightly, and its disk may have lost the entry since. */
+    /* A leaseholder may have got its lease legitimately, and then lost the entry through disk
+     * damage. */
     const bool was_lost = was_sent && index <= sent->acknowledged;
 
     return peer->match < index && raft__has_loan(raft, peer) &&
            (!was_sent || was_lost || raft->now_ms < sent->ms[at] + loans * raft__loan_ms(raft));
 }
 
-/* Whether the last footprint has met the peer's keys at any step since it was reported. */
+/* Returns true if the latest write set has overlapped the peer's leased keys at any step since the
+ * core received it. */
 static bool has_met(const struct server *leader, const struct raft__peer *peer)
 {
     struct sim *sim = leader->sim;
@@ -142,7 +147,7 @@ static bool has_met(const struct server *leader, const struct raft__peer *peer)
     return sim->oracles.sent[to->slot].met_index == footprint->index;
 }
 
-/* Whether the commit of an entry may still wait for some borrower. */
+/* Returns true if the leader is still allowed to delay the commit of an entry. */
 static bool may_wait(struct server *leader, uint64_t index, bool has_majority)
 {
     const struct raft *raft = leader->sim->kind->get_raft(leader);

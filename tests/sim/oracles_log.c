@@ -1,4 +1,7 @@
-/* Invariants of entries and messages, checked against what the simulated disks really hold. */
+/*
+ * Checks Raft's invariants for log entries and messages against what the simulated disks really
+ * hold.
+ */
 #include <inttypes.h>
 #include <string.h>
 
@@ -20,8 +23,8 @@ static struct known_entry *find_known(struct sim *sim, uint64_t any_index, uint6
     return known;
 }
 
-/* Log matching: an index and a term stand for one entry, and for all before it. By induction it is
- * enough to compare the term of the one before. */
+/* Checks the Log Matching property: an index and a term identify one entry and all entries before
+ * it. By induction, it is enough to compare the term of the previous entry. */
 void oracle_logged(struct server *server, uint64_t index, const struct entry *entry,
                    uint64_t prev_term)
 {
@@ -73,8 +76,9 @@ static bool is_on_majority(struct server *server, uint64_t index, uint64_t term,
     return having * 2 > voters;
 }
 
-/* Thesis 3.6.2: an entry of the leader's own term, durable on a majority of the voters. A follower
- * may be the first to commit it: see raft/early_commit.c. */
+/* Checks the first commit of an entry: it must be from the leader's own term, and durable on a
+ * majority of the voters (thesis 3.6.2). A follower may commit it before the leader does
+ * (raft/early_commit.c). */
 static void check_first_commit(struct server *server, uint64_t to, uint64_t term)
 {
     struct sim *sim = server->sim;
@@ -148,7 +152,8 @@ void oracle_commit(struct server *server, const struct entries *log, uint64_t fr
     }
 }
 
-/* Thesis 3.6.3. With log matching, the last one of those that were committed before is enough. */
+/* Checks that a new leader has all entries committed in earlier terms (thesis 3.6.3). Given Log
+ * Matching, it is enough to check the last of them. */
 void oracle_leader_complete(struct server *server, const struct entries *log, uint64_t term)
 {
     struct sim *sim = server->sim;
@@ -188,7 +193,8 @@ static void check_append(struct server *server, const struct message *message,
         sim_broken(sim, server, "sends too many bytes");
 }
 
-/* See raft/raft.h: up to there the log is the leader's, and durable. */
+/* Checks that a follower's log is durable, and equal to the leader's, up to the index that it
+ * acknowledges. */
 static void check_append_reply(struct server *server, const struct raft_message *message)
 {
     struct sim *sim = server->sim;

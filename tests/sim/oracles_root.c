@@ -1,21 +1,22 @@
 /*
- * What must hold of lockfiles and flock files. Which names are lockfiles, and whose, is concluded
- * here from the commands, and not read from the lock table.
- *  - A name goes only if somebody removes or renames it, if it is undone, if it is a lockfile that
- * expires, or if it is a flock file that nobody locks and makes room for another one.
- *  - No name expires while it is locked, or after its own node has locked it: no holder is known
- *    here. No inode is locked after its name has expired. Another node's lock changes nothing else.
- *    For a directory the same holds of the file in it.
- *  - A lockfile stays for the TTL and 15 seconds, in true time, after its maker asked for it and
- *    after its machine last reached the leader, by any daemon of the same boot.
- *  - No member is removed without force while it has a lockfile.
- *  - In the end the lockfiles of dead machines are gone, although nobody has removed them.
- *  - So are those that were removed without a majority, unless they have changed. Such a removal
- *    takes no other inode's name, and none that has been locked.
- *  - No node shows the true attributes of a lockfile that has expired.
- *  - Two programs that opened one flock file by its name never hold it together, whoever unlinks.
- *    Only a link can take the lock away from the name.
- *  - A file that is created is a new inode.
+ * Checks lockfiles, which lock by existing, and flock files. The oracle works out from the commands
+ * which names are lockfiles and who owns them, instead of reading that from the lock table.
+ *
+ * - A name disappears only if it is removed or renamed, if its creation is undone, if it is a
+ *   lockfile that expires, or if it is an unlocked flock file that is evicted to make room.
+ * - No name expires while it is locked, or after its own node has locked it (no holder processes
+ *   are known in this profile). No inode is locked after its name has expired. A lock by another
+ *   node changes nothing else. For a directory, the same applies to the file in it.
+ * - A lockfile stays for the TTL plus 15 seconds after its creator asked for it, and after any
+ *   daemon of the same boot of its machine last reached the leader.
+ * - A member that has a lockfile is only removed by force.
+ * - By the end, the lockfiles of dead machines are gone although no program has removed them.
+ * - So are lockfiles that were removed without a quorum, unless they have changed since. Such a
+ *   deferred removal never hits another inode, or one that has been locked.
+ * - No node shows the real attributes of an expired lockfile.
+ * - Two programs that opened a flock file by the same name never hold it together, even if it is
+ *   unlinked in between. Only a hard link can separate the lock from the name.
+ * - A newly created file has a new inode.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -26,39 +27,41 @@
 #include "fs/view/tree.h"
 #include "server_node.h"
 
-/* A machine between its start and its end. */
+/* One boot of a machine. */
 struct boot {
     uint64_t node;
     uint8_t id[BOOT_ID_BYTES];
-    uint64_t kept_until_us; /* its lockfiles */
+    uint64_t kept_until_us; /* its lockfiles must not expire before this time */
 };
 
 struct known_name {
     uint64_t id;
     uint64_t inode;  /* 0: there is no such name */
-    uint64_t within; /* the inode of the file in it; 0: none */
+    uint64_t within; /* for a directory: the inode of the file in it, or 0 */
     enum name_type {
         NAME_ORDINARY,
         NAME_FLOCK_FILE,
         NAME_LOCKFILE,
-        NAME_IN_DOUBT, /* a lockfile that its node failed to lock, or that was locked when due */
+        /* A lockfile that its node failed to lock, or that was locked when due to expire. */
+        NAME_IN_DOUBT,
     } type;
     size_t boot;
     bool was_locked;
-    bool has_changed; /* that has made a removal void */
-    bool is_removed;  /* a program was told so without a majority */
+    bool has_changed; /* a change of the file has cancelled a deferred removal */
+    bool is_removed;  /* a node without a quorum has reported a removal as successful */
     uint64_t kept_until_us;
 };
 
 struct root_oracle {
     struct known_name names[ROOT_NAMES];
     uint64_t newest_inode;
-    /* By name: files up to this id may have another lock than later ones. */
+    /* For each name: inodes up to this id need not share their lock with later inodes of that
+     * name. */
     uint64_t diverted_up_to[ROOT_NAMES];
     struct boot *boots;
     size_t boots_count, boots_capacity;
-    size_t logged_boots[SIM_IDS_MAX]; /* by node: of its last incarnation */
-    uint64_t *expired;                /* inodes */
+    size_t logged_boots[SIM_IDS_MAX]; /* for each node: index in `boots` of its last logged start */
+    uint64_t *expired;                /* inodes of the lockfiles that have expired */
     size_t expired_count, expired_capacity;
 };
 
@@ -95,7 +98,8 @@ static size_t find_boot(struct root_oracle *oracle, uint64_t node, const uint8_t
     return oracle->boots_count++;
 }
 
-/* As the fastest clock counts it. */
+/* Returns how long `ms` plus the grace period of lockfiles really takes on the fastest allowed
+ * clock. */
 static uint64_t with_grace_us(const struct sim *sim, uint64_t ms)
 {
     return 1000 * (ms + ROOT_GRACE_MS - 2) * 1000000 / sim->plan.rate_max;
@@ -127,7 +131,7 @@ bool oracle_has_expired(struct sim *sim, uint64_t inode)
     return false;
 }
 
-/* NULL: there is none. */
+/* Returns the lockfile that is or contains this inode, or NULL. */
 static struct known_name *find_lockfile(struct sim *sim, uint64_t inode)
 {
     struct known_name *names = oracle_of(sim)->names;
@@ -257,7 +261,8 @@ static void note_acquire(struct sim *sim, const struct command *command, int err
     sim->stats->lockfiles_locked += error == 0;
 }
 
-/* A directory in which another machine makes a name is no lockfile any more. */
+/* Tracks the file in a directory. The directory stops being a lockfile when another machine creates
+ * a name in it. */
 static void note_within(const struct root_oracle *oracle, const struct lock_table *table,
                         const struct command *command, struct known_name *name)
 {
@@ -278,7 +283,7 @@ static void note_if_due(const struct root_oracle *oracle, const struct lock_tabl
         name->type = NAME_IN_DOUBT;
 }
 
-/* A file that another machine has written is no lockfile any more. */
+/* A file stops being a lockfile when another machine writes to it. */
 static void note_write(struct sim *sim, const struct command *command)
 {
     struct known_name *name = find_lockfile(sim, command->inode);
@@ -308,7 +313,7 @@ static void check_left(struct sim *sim, uint64_t node)
                      i);
 }
 
-/* The name `number` now leads to `inode`, or to nothing (0). */
+/* Records that the name `number` now leads to `inode`, or to nothing if that is 0. */
 static void note_succession(struct sim *sim, const struct lock_table *table,
                             const struct command *command, unsigned number, uint64_t inode)
 {

@@ -1,4 +1,7 @@
-/* What must hold of the lock tables: equal ones at equal index, and in them what callers hold. */
+/*
+ * Checks that all lock tables are equal at the same log index, and that they contain every claim
+ * that a caller holds. This file also stores the payloads of log entries.
+ */
 #include <inttypes.h>
 #include <isa-l/crc64.h>
 #include <stdio.h>
@@ -47,7 +50,7 @@ void world_end(struct sim *sim)
     sim->world = NULL;
 }
 
-/* Bytes of entries */
+/* Payloads of log entries */
 
 static uint64_t checksum(uint64_t seed, const void *data, size_t len)
 {
@@ -116,9 +119,13 @@ struct span world_stored(const struct sim *sim, uint64_t number)
 
 /* Tables */
 
-/* Who waits for a suspect may have been granted it before, too late for its node to tell, which
- * asks once more: behind others. A session that ends without claims is begun anew, and only what is
- * seen here tells whether that had a reason. */
+/*
+ * Checks that no session ends in the profile `calm`. A session without claims restarts silently, so
+ * only the table shows that.
+ *
+ * Also notes that the waiters of a node which is suspected to be down may lose their places. A
+ * grant may have come too late to be reported, and the node then queues the request again.
+ */
 static void check_sessions(struct server *server)
 {
     const struct sim *sim = server->sim;
@@ -145,7 +152,7 @@ void oracle_table(struct server *server)
     const uint64_t index = applied - sim->old.index;
     const size_t before = world->tables_capacity;
 
-    /* A digest takes the longer the more members there are, so each learner has its turns. */
+    /* Digests are slow in a large cluster, so each learner is checked at only some indexes. */
     if (server->slot >= SIM_VOTERS_MAX &&
         rng_mix(index + server->id) % (1 + sim->plan.learners / 16) != 0)
         return;
@@ -186,7 +193,7 @@ static bool check_there(struct server *server, struct caller_file *file, void *c
     if (lock == 0 || !lock_table_get_claim(table, lock, file->token, &view) ||
         view.node != server->id || view.handle != file->handle) {
         bool known;
-        /* Its node knows first, or would if it were asked. */
+        /* A missing claim is acceptable if its node no longer confirms it, or cannot be asked. */
         if (file->ended || !oracle_ask_held(server, file, &known) || !known ||
             sim->plan.clocks_beyond)
             return true;

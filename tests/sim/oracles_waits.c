@@ -12,8 +12,9 @@
 #include "node_kind.h"
 
 enum {
-    GRANT_ELECTIONS = 3,   /* within which a grant must come */
-    SUSPECT_ELECTIONS = 3, /* beyond what C9 says, for what is under way */
+    GRANT_ELECTIONS = 3, /* election timeouts within which a free lock must be granted */
+    /* Extra election timeouts until a silent server must be suspected, for messages in flight. */
+    SUSPECT_ELECTIONS = 3,
     FULL_ELECTIONS = 30,
 };
 
@@ -22,7 +23,7 @@ static uint64_t elections_us(const struct sim *sim, uint64_t count)
     return 1000 * count * sim->plan.election_ms;
 }
 
-/* What goes wrong */
+/* Faults */
 
 void waits_silence(struct server *server)
 {
@@ -70,7 +71,9 @@ static bool is_silent(const struct sim *sim, unsigned slot)
     return slot == sim->waits.slot && sim->now_us < sim->waits.until_us;
 }
 
-/* All of which a change means that something may take longer; 0: just now it may. */
+/* Returns a hash of the term and of the servers' starts and reachability, since a change in any of
+ * them can delay a grant. Returns 0 if delays are expected right now, for example without a
+ * leader. */
 static uint64_t state_of_cluster(const struct sim *sim)
 {
     const struct server *leader = NULL;
@@ -191,7 +194,7 @@ static bool is_one_owner(const struct claim_view *a, const struct claim_view *b)
            a->incarnation == b->incarnation && a->owner == b->owner;
 }
 
-/* Whether a byte is of both, and exclusively of one. */
+/* Returns true if two claims overlap in a byte that at least one of them holds exclusively. */
 static bool do_conflict(const struct lock_table *table, uint64_t a, uint64_t b)
 {
     struct range_view of_a;

@@ -1,5 +1,8 @@
-/* What a seed chooses. Each choice comes from the seed alone, so that giving one option changes
- * nothing else. */
+/*
+ * Derives the plan of a run from its seed: the profile, the cluster size, timeouts, delays and
+ * fault rates. Each choice depends only on the seed, so overriding one with an option does not
+ * change the others.
+ */
 #include <string.h>
 
 #include "sim.h"
@@ -16,21 +19,21 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_JOBS] = "jobs",       [PROFILE_HOLDERS] = "holders", [PROFILE_FENCES] = "fences",
 };
 
-/* How often a seed has which profile. */
+/* Relative frequencies of the profiles, for servers that run only the Raft core. */
 static const unsigned core_profile_weights[PROFILES_COUNT] = {
     [PROFILE_CALM] = 1,   [PROFILE_LOSSY] = 3,  [PROFILE_CRASHY] = 3,
     [PROFILE_DISKS] = 3,  [PROFILE_CLOCKS] = 3, [PROFILE_MEMBERS] = 3,
     [PROFILE_HUNTED] = 4, [PROFILE_ALL] = 8,    [PROFILE_BEYOND] = 1,
 };
 
-/* The same of nodes. */
+/* Relative frequencies of the profiles, for servers that run a node. */
 static const unsigned node_profile_weights[PROFILES_COUNT] = {
     [PROFILE_CALM] = 1,   [PROFILE_LOSSY] = 2,   [PROFILE_CRASHY] = 3, [PROFILE_DISKS] = 1,
     [PROFILE_CLOCKS] = 4, [PROFILE_MEMBERS] = 2, [PROFILE_HUNTED] = 1, [PROFILE_ALL] = 6,
     [PROFILE_BEYOND] = 1, [PROFILE_LEASES] = 8,  [PROFILE_STORM] = 1,
 };
 
-/* How often a fault is which one. */
+/* Relative frequencies of the faults in each profile. */
 static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
     [PROFILE_CALM] = {[FAULT_SNAPSHOT] = 1, [FAULT_TRANSFER] = 1},
     [PROFILE_LOSSY] = {[FAULT_PARTITION] = 4,
@@ -233,7 +236,7 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
     [PROFILE_EXPIRY] = {[FAULT_ATTACK] = 24, [FAULT_TRANSFER] = 1},
 };
 
-/* Those of nodes that others have, too. */
+/* Frequencies of the faults that the mixed profiles add when servers run a node. */
 static const uint8_t node_weights[FAULTS_COUNT] = {
     [FAULT_LONG_PAUSE] = 3,     [FAULT_LONG_PARTITION] = 1, [FAULT_LONG_CUT] = 3,
     [FAULT_RESTART_DAEMON] = 3, [FAULT_REBOOT] = 1,         [FAULT_LAG] = 1,
@@ -257,16 +260,17 @@ static void choose_faults(struct plan *plan, struct rng *rng)
     for (unsigned fault = 0; fault < FAULTS_OF_CORE; fault++) {
         if (plan->profile != PROFILE_ALL && plan->profile != PROFILE_BEYOND)
             plan->weights[fault] = weights_of(plan->profile)[fault];
-        else if (rng_below(rng, 3) != 0) /* of all, some */
+        else if (rng_below(rng, 3) != 0) /* use a random subset of all faults */
             plan->weights[fault] = (uint32_t)rng_between(rng, 1, 10);
     }
     plan->weights[FAULT_DAMAGE] = weights_of(plan->profile)[FAULT_DAMAGE];
     plan->weights[FAULT_LOANS] = weights_of(plan->profile)[FAULT_LOANS];
-    plan->weights[FAULT_SNAPSHOT]++; /* not all may be 0 */
+    plan->weights[FAULT_SNAPSHOT]++; /* at least one weight must be above 0 */
     plan->fault_us = 1000 * plan->election_ms * rng_between(rng, 1, 12) / 4;
 }
 
-/* Some 5,000 releases a second, for several leases, on machines that can do that. */
+/* Plans about 5,000 releases per second for several lease periods, with networks and disks that are
+ * fast enough. */
 static void make_storm(struct plan *plan, struct rng *rng)
 {
     plan->election_ms = 50;
@@ -282,7 +286,7 @@ static void make_storm(struct plan *plan, struct rng *rng)
     plan->snapshot_entries = 2000;
 }
 
-/* Calls come faster than commits, and leases are so short that a run lasts for several. */
+/* Plans calls that come faster than commits, and leases so short that a run covers several. */
 static void make_busy(struct plan *plan, struct rng *rng)
 {
     plan->election_ms = 50;
@@ -297,14 +301,14 @@ static void make_busy(struct plan *plan, struct rng *rng)
     plan->late_max_us = 4000 * plan->election_ms;
     plan->sync_min_us = 100;
     plan->sync_max_us = rng_between(rng, 500, 5000);
-    /* A snapshot must be sent before the next one is made. The daemon waits for that, but a
-     * simulated server does not. */
+    /* A snapshot transfer must finish before the next snapshot is taken. The real daemon waits for
+     * that, but a simulated server does not. */
     plan->snapshot_entries = rng_between(rng, 500, 2000);
     plan->chunk_bytes = 4000;
 }
 
-/* Leases so long that much happens between the suspicion of a server and the end of its session,
- * and nothing else that could make anybody wait. */
+/* Plans long leases, so that much happens between the moment when a server is suspected and the end
+ * of its session. Removes all other causes of delay. */
 static void make_waits(struct plan *plan, struct rng *rng)
 {
     if (plan->servers < 3)
@@ -318,8 +322,8 @@ static void make_waits(struct plan *plan, struct rng *rng)
     plan->max_drift_permille = 50;
 }
 
-/* Sessions outlive claims with a TTL of a second by some elections, and there is a majority without
- * the leader and one more. */
+/* Plans sessions that outlast a claim with a TTL of one second by several election timeouts, and
+ * enough servers that the leader and one follower are not a quorum. */
 static void make_expiry(struct plan *plan, struct rng *rng)
 {
     if (plan->servers < 4)
@@ -337,7 +341,8 @@ static void make_expiry(struct plan *plan, struct rng *rng)
     plan->stall_chance = 0;
 }
 
-/* Sessions are longer than the leases of locks, so that many a grant waits for one. */
+/* Plans sessions that are longer than the TTLs of locks, so that many grants have to wait for a
+ * renewal. */
 static void make_names(struct plan *plan, struct rng *rng)
 {
     plan->ttl_ms *= (uint32_t)rng_between(rng, 1, 4);
@@ -345,8 +350,8 @@ static void make_names(struct plan *plan, struct rng *rng)
     plan->call_us /= 2;
 }
 
-/* Time passes quickly, so that lockfiles expire several times in a run, and leaders last for that
- * long. */
+/* Plans few events per second, so that lockfiles expire several times in a run, and leaders last
+ * long enough for that. */
 static void make_root(struct plan *plan, struct rng *rng)
 {
     plan->workload = PROFILE_ROOT;
@@ -358,7 +363,7 @@ static void make_root(struct plan *plan, struct rng *rng)
     plan->batch_max = 8;
 }
 
-/* Time passes quickly, and a move is mostly over before the next server stops. */
+/* Plans few events per second, so that a vote has usually moved before the next server stops. */
 static void make_votes(struct plan *plan, struct rng *rng)
 {
     /* Votes move after fixed times, which would take too many events with short timeouts. */
@@ -371,10 +376,11 @@ static void make_votes(struct plan *plan, struct rng *rng)
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 1, 4);
 }
 
-/* In a quarter of the runs nothing goes wrong that could cost a worker its lock. */
+/* Plans the profile `fences`. A quarter of the runs have only outages of the whole cluster, which
+ * must not cost any holder its lock. */
 static void make_fences(struct plan *plan, struct rng *rng, bool has_takeovers)
 {
-    if (rng_below(rng, 2) == 0) { /* the run lasts for several long outages */
+    if (rng_below(rng, 2) == 0) { /* longer timeouts let the run cover several long outages */
         plan->ttl_ms = plan->ttl_ms / plan->election_ms * 700;
         plan->election_ms = 700;
     }
@@ -390,7 +396,8 @@ static void make_fences(struct plan *plan, struct rng *rng, bool has_takeovers)
     plan->loss = plan->late = 0;
 }
 
-/* The oracles of lockfiles in other profiles do not expect their holders to be killed. */
+/* The workloads `root` and `files` get no fencers, because their oracles do not expect holders to
+ * be killed. */
 static bool has_fencers(const struct plan *plan, const struct options *options)
 {
     if (!options->nodes || plan->workload == PROFILE_ROOT || plan->workload == PROFILE_FILES)
@@ -399,7 +406,8 @@ static bool has_fencers(const struct plan *plan, const struct options *options)
            (options->all_profiles && options->seed % 5 < 2);
 }
 
-/* Each server reads several times in a loan, and the cluster mostly recovers between two faults. */
+/* Plans several reads per server in each read lease period, and usually enough time to recover
+ * between two faults. */
 static void make_loans(struct plan *plan, struct rng *rng)
 {
     static const enum profile workloads[] = {PROFILE_LOANS, PROFILE_NAMES, PROFILE_FILES,
@@ -412,7 +420,8 @@ static void make_loans(struct plan *plan, struct rng *rng)
     plan->fault_us = 1000 * plan->election_ms * rng_between(rng, 2, 5);
 }
 
-/* The other profiles expect quick answers, or need the delays that they choose. */
+/* Decides whether some nodes get a long network delay. The profiles that are not listed expect
+ * quick answers, or depend on their own delays. */
 static bool has_far_nodes(const struct plan *plan, const struct options *options)
 {
     const uint64_t draw = rng_mix(options->seed * 8 + 7) / 2;
@@ -438,7 +447,8 @@ static bool has_far_nodes(const struct plan *plan, const struct options *options
     }
 }
 
-/* A round trip of a far node takes a small part of a loan, and much longer than a commit. */
+/* Plans a round trip for far nodes that is much longer than a commit, but a small part of a read
+ * lease. */
 static void make_far(struct plan *plan, struct rng *rng)
 {
     const uint64_t election_us = 1000 * (uint64_t)plan->election_ms;
@@ -450,7 +460,8 @@ static void make_far(struct plan *plan, struct rng *rng)
         plan->call_us = election_us / 15;
 }
 
-/* Leases last for some ten elections: what happens must be less dense. */
+/* Adapts the plan to servers that run a node. Their leases last ten election timeouts or more, so
+ * calls and faults must be further apart. */
 static void choose_for_nodes(struct plan *plan, struct rng *rng)
 {
     const bool mixed = plan->profile == PROFILE_ALL || plan->profile == PROFILE_BEYOND ||
@@ -540,8 +551,8 @@ static enum profile choose_profile(struct rng *rng, const unsigned profile_weigh
     return (enum profile)profile;
 }
 
-/* A call or a heartbeat causes steps on all members, so calls are rare, and the run is longer.
- * Snapshots are larger, and so are their chunks. */
+/* Adapts the plan to a large cluster. Each call or heartbeat causes steps on all members, so calls
+ * are rarer and the run is longer. Snapshots and their chunks are larger. */
 static void add_learners(struct plan *plan, const struct options *options)
 {
     plan->learners = options->members - plan->servers;
@@ -580,7 +591,7 @@ void plan_make(struct plan *plan, const struct options *options)
         plan->profile = (enum profile)options->profile;
     plan->workload = plan->profile;
     if (plan->profile == PROFILE_LOANS && options->seed % 5 == 0)
-        plan->servers = 1; /* the only voter has a rule of its own */
+        plan->servers = 1; /* read leases have a special rule for a single voter */
     if (options->servers != 0)
         plan->servers = options->servers;
     if (options->events != 0)
@@ -605,7 +616,7 @@ void plan_make(struct plan *plan, const struct options *options)
     plan->call_us = 1000 * plan->election_ms / rng_between(&rng, 5, 100);
     plan->replays = rng_below(&rng, 2) == 0 ? 0 : (uint64_t)1 << rng_between(&rng, 0, 8);
     plan->batch_max = (uint32_t)rng_skewed(&rng, 1, 40);
-    /* Large ones, so that what a server missed does not fit in one message. */
+    /* Often use large entries, so that a lagging server needs several messages to catch up. */
     plan->entry_bytes_max =
         (uint32_t)(rng_below(&rng, 3) == 0 ? RAFT_ENTRY_BYTES_MAX
                                            : rng_skewed(&rng, 1, RAFT_ENTRY_BYTES_MAX));
@@ -618,7 +629,7 @@ void plan_make(struct plan *plan, const struct options *options)
     plan->snapshot_entries = rng_skewed(&rng, 20, 2000);
     plan->snapshot_bytes_max = (uint32_t)rng_skewed(&rng, 0, 20000);
     plan->chunk_bytes = (uint32_t)rng_between(&rng, 200, 4000);
-    /* As of a state that hardly changes, or of any size. */
+    /* Snapshots either all have the same size, or vary freely. */
     plan->snapshot_bytes_min = rng_below(&rng, 2) == 0 ? plan->snapshot_bytes_max : 0;
     rng.state = rng_mix(options->seed * 8 + 5);
     if (options->nodes)
@@ -630,7 +641,7 @@ void plan_make(struct plan *plan, const struct options *options)
     plan->has_fencers = has_fencers(plan, options);
     if (has_far_nodes(plan, options))
         make_far(plan, &rng);
-    /* That oracle makes a run about a seventh slower. */
+    /* Comparing all possible answers makes a run about a seventh slower, so not all runs do it. */
     plan->compares_answers =
         !plan->clocks_beyond && (plan->profile == PROFILE_LOANS || plan->far_us != 0 ||
                                  rng_mix(options->seed * 8 + 7) % 2 == 0);

@@ -1,12 +1,12 @@
 /*
- * Finds the answers that a node could give now without asking anybody.
+ * Finds the reads that a node would answer right now without contacting the leader, and checks
+ * whether the answers are stale. The node's own code decides whether a synthetic request would
+ * wait. If not, that code serves the request twice: from the node's table, and from the committed
+ * one. This file therefore need not know what an answer depends on, or which claims a node hides
+ * from its callers (rule C7).
  *
- * The node's own code decides whether a made-up request would wait. If not, its own code serves the
- * request twice: from the node's table, and from the committed one. So this file need not know what
- * an answer depends on, nor which claims a node hides from its callers (rule C7).
- *
- * The requests go to a copy of `struct requests` that has inodes of its own, so a run takes the
- * same course whether or not they are made, unless their marks are kept.
+ * The requests go to a copy of `struct requests` with separate inodes. They do not affect the run,
+ * unless inquiry_end() is called with `keeps_marks`.
  */
 #include "possible_answers.h"
 
@@ -18,16 +18,17 @@
 #include "fs/requests/requests_internal.h"
 #include "fs/session/session_internal.h"
 
-/* The wall clock during a question, by which an answer with the present time is recognized. */
+/* The wall clock during a question. This odd value makes answers that show the current time easy to
+ * recognize. */
 static const int64_t present_ms = 777;
 
-/* It holds nothing. */
+/* The process that asks the questions. It holds no claims. */
 static const struct process bystander = {.pid = 1 << 30, .start = 1};
 
 struct answer {
     int error;
     struct node_attr attr;
-    uint64_t rest; /* a hash */
+    uint64_t rest; /* hash of the rest of the reply */
 };
 
 struct inquiry {
@@ -39,7 +40,7 @@ struct inquiry {
     key_test *test_key;
 
     struct node *node;
-    struct step step; /* as the node has left it */
+    struct step step; /* saved copy of the node's step state */
     struct lock_table *committed;
     void *context;
     const struct subject *subject;
@@ -101,7 +102,7 @@ static void take_reply(void *context, const struct node_action *action)
     inquiry->found = reply->inode;
 }
 
-/* The whole of operations__getlk() might propose a command. */
+/* Answers F_GETLK from the table. Avoids operations__getlk(), which might propose a command. */
 static void test_lock(struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode =
@@ -142,8 +143,9 @@ static bool has_chosen_mtime(const struct inquiry *inquiry, const struct node_at
                                        top.mtime_ns != top.ctime_ms * 1000000);
 }
 
-/* A lock may show the present instead of its times, unless mkdir or utimens has set its mtime. The
- * root may always do so. Such a lock may also show the link count 1 (rule C12). */
+/* Compares the node's answer with the committed one. A lock directory may show the current time
+ * instead of its real times, and then also a link count of 1. Except in the root, that is not
+ * allowed if mkdir or utimens has set its mtime (rule C12). */
 static bool is_right(const struct inquiry *inquiry, const struct answer *shown,
                      const struct answer *committed)
 {
@@ -163,8 +165,8 @@ static bool is_right(const struct inquiry *inquiry, const struct answer *shown,
 
 /* Questions */
 
-/* Whether the leader would have committed all later entries without this node, had the node
- * borrowed the keys of the request. */
+/* Returns true if the leader would have committed all later entries without waiting for this node,
+ * even if the node had a read lease for the request's keys. */
 static bool is_missed_by_footprints(struct inquiry *inquiry, const struct target *target)
 {
     struct read_keys keys;
@@ -186,7 +188,7 @@ uint64_t inquiry_known_to(const struct command *command, const struct footprint 
     return session__is_known_to_sender(command, footprint) ? command->node : 0;
 }
 
-/* Changes attributes as the node would if it had a keyed loan. */
+/* Adjusts the attributes as the node would under a keyed read lease. */
 static void show_as_borrower(const struct inquiry *inquiry, struct node_attr *attr)
 {
     struct lock_view lock;
@@ -205,7 +207,8 @@ static void compare(struct inquiry *inquiry, const char *question,
 {
     struct answer shown = serve_from(inquiry, inquiry->node->table, request);
 
-    /* A session that was paused has no loan, so the committed state is shown exactly. */
+    /* Pretend that the machine was paused. That disables the read lease, so the committed state is
+     * shown exactly. */
     inquiry->copy.session->own.paused_ms++;
     const struct answer committed = serve_from(inquiry, inquiry->committed, request);
     inquiry->copy.session->own.paused_ms--;
@@ -238,13 +241,14 @@ static void ask(struct inquiry *inquiry, const char *question, struct node_reque
         compare(inquiry, question, &request, GROUND_KEYS);
 }
 
-/* Lends an item that the node has never used. It must be zero again afterwards. */
+/* Returns a slab item that the node has never used, for temporary use. The caller must zero it
+ * afterwards. */
 static void *spare_item(const struct slab *slab)
 {
     return slab_at(slab, slab->touched);
 }
 
-/* `like` has the type and the inode of the handle. */
+/* Asks a question through a temporary handle, whose type and inode are taken from `like`. */
 static void ask_by_handle(struct inquiry *inquiry, const char *question,
                           struct node_request request, struct handle like)
 {
@@ -269,7 +273,8 @@ static void ask_for_attribute(struct inquiry *inquiry, uint64_t inode, const cha
             .op = NODE_OP_GETXATTR, .inode = inode, .name = {name, strlen(name)}});
 }
 
-/* `name` is the inode of the name under which the file is locked. */
+/* Tries stat, getxattr, read and F_GETLK on a file. `name` is the inode of the name under which the
+ * file is locked. */
 static void ask_about_file(struct inquiry *inquiry, uint64_t inode, uint32_t name)
 {
     const struct handle handle = {
@@ -309,7 +314,7 @@ static void ask_about_contents(struct inquiry *inquiry, uint32_t lock)
             continue;
         const uint64_t inode = tree_number(lock, control);
         const char *name = names_of_control(control).data;
-        if (control == CONTROL_HOLDERS) /* its size is that of its text */
+        if (control == CONTROL_HOLDERS) /* stat shows the length of this file's text */
             ask(inquiry, "stat of holders",
                 (struct node_request){.op = NODE_OP_GETATTR, .inode = inode});
         ask_by_handle(
@@ -393,7 +398,7 @@ void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum qu
         return;
     inquiry->subject = subject;
     inquiry->questions = questions;
-    /* The kernel can ask only about what the node has shown to it. */
+    /* The kernel can only ask about inodes that exist in the node's own table. */
     if (lock_table_get_lock(requests->table, subject->id, &lock))
         ask_in_lock(inquiry, &lock, subject->name);
     else if (lock_table_get_inode(requests->table, subject->id, &inode))

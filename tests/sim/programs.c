@@ -1,4 +1,7 @@
-/* What the programs of callers_files.c and callers_root.c have in common. */
+/*
+ * Helpers that send requests for the simulated programs of the profiles `files` and `root`, and end
+ * these programs.
+ */
 #include "node_kind.h"
 
 unsigned program_pid(const struct server *server, const struct program *program)
@@ -28,8 +31,8 @@ void program_send(struct server *server, struct program *program, enum program_s
     program->step = step;
     program->asks = true;
     if (server->sim->plan.workload == PROFILE_ROOT) {
-        /* A new process makes each name, so that the log tells the oracle when that was asked for.
-         */
+        /* Each name is created by a new process. Its start time is logged, and shows the oracle
+         * when the request was made. */
         if (step == PROGRAM_MAKES)
             request.process.start = server->sim->now_us;
         request.uid = at == FILES_PROGRAMS ? 1000 : 0;

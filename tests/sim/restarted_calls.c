@@ -1,10 +1,10 @@
 /*
- * Plays the kernel for an open(2) with O_EXCL, or an unlink(2), that has got ESTALE (rule C34). The
+ * Simulates how the kernel retries open(2) with O_EXCL, or unlink(2), after ESTALE (rule C34). The
  * second attempt may pause before any request, may find the directory's attributes in its cache,
  * and may end early as if the caller were killed.
  *
- * The oracle counts the committed entries of each call. A call that succeeds must have one. An
- * unlink must not have two, and must not report that the file which it has removed was missing.
+ * The oracle counts the committed log entries of each system call. A successful call must have one.
+ * An unlink must not have two, and must not fail with ENOENT for a file that it has removed itself.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -36,7 +36,8 @@ void kernel_begin_call(struct server *server, const struct node_request *request
     for (size_t i = 0; i < request->ancestors_count; i++)
         call->ancestors[i] = request->ancestors[i];
     call->request.ancestors = call->ancestors;
-    /* The few callers of a simulation seldom make a directory busy by themselves. */
+    /* Nodes force a retry only in busy directories, which the few simulated callers seldom produce
+     * by themselves. */
     if (callers_draw(server, 2) == 0)
         node_inspect_make_busy(node_of(server), request->inode);
 }
@@ -84,7 +85,8 @@ bool kernel_is_in_call(const struct server *server, uint32_t pid)
     return false;
 }
 
-/* A command of an earlier call may be committed late, even after its session has lapsed. */
+/* Returns true if the command was proposed during this system call. One of an earlier call may be
+ * committed late, even after its session has lapsed. */
 static bool is_proposed_during(const struct server *server, const struct kernel_call *call,
                                const struct command *command)
 {

@@ -1,4 +1,7 @@
-/* One run: a phase with faults, and then one without, in which the cluster must come to agree. */
+/*
+ * Runs one seed: first a phase with faults, then a recovery phase without them, in which the
+ * cluster must serve requests and converge.
+ */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,15 +12,16 @@
 #include "sim.h"
 
 enum {
-    EVENTS_AT_A_TIME_MAX = 1000000, /* at one moment of virtual time */
-    /* Election timeouts that recovery may take, and milliseconds on top. What a machine held that
-     * stays down is free after its TTL: up to 400 and 40,000 of them (callers_control.c).
-     * A claim that nobody wants stays until its node is away. */
+    EVENTS_AT_A_TIME_MAX = 1000000, /* limit on events without any advance of virtual time */
+    /* Recovery may take this many election timeouts, plus RECOVERY_MS. The claims of a machine that
+     * stays down are freed after their TTL, which can be 400 election timeouts plus 40,000 ms
+     * (callers_control.c). A claim that nobody wants stays until the time `away` has passed. */
     RECOVERY_ELECTIONS = 600,
     RECOVERY_MS = 70000 + NODE_AWAY_MS_DEFAULT,
-    RECOVERY_STEPS = 2000000, /* in which much less is to be done */
+    RECOVERY_STEPS = 2000000, /* step limit for the recovery, which needs far fewer */
     CHECK_US = 2000,
-    /* A recovery that has taken so long mostly waits for a timeout, and is checked less often. */
+    /* A recovery that has taken this long is usually waiting for a timeout, so it is checked less
+     * often. */
     SLOW_RECOVERY_US = 60000000,
     SLOW_CHECK_US = 50000,
 };
@@ -143,9 +147,9 @@ static bool is_served(struct sim *sim, uint64_t after)
     return sim->kind->is_served != NULL ? sim->kind->is_served(sim) : is_any_done(sim, after);
 }
 
-/* Callers go on until one of them, who came after the faults, is told "done", and all members have
- * what had been applied by then, under that load; then whoever waits gets what it wants, and all
- * agree. */
+/* Runs the recovery phase. The load continues until a request made after the faults has succeeded,
+ * and all members have caught up to that point. Then the callers stop, every waiter must be served,
+ * and all servers must converge. */
 static void recover(struct sim *sim)
 {
     const uint64_t before = sim->callers.commands;
@@ -153,12 +157,13 @@ static void recover(struct sim *sim)
         sim->stats->steps + (uint64_t)RECOVERY_STEPS * (1 + sim->plan.learners / 16);
     uint64_t deadline_us;
     char why[SIM_MESSAGE_CHARS / 2] = "no command is done";
-    uint64_t mark = 0; /* entries applied when the first of those callers was told "done" */
+    uint64_t mark = 0; /* entries applied when the first new request succeeded */
 
     sim->recovering = true;
     sim->recovering_us = sim->now_us;
     if (sim->plan.call_us > 500 * (uint64_t)sim->plan.election_ms)
-        sim->plan.call_us = 500 * (uint64_t)sim->plan.election_ms; /* it is told by calls */
+        /* Progress is detected through calls, so they must be frequent. */
+        sim->plan.call_us = 500 * (uint64_t)sim->plan.election_ms;
     faults_end(sim);
     deadline_us =
         sim->now_us + 1000 * (RECOVERY_MS + (uint64_t)RECOVERY_ELECTIONS * sim->plan.election_ms);
@@ -213,7 +218,7 @@ static void ask_to_join(struct sim *sim, uint64_t *again_us)
     *again_us = sim->now_us + 1000 * sim->plan.election_ms;
 }
 
-/* The learners of a cluster of nodes join by an invitation, as real ones do. */
+/* Lets the planned learners join one by one with a join token, as real ones do. */
 static void grow(struct sim *sim)
 {
     const uint64_t steps_before = sim->stats->steps;
@@ -244,8 +249,8 @@ static void begin(struct sim *sim)
                  (struct event){.type = EVENT_FAULT});
 }
 
-/* Runs a cluster for half of the events, and returns the one that takes its place. That one begins
- * as one server, and grows. */
+/* Runs a cluster for half of the events, destroys its quorum, and returns the cluster that is
+ * restored from its backup. The new cluster starts with one server, and grows. */
 static struct sim *run_until_restored(struct sim *old, unsigned *at_a_time)
 {
     const uint64_t backup_step = rng_below(&old->rng, old->plan.events / 2 + 1);

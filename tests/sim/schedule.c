@@ -1,4 +1,7 @@
-/* The events to come: a binary heap by time, and by order of arrival at the same time. */
+/*
+ * The simulator's event queue: a binary heap ordered by time. Events with the same time keep the
+ * order in which they were added.
+ */
 #include <stdlib.h>
 
 #include "sim.h"

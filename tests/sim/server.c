@@ -1,7 +1,8 @@
 /*
- * The life of a server, whatever kind it is of: it starts from its disk, takes turns, is paused,
- * stopped in the middle of a step, crashes and starts again. In a turn it reads its clock once, or
- * before each event, and always after what it is given has arrived.
+ * The life cycle that all kinds of simulated server share. A server starts from its disk and
+ * processes its inbox in turns, like the iterations of an event loop. It can be paused, even in the
+ * middle of a step, and can crash and restart. It reads its clock once per turn or before each
+ * event, but always after the input has arrived.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -10,7 +11,7 @@
 #include "sim.h"
 
 enum {
-    TURN_ENDS_MAX = 1000, /* in one turn; more is a loop */
+    TURN_ENDS_MAX = 1000, /* more ITEM_TURN_END steps in one turn mean an endless loop */
 };
 
 static void turn(struct server *server);
@@ -39,7 +40,7 @@ uint64_t server_clock_ms(const struct server *server)
     return clock_us_at(server, server->sim->now_us) / 1000;
 }
 
-/* The true time at which this server's clock shows that. */
+/* Returns the simulator's time at which this server's clock will show `clock_ms`. */
 static uint64_t true_us_of(const struct server *server, uint64_t clock_ms)
 {
     uint64_t wanted_us;
@@ -53,8 +54,8 @@ static uint64_t true_us_of(const struct server *server, uint64_t clock_ms)
            ((wanted_us - server->local_us) * 1000000 + server->rate - 1) / server->rate;
 }
 
-/* Within the drift that the plan allows, which the slewing of system clocks, up to 8.33 %, is not.
- */
+/* Returns a random clock rate within the allowed drift. A mutant adds the slewing of a system
+ * clock, up to 8.33 %, which exceeds that bound. */
 static uint64_t draw_rate(struct sim *sim)
 {
     if (sim->plan.profile == PROFILE_LOANS)
@@ -91,7 +92,7 @@ void server_create(struct sim *sim, unsigned slot, bool starts_cluster)
     server->held_down = false;
     server->rate = draw_rate(sim);
     server->local_us = rng_below(&sim->rng, 1000000000);
-    if (sim->old.index != 0) /* its milliseconds pass 2^32 soon */
+    if (sim->old.index != 0) /* make the clock pass 2^32 ms early in the run */
         server->local_us = 1000 * (UINT64_C(1) << 32) - server->local_us / 50;
     server->true_us = sim->now_us;
     server->timer_us = UINT64_MAX;
@@ -115,7 +116,8 @@ void server_destroy(struct server *server)
     disk_wipe(&server->disk);
     sim->kind->destroy(server);
     sim->slot_of_id[server->id] = SIM_SERVERS_MAX;
-    /* The place is as new, but for events of this one that are still to come. */
+    /* Reset the slot, but advance `boot`, so that events still scheduled for this server are
+     * ignored. */
     *server = (struct server){.sim = sim, .slot = server->slot, .boot = server->boot + 1};
 }
 
@@ -165,7 +167,7 @@ struct server *sim_leader(struct sim *sim)
     return leader;
 }
 
-/* Life and death */
+/* Starts and crashes */
 
 void server_restart(struct server *server)
 {
@@ -175,7 +177,7 @@ void server_restart(struct server *server)
         return;
     server->state = SERVER_RECOVERING;
     server->boot++;
-    /* The machine, too: its clock begins anew. */
+    /* If the whole machine has rebooted, its clock starts from a new value. */
     if (sim->options.nodes ? server->reboots : rng_below(&sim->rng, 2) == 0) {
         server->local_us = rng_below(&sim->rng, 1000000000);
         server->true_us = sim->now_us;
@@ -189,7 +191,7 @@ static void start(struct server *server)
 
     disk_recover(server);
     server->state = SERVER_UP;
-    server->in_turn = true; /* START's actions may be stopped on the way, too */
+    server->in_turn = true; /* the server can also stall during the actions of its start */
     server->tick_first = false;
     server->tick_done = true;
     server->turn_ends = 0;
@@ -234,7 +236,7 @@ void server_crash(struct server *server, uint64_t restart_us)
     server->turn_scheduled = false;
     server->timer_us = UINT64_MAX;
     server->paused_until = 0;
-    /* No step has counted on a clock that stood still, so it may as well have run. */
+    /* No step has seen the clock stop yet, so treat the clock as if it had kept running. */
     server->local_us += 1000 * server->missed_ms;
     server->stopped_clock_us = server->missed_ms = 0;
     server->stall_us = 0;
@@ -264,7 +266,8 @@ void server_stop_clock(struct server *server, uint64_t until_us)
     server_pause(server, until_us);
 }
 
-/* Nothing of the server has read the clock in the pause, so it can be set back at the end. */
+/* Simulates a stopped clock by setting it back at the end of a pause. That works because the server
+ * has not read the clock in the meantime. */
 static void restart_clock(struct server *server)
 {
     const uint64_t missed_ms =
@@ -284,7 +287,7 @@ bool server_stalls(struct server *server)
 
     if (server->stall_us == 0 && !sim->recovering && rng_chance(&sim->rng, sim->plan.stall_chance))
         server->stall_us = rng_skewed(&sim->rng, 1000, 4000 * sim->plan.election_ms);
-    /* At any of the places where it can. */
+    /* Skip half of the opportunities, so that the stall can happen at any point in a step. */
     if (server->stall_us == 0 || rng_below(&sim->rng, 2) == 0)
         return false;
     trace_say(sim, server, "is stopped in a step for %llu us", server->stall_us, 0, 0);
@@ -347,7 +350,8 @@ static void begin_turn(struct server *server)
     server->inbox = batch;
     server->batch_next = 0;
     server->in_turn = true;
-    /* A node wants it first: what ran out is lost before anything is answered. */
+    /* A node needs the tick first, so that it notices an expired lease before it answers
+     * anything. */
     server->tick_first = server->sim->options.nodes || rng_below(&server->sim->rng, 2) == 0;
     server->tick_done = false;
     server->turn_ends = 0;
@@ -361,7 +365,7 @@ static bool tick_is_due(const struct server *server)
     return server->sim->kind->get_deadline_ms(server) <= server->now_ms;
 }
 
-/* The turn's next item; false: it is over. */
+/* Gets the next item of the current turn. Returns false when the turn is over. */
 static bool next_item(struct server *server, struct item *ret_item)
 {
     if (server->tick_first && !server->tick_done) {
@@ -437,7 +441,7 @@ static void on_timer(struct server *server)
     server->timer_us = UINT64_MAX;
     if (server->in_turn)
         return;
-    if (server->paused_until != 0) /* the turn after the pause sees to it */
+    if (server->paused_until != 0) /* the turn after the pause handles the timer */
         return;
     if (server->sim->kind->get_deadline_ms(server) <= server_clock_ms(server))
         schedule_turn(server);

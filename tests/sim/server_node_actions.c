@@ -1,6 +1,7 @@
 /*
- * The actions of a node. They are queued during its step and carried out afterwards, when the
- * server may be paused between any two.
+ * Carries out a node's actions on the simulated network, disk and callers. The actions are queued
+ * during the node's step and executed afterwards, so that the server can be paused between any two
+ * of them.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -61,7 +62,7 @@ static void keep_entry(struct server *server, struct kept_action *kept)
     entries_write(&own->log, index, &kept->entry, 1);
 }
 
-/* The names of a directory, each with a newline. */
+/* Returns the names in a READDIR reply, one per line, in newly allocated memory. */
 static struct span copy_names(const struct node_reply *reply)
 {
     char *names = sim_alloc(reply->dirents_count * (LIMIT_NAME_BYTES + 1));
@@ -110,7 +111,7 @@ void node_kind_sink(void *context, const struct node_action *action)
          action->notice.type == NODE_NOTICE_NAME_REFUSED ||
          action->notice.type == NODE_NOTICE_SECOND_NAME ||
          (action->notice.type == NODE_NOTICE_SHORT_CLAIM && !action->notice.token)))
-        return; /* for people only: nobody here draws a number because of it */
+        return; /* only for the operator; queueing it would consume random numbers */
     if (action->type == NODE_ACTION_NOTICE && action->notice.type == NODE_NOTICE_STATE_DIFFERS)
         sim_fail(server->sim, SIM_SAFETY, "server %u finds that states differ",
                  (unsigned)server->id);
@@ -172,7 +173,7 @@ void node_kind_sink(void *context, const struct node_action *action)
     }
 }
 
-/* Carrying out */
+/* Carrying out actions */
 
 void node_kind_flush(struct server *server)
 {
@@ -209,7 +210,8 @@ static void persist_entry(struct server *server, const struct kept_action *kept)
                       action->persist_entry.urgent);
 }
 
-/* As it is restored by a thread of its own, records go between the steps of the node. */
+/* Begins to restore a snapshot. The real daemon uses a separate thread, so the records are restored
+ * between the node's steps. */
 static void begin_reading(struct server *server, struct blob *blob)
 {
     struct machine machine;
@@ -218,7 +220,7 @@ static void begin_reading(struct server *server, struct blob *blob)
 
     node_kind_stop_reading(server);
     if (!machine_load(&machine, blob, members, &count))
-        return; /* it will be refused */
+        return; /* the snapshot is damaged, and will be refused */
     node_kind_of(server)->read = blob_ref(blob);
     node_begin_restore(node_kind_of(server)->node);
 }
@@ -332,7 +334,7 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_MEMBER_TASK:
     case NODE_ACTION_ANNOUNCE:
     case NODE_ACTION_PRUNE:
-    case NODE_ACTION_TRIM: /* no kernel, and so none that forgets */
+    case NODE_ACTION_TRIM: /* there is no kernel cache to shrink */
         break;
     case NODE_ACTION_PERSIST_RESET:
         trace_say(sim, server, "  . write %llu: the log begins behind %llu/%llu",
@@ -385,11 +387,11 @@ static void carry(struct server *server, struct kept_action *kept)
         node_kind_of(server)->drained = true;
         break;
     case NODE_ACTION_FAILED:
-        /* A static text without conversions. */
+        /* The reason is a static string without `%`, so it can serve as the format. */
         trace_say(sim, server, action->failed.reason, 0, 0, 0);
         break;
-    case NODE_ACTION_REPLAY: /* after the actions */
-    case NODE_ACTION_SIGNAL: /* the rest is of no concern to the simulator */
+    case NODE_ACTION_REPLAY: /* handled after all other actions */
+    case NODE_ACTION_SIGNAL: /* the remaining actions need no work here */
     case NODE_ACTION_RESTORED:
     case NODE_ACTION_TIMER:
     case NODE_ACTION_TOOK_OVER:
@@ -397,7 +399,7 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_FENCE:
     case NODE_ACTION_OPEN_FILE:
     case NODE_ACTION_FENCE_LEASE:
-    case NODE_ACTION_PROMISE: /* see adversary_leases.c */
+    case NODE_ACTION_PROMISE: /* promised leases are recorded when the simulated daemon ends */
     case NODE_ACTION_OUTDATED:
         break;
     }
@@ -428,7 +430,8 @@ void node_kind_drop_log(struct server *server)
     }
 }
 
-/* A node may fail because it leads no more, or because its disk does. */
+/* Restarts a node that has failed. The only acceptable reasons are lost leadership and a failed
+ * write to the log. */
 static void stop_failed(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -458,7 +461,7 @@ bool node_kind_carry_out(struct server *server)
             struct kept_action kept;
             if (server_stalls(server))
                 return false;
-            /* More may be added meanwhile, which moves the list. */
+            /* Work on a copy, because carry() may queue more actions and so reallocate the list. */
             kept = own->actions[own->next];
             own->actions[own->next].message = NULL;
             own->actions[own->next].data = NULL;

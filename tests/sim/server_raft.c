@@ -1,6 +1,6 @@
 /*
- * A server that is the shipping consensus core and the small state machine: the caller's duties of
- * raft.h, carried out on the simulated network and disk.
+ * A simulated server that runs the real Raft core with a minimal state machine. It does what raft.h
+ * requires of its caller, on the simulated network and disk.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -16,7 +16,7 @@ struct own_proposal {
 
 struct own_read {
     struct call call;
-    uint64_t ready_index; /* UINT64_MAX: not yet */
+    uint64_t ready_index; /* index to apply before answering; UINT64_MAX: not known yet */
 };
 
 struct cover {
@@ -25,11 +25,11 @@ struct cover {
 };
 
 struct raft_server {
-    struct raft *raft; /* NULL: not running */
+    struct raft *raft; /* NULL if the server is not running */
     void *memory;
     struct raft_actions actions;
     size_t next;
-    bool at_once; /* the step is a READ */
+    bool at_once; /* the current step handles a RAFT_EVENT_READ */
 
     struct entries log;
     struct machine machine;
@@ -37,14 +37,14 @@ struct raft_server {
     uint64_t durable; /* the log's last entry that was reported durable */
     struct cover *covers;
     size_t covers_count, covers_capacity;
-    bool applying; /* ITEM_APPLY is on its way */
+    bool applying; /* an ITEM_APPLY is already queued */
 
     struct own_proposal *proposals;
     size_t proposals_count, proposals_capacity;
     struct own_read *reads;
     size_t reads_count, reads_capacity;
 
-    struct blob *snapshot; /* the one that the core knows of */
+    struct blob *snapshot; /* the snapshot that the core knows of */
     bool making_snapshot;
     uint8_t *received;
     size_t received_bytes, received_capacity;
@@ -106,7 +106,8 @@ static void destroy(struct server *server)
     server->kind = NULL;
 }
 
-/* A rule is broken so that this server cannot go on: with a mutant it just stops. */
+/* Crashes a server that cannot continue after a broken invariant. Only runs with a mutant get this
+ * far. */
 static void give_up(struct server *server)
 {
     server_crash(server, server->sim->now_us + 1000000);
@@ -153,7 +154,7 @@ static bool recover_all(struct server *server, uint64_t now_ms)
         if (!recover(server, &event))
             return false;
         oracle_restored(server, members, count);
-        /* An empty log may begin anywhere. */
+        /* An empty log can begin at any index, so let it begin at the snapshot. */
         if (disk->log.last == disk->log.base && disk->log.base < disk->snapshot->index)
             entries_reset(&disk->log, disk->snapshot->index, disk->snapshot->term);
     }
@@ -201,7 +202,7 @@ static void start(struct server *server, uint64_t now_ms)
     assert(error == RAFT_OK);
     if (!recover_all(server, now_ms)) {
         own->actions.count = 0;
-        server->held_down = true; /* for good */
+        server->held_down = true; /* never restart this server */
         give_up(server);
         return;
     }
@@ -246,7 +247,7 @@ static void maybe_begin_snapshot(struct server *server)
     const struct raft_server *own = kind_of(server);
     const uint64_t since = own->snapshot == NULL ? 0 : own->snapshot->index;
     const uint64_t wanted = server->sim->plan.snapshot_entries;
-    /* Its log has room for some more while it sends one. */
+    /* Let the log grow further while a snapshot is being sent, so that the transfer can finish. */
     const uint64_t enough = raft_is_sending_snapshot(own->raft) ? 20 * wanted : wanted;
 
     if (own->machine.applied >= since + enough || raft_wants_snapshot(own->raft))
@@ -272,7 +273,7 @@ static void after_call(struct server *server, const struct call *call, enum raft
         stats->proposals_refused += call->count;
         break;
     case CALL_READ:
-        own->reads_count--; /* the last one */
+        own->reads_count--; /* drop the read that was just added */
         stats->reads_failed++;
         break;
     case CALL_CHANGE:
@@ -290,8 +291,8 @@ static void after_call(struct server *server, const struct call *call, enum raft
     }
 }
 
-/* Loans. Requests and answers travel like session messages, and may be lost, late or repeated.
- */
+/* Read leases. Requests and grants travel like session messages, and may be lost, late or
+ * duplicated. */
 
 static void send_loan(struct server *server, uint64_t to, uint64_t boot, struct raft_loan loan,
                       uint32_t first_key)
@@ -305,8 +306,9 @@ static void send_loan(struct server *server, uint64_t to, uint64_t boot, struct 
     network_send(server, message);
 }
 
-/* A read on a server that does not lead fails unless that server has a whole loan. Every
- * command changes the register, so it is only oracles_loans.c that uses keyed loans. */
+/* Serves a read on a follower, which fails unless the follower has a read lease for the whole
+ * state. Keyed leases do not help, because every command changes the one register; only
+ * oracles_loans.c uses those. */
 static void read_by_loan(struct server *server, const struct call *call)
 {
     struct raft_server *own = kind_of(server);
@@ -327,7 +329,7 @@ static void read_by_loan(struct server *server, const struct call *call)
     answer_reads(server);
 }
 
-/* For events that cause no actions. */
+/* Passes an event to the core that must cause no actions. */
 static void step_quietly(struct server *server, struct raft_event event)
 {
     struct raft_server *own = kind_of(server);
@@ -368,7 +370,8 @@ static void take_loan_message(struct server *server, const struct message *messa
     oracle_after_step(server);
 }
 
-/* Duty 14 of raft.h */
+/* Returns true if the core waits for the write set of the next entry, and all committed entries are
+ * applied (raft.h, duty 14). */
 static bool owes_footprint(const struct raft_server *own)
 {
     return raft_wants_footprint(own->raft) && own->machine.applied == raft_get_commit(own->raft);
@@ -381,7 +384,8 @@ static struct raft_footprint next_footprint(const struct raft_server *own)
     return footprint_of(index, entries_at(&own->log, index)->command);
 }
 
-/* The event of a caller's wish; false: there is none. */
+/* Translates a client's call into an event for the core. Returns false if there is no event to pass
+ * on. */
 static bool event_of_call(struct server *server, const struct call *call,
                           struct raft_event *ret_event)
 {
@@ -410,7 +414,8 @@ static bool event_of_call(struct server *server, const struct call *call,
         }
         ret_event->type = RAFT_EVENT_READ;
         ret_event->read.id = call->first;
-        /* Borrowers often commit before their leader, whose lease would answer nearly all reads. */
+        /* Force some reads to use a heartbeat round. Leaseholders often commit before their leader,
+         * and the leader lease would otherwise answer nearly all reads. */
         ret_event->read.by_round = sim->plan.profile == PROFILE_LOANS && call->first % 8 == 0;
         add_read(own, call);
         own->at_once = true;
@@ -488,7 +493,8 @@ static void on_snapshot_received(struct server *server, struct blob *blob,
     ret_event->snapshot_durable.members_count = count;
 }
 
-/* Now and then a caller waits on some server, which may then commit before its leader. */
+/* Tells the core that a caller waits on a random server, which may then commit before its
+ * leader. */
 static void maybe_tell(struct server *server, uint64_t now_ms)
 {
     struct sim *sim = server->sim;
@@ -562,7 +568,7 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     case ITEM_TICK:
         event.type = RAFT_EVENT_TICK;
         break;
-    case ITEM_CONNECTED: /* these three are of nodes */
+    case ITEM_CONNECTED: /* plain Raft servers never get these items */
     case ITEM_PROBE:
     case ITEM_QUESTION:
     case ITEM_FENCED:
@@ -619,7 +625,7 @@ static bool carry_out(struct server *server)
     return true;
 }
 
-/* Applying, and the answers that hang on it */
+/* Applying entries, and answering the callers that wait for them */
 
 static void answer_proposals(struct server *server, uint64_t index, const struct entry *entry)
 {
@@ -701,7 +707,8 @@ static void persist(struct server *server, struct disk_write write)
     disk_write(server, write);
 }
 
-/* The entries that an action speaks of: a leader's own, or the last ones of an APPEND. */
+/* Collects the entries that an action asks to persist: either the leader's own proposals, or the
+ * last entries of the APPEND being processed. */
 static bool collect_entries(struct server *server, const struct raft_action *action,
                             struct entry *list, size_t count)
 {
@@ -734,8 +741,8 @@ static bool collect_entries(struct server *server, const struct raft_action *act
     return true;
 }
 
-/* What was proposed at `first` or behind it is cut off: its callers never learn what became of it.
- */
+/* Drops the proposals from index `first` on, because the log is truncated there. Their callers
+ * never learn the outcome. */
 static void lose_proposals(struct server *server, uint64_t first)
 {
     struct raft_server *own = kind_of(server);
@@ -877,8 +884,8 @@ static bool restore(struct server *server, uint64_t index)
     return true;
 }
 
-/* Gives up the unconfirmed reads up to `last_id`, and the confirmed ones that wait for an entry
- * behind `last_index`. */
+/* Fails the unconfirmed reads up to `last_id`, and the confirmed reads that wait for an entry after
+ * `last_index`. */
 static void drop_reads(struct server *server, uint64_t last_id, uint64_t last_index)
 {
     struct raft_server *own = kind_of(server);
@@ -904,7 +911,8 @@ static void on_role(struct server *server, enum raft_role role, uint64_t term)
     if (role == RAFT_LEADER) {
         oracle_leader_complete(server, &kind_of(server)->log, term);
     } else if (role == RAFT_FAILED) {
-        /* No disk here loses its high-water mark. */
+        /* Simulated disks always remember their highest entry, so the core cannot have been rolled
+         * back. */
         if (raft_has_forgotten(kind_of(server)->raft))
             sim_broken(sim, server, "says that it has forgotten what it confirmed");
         schedule_add(
@@ -928,7 +936,7 @@ static void on_read_ready(struct server *server, uint64_t id, uint64_t index)
     answer_reads(server);
 }
 
-/* False: it cannot be carried out. */
+/* Carries out one action of the core. Returns false if that is impossible. */
 static bool carry(struct server *server, const struct raft_action *action)
 {
     struct sim *sim = server->sim;

@@ -1,37 +1,36 @@
 /*
- * The simulator: a whole cluster in one process, on virtual time. One seed is one run; the same
- * seed and options give the same run, step by step.
+ * The deterministic simulator, which runs a whole cluster in one process on virtual time. The same
+ * seed and options always give the same run. Callers generate load, faults disturb the cluster, and
+ * oracles (checks that can see all servers) verify the results. A profile selects the mix of
+ * callers and faults.
  *
- * Time is true time in microseconds, which no server sees: each reads a clock of its own, with its
- * own offset and rate. Everything happens as an event of the schedule. A server is driven like the
- * daemon's loop: what arrives goes to its inbox, a turn takes all of it, and the actions that come
- * out are carried out on the simulated network and disk.
+ * The simulator counts "true time" in microseconds. Servers cannot see it: each has its own clock,
+ * with its own offset and rate. Everything happens as a scheduled event. A server is driven like
+ * the daemon's event loop: input collects in its inbox, a turn processes all of it in steps, and
+ * the resulting actions are carried out on the simulated network and disk. A server's "slot" is its
+ * index in sim->servers.
  *
- *     main.c         options, one process for each run, what failed and how to replay it
- *     run.c          one run: a phase with faults, then one in which the cluster must recover
- *     plan.c         what the seed chooses: profiles, sizes, rates of faults
- *     schedule.c     events in order of time
- *     network.c      messages: delayed, lost, repeated, cut off
- *     disk.c         durable data, and which other writes survive a crash
- *     entries.c      a log of entries, as disks and servers hold them
- *     machine.c      the state machine below the log, and its snapshots
- *     server.c       the life of a server: start, turns, pauses, crashes, clock
- *     server_raft.c  a server that is the consensus core and the state machine
- *     footprints.c   the keys that the commands of such servers change
- *     callers.c      clients that propose and read
- *     node_kind.h    a server that is the shipping node, and its callers and oracles
- *     daemons/       a server that is the node with fs/membership/, and has faults of its own
- *     faults.c       random faults
- *     adversary.c    faults that aim at a rule of Raft
- *     adversary_loans.c faults that aim at loans of the leader's lease
- *     adversary_leases.c, adversary_expiry.c faults that aim at the lease of one node
- *     disaster.c     a new cluster from a backup, beside what is left of the old one
- *     damage.c       disks that lose the end of a log
- *     oracles.c      checks of every step, and of the answers to callers
- *     oracles_log.c  checks of entries and messages
- *     oracles_loans.c checks of reads without a round trip, and of the delay by loans
- *     mutants.c      the core with a deliberate bug
- *     trace.c        the last events as text
+ *   main.c         parses options, forks each run, and reports how to replay a failure
+ *   run.c          one run: a phase with faults, then one in which the cluster must recover
+ *   plan.c         derives the profile, sizes and fault rates from the seed
+ *   schedule.c     the event queue
+ *   network.c      delays, loses and duplicates messages, and cuts links
+ *   disk.c         durable data, and which other writes survive a crash
+ *   entries.c      the log container for disks and servers
+ *   machine.c      a minimal state machine, and its snapshots
+ *   server.c       a server's start, turns, pauses, crashes and clock
+ *   server_raft.c  a "plain Raft server": the Raft core with the minimal state machine
+ *   footprints.c   the keys that the commands of such servers write
+ *   callers.c      clients that propose and read
+ *   node_kind.h    a server that runs the real node, with its callers and oracles
+ *   daemons/       a server that also runs fs/membership/, with faults of its own
+ *   faults.c       random faults
+ *   adversary.c    scripted faults against Raft; adversary_*.c do the same for leases
+ *   disaster.c     restores a new cluster from a backup while part of the old one runs
+ *   damage.c       disks that lose the end of a log
+ *   oracles.c      checks each step and each answer; oracles_*.c cover one subject each
+ *   mutants.c      switches on a deliberate bug
+ *   trace.c        records and prints the last events
  */
 #ifndef TESTS_SIM_SIM_H
 #define TESTS_SIM_SIM_H
@@ -45,33 +44,35 @@
 #include "tests/lib/old_age.h"
 #include "tests/lib/rng.h"
 
-/* Servers that have no vote at the beginning. Room for them would slow down every run, so only the
- * program sim-large has any. */
+/* The most servers that start as learners. Reserving room for them would slow down every run, so
+ * only the program sim-large has any. */
 #ifndef SIM_LEARNERS_MAX
 #define SIM_LEARNERS_MAX 0
 #endif
 
 enum {
-    SIM_SERVERS_MAX = 12 + SIM_LEARNERS_MAX,                     /* that exist at a time */
-    SIM_MEMBERS_MAX = SIM_LEARNERS_MAX ? RAFT_MEMBERS_MAX : 128, /* including removed ones */
-    SIM_VOTERS_MAX = 7,                                          /* at the beginning */
-    SIM_IDS_MAX = 4096,                                          /* that servers had in one run */
-    SIM_TRACE_LINES = 400,                                       /* that a failure shows */
-    SIM_MESSAGE_CHARS = 512,                                     /* of a failure's message */
+    SIM_SERVERS_MAX = 12 + SIM_LEARNERS_MAX, /* servers that exist at the same time */
+    /* Members, including removed ones. */
+    SIM_MEMBERS_MAX = SIM_LEARNERS_MAX ? RAFT_MEMBERS_MAX : 128,
+    SIM_VOTERS_MAX = 7,      /* voters at the start of a run */
+    SIM_IDS_MAX = 4096,      /* server ids used in one run */
+    SIM_TRACE_LINES = 400,   /* trace lines printed after a failure */
+    SIM_MESSAGE_CHARS = 512, /* maximum length of a failure message */
 };
 
 /* The simulator's exit statuses. */
 enum sim_exit {
     SIM_OK = 0,
     SIM_USAGE = 2,
-    SIM_CRASH = 3,    /* an assertion, a signal */
-    SIM_SAFETY = 4,   /* a promise was broken */
-    SIM_LIVENESS = 5, /* no progress although nothing was wrong any more */
+    SIM_CRASH = 3,    /* an assertion failed, or a signal killed the run */
+    SIM_SAFETY = 4,   /* a safety guarantee was violated */
+    SIM_LIVENESS = 5, /* the cluster made no progress after the faults had ended */
     SIM_UNSEEN = 6,   /* no failure, but a required counter is 0 */
 };
 
-/* The counters of a run. The second column is 1 if check-sim requires the counter to be above 0,
- * 2 if it does so only for runs of nodes, and 3 for those of daemons. */
+/* The counters of a run. To show that the runs cover a situation, `make check-sim` requires some
+ * counters to be above 0. The second column says when: 0 never, 1 in general, 2 only for nodes, and
+ * 3 only for daemons. */
 #define SIM_COUNTERS(X)                                                                            \
     X(elections, 1)                                                                                \
     X(entries_committed, 1)                                                                        \
@@ -304,10 +305,10 @@ struct sim_stats {
 #undef X
 };
 
-/* A serialized state. Disks and messages share it by reference counting. */
+/* A snapshot or other serialized data. Disks and messages share it by reference counting. */
 struct blob {
     unsigned refs;
-    bool own; /* made by the server that keeps it, not by a leader */
+    bool own; /* created by the server that stores it, not received from a leader */
     uint64_t index;
     uint64_t term;
     uint32_t size;
@@ -317,10 +318,10 @@ struct blob {
 /* A log entry. Its data is a number that identifies the command. */
 struct entry {
     struct raft_entry raft;
-    uint64_t command; /* 0: none */
+    uint64_t command; /* 0 if the entry has no command */
 };
 
-/* Entries base + 1 to last. */
+/* A log that holds the entries from index `base` + 1 to `last`. */
 struct entries {
     uint64_t base;
     uint64_t base_term;
@@ -334,7 +335,7 @@ struct entries {
 struct machine {
     uint64_t applied;
     uint64_t applied_term;
-    uint64_t hash; /* over every entry up to `applied` */
+    uint64_t hash; /* hash of all entries up to `applied` */
     uint64_t commands;
     uint64_t register_command;
     uint64_t register_index;
@@ -346,15 +347,16 @@ struct message {
     unsigned refs;
     struct raft_message raft;
     struct blob *snapshot;
-    const struct raft_entry *entries; /* of an APPEND, and their commands */
+    const struct raft_entry *entries; /* the entries of an APPEND; `commands` has their data */
     const uint64_t *commands;
     char *bytes; /* the encoded message, if a node sent it */
     size_t bytes_size;
-    /* The sender's, in the first message of a session and in a request for a loan; otherwise 0. */
+    /* The sender's `boot` counter in the first message of a session and in a request for a read
+     * lease; otherwise 0. */
     uint64_t boot;
     bool session;          /* a session message; `raft` has only the sender and the receiver */
-    struct raft_loan loan; /* for plain Raft servers; a request if `ms` is 0 */
-    uint32_t first_key;    /* of that request: see footprints_keys_from() */
+    struct raft_loan loan; /* plain Raft servers: a read lease, or a request for one if `ms` is 0 */
+    uint32_t first_key;    /* selects the keys of that request, by footprints_keys_from() */
 };
 
 /* A request of a client to its local server. */
@@ -365,11 +367,11 @@ struct call {
         CALL_CHANGE,
         CALL_TRANSFER,
         CALL_SNAPSHOT,
-        CALL_STOP,   /* nodes only */
+        CALL_STOP,   /* graceful shutdown; only for servers that run a node */
         CALL_COPIED, /* plain Raft servers only: a clone of the server `to` has connected */
     } type;
     uint64_t began_us;
-    uint64_t first; /* command of a proposal, id of a read */
+    uint64_t first; /* number of the first proposed command, or id of a read */
     uint32_t count;
     uint64_t floor;     /* the least index that a read must see */
     uint64_t committed; /* the last entry that any server had committed when a read began */
@@ -385,21 +387,21 @@ struct item {
         ITEM_CALL,
         ITEM_PERSISTED,
         ITEM_PERSIST_FAILED,
-        ITEM_SNAPSHOT_STORED, /* its own */
+        ITEM_SNAPSHOT_STORED, /* a snapshot that the server has created itself is durable */
         ITEM_SNAPSHOT_RECEIVED,
         ITEM_SNAPSHOT_REFUSED,
         ITEM_APPLY, /* continue to apply entries */
         ITEM_TICK,
         ITEM_TURN_END,
-        ITEM_CONNECTED, /* this and the following: nodes only */
+        ITEM_CONNECTED, /* the types from here on are only for servers that run a node */
         ITEM_PROBE,
         ITEM_QUESTION,
         ITEM_FENCED,
-        ITEM_PACKET, /* daemons only */
+        ITEM_PACKET, /* only for servers of the kind `daemon` */
     } type;
     struct message *message;
     struct call call;
-    uint64_t write; /* for ITEM_CONNECTED, the peer's id */
+    uint64_t write; /* number of a disk write; for ITEM_CONNECTED, the peer's id */
     struct blob *blob;
 };
 
@@ -430,7 +432,7 @@ struct disk_state {
 };
 
 struct disk {
-    /* What survives a loss of power. */
+    /* The durable state, which survives a power failure. */
     struct disk_state state;
     struct entries log;
     struct {
@@ -443,11 +445,12 @@ struct disk {
     struct disk_state *states;
     size_t states_count;
     size_t states_capacity;
-    /* For damage.c: the first entry of the last batch, or 0, and the entries that it replaced. */
+    /* The first index of the last synced batch, or 0, and the entries that this batch replaced.
+     * damage.c uses them to undo the batch. */
     uint64_t batch_first;
     struct entries replaced;
-    struct entries before_damage; /* what the server may have acknowledged, for the oracles */
-    /* Written and not yet durable, in order; the first `syncing` of them are under way. */
+    struct entries before_damage; /* the undamaged log, which the server may have acknowledged */
+    /* Writes that are not durable yet, in order. The first `syncing` of them are being synced. */
     struct disk_write *pending;
     size_t pending_count;
     size_t pending_capacity;
@@ -455,7 +458,7 @@ struct disk {
     bool fail_next;
     bool full;
     uint64_t slow_until_us;
-    uint64_t stuck_until_us; /* nothing is durable before then */
+    uint64_t stuck_until_us; /* no sync completes before this time */
     uint64_t full_until_us;
 };
 
@@ -471,50 +474,50 @@ struct server {
     unsigned slot;
     uint64_t id;
     enum server_state state;
-    bool starts_cluster; /* it knows the first members */
-    bool was_member;     /* of a committed configuration */
+    bool starts_cluster; /* the server belongs to the initial configuration */
+    bool was_member;     /* the server has been in a committed configuration */
     uint64_t boot;       /* counts starts and crashes; events with an older value are ignored */
     struct disk disk;
 
-    /* The clock shows local_us at the true time true_us. `rate` is the number of its
-     * microseconds in one true second. */
+    /* The server's clock showed `local_us` at the true time `true_us`, and advances by `rate`
+     * microseconds per true second. */
     uint64_t true_us;
     uint64_t local_us;
     uint64_t rate;
 
     struct items inbox;
-    struct items batch; /* of the turn that has begun */
+    struct items batch; /* the items of the current turn */
     size_t batch_next;
-    struct item item; /* that is being stepped or carried out */
+    struct item item; /* the item that is being processed */
     bool in_turn;
     bool tick_first;
     bool tick_done;
     unsigned turn_ends;
     bool turn_scheduled;
-    uint64_t turn_us;          /* true time at which the turn has begun */
-    uint64_t now_ms;           /* the turn's reading of the clock */
-    uint64_t timer_us;         /* of the earliest timer under way; UINT64_MAX: none */
-    uint64_t paused_until;     /* true time; 0: it runs */
+    uint64_t turn_us;          /* true time at which the current turn began */
+    uint64_t now_ms;           /* the server's clock, as read for this turn */
+    uint64_t timer_us;         /* when the earliest scheduled timer fires; UINT64_MAX: none */
+    uint64_t paused_until;     /* true time at which a pause ends; 0: not paused */
     uint64_t stopped_clock_us; /* if not 0, the clock's value when the pause ends */
     uint64_t missed_ms;        /* time that the clock has missed, reported in the next step */
     uint64_t stall_us;         /* if not 0, the length of a pause in the middle of the next step */
-    bool stops;                /* a write failed: it is about to exit */
-    bool held_down;            /* the scenario or the last phase keeps it from starting */
-    bool is_killed;            /* only its process crashes, and the next one takes over */
+    bool stops;                /* a write has failed, so the server is about to exit */
+    bool held_down;            /* a scripted fault or the recovery phase keeps the server down */
+    bool is_killed;            /* only the process crashes, and a live restart follows */
     bool reboots;              /* nodes only: the whole machine is down */
-    uint64_t early_ms;         /* of a mutant: the clock when the turn was due; 0: not read */
+    uint64_t early_ms;         /* a clock reading that a mutant has taken too early, or 0 */
 
     void *kind; /* the state that belongs to its server_kind */
 };
 
-/* A kind of server. */
+/* The operations that each kind of server implements: plain Raft server, node or daemon. */
 struct server_kind {
     const char *name;
     void (*create)(struct server *server);
     void (*destroy)(struct server *server);
     /* Starts from what the disk holds, all of which is durable. */
     void (*start)(struct server *server, uint64_t now_ms);
-    /* A crash: what is in memory is gone. */
+    /* Discards all in-memory state, as a crash does. */
     void (*forget)(struct server *server);
     /* Passes one item to the server. Its actions wait for carry_out(). */
     void (*step)(struct server *server, const struct item *item, uint64_t now_ms);
@@ -524,16 +527,16 @@ struct server_kind {
     bool (*wants_turn_end)(const struct server *server);
     uint64_t (*get_deadline_ms)(const struct server *server);
     struct raft *(*get_raft)(const struct server *server);
-    /* Returns false while the server ignores its lease or loan because its clock has missed some
-     * time. NULL means always true. */
+    /* Returns false while the server ignores its leader lease or read lease because its clock has
+     * missed some time. NULL means always true. */
     bool (*trusts_clock)(const struct server *server);
     struct machine *(*get_machine)(const struct server *server);
-    /* Makes the snapshot with which the first servers of an old cluster start. */
+    /* Creates the initial snapshot for a cluster that starts with existing state. */
     struct blob *(*save_old)(struct sim *sim, const struct machine *machine);
     /* Whether a request made after the faults has succeeded. If NULL, any completed command
      * counts. */
     bool (*is_served)(struct sim *sim);
-    void (*end)(struct sim *sim);                       /* NULL: nothing is left to free */
+    void (*end)(struct sim *sim); /* frees shared state after a run; may be NULL */
     size_t (*get_waiting)(const struct server *server); /* counts unanswered callers; may be NULL */
     /* Makes callers release what they hold. Returns true once no caller waits. May be NULL. */
     bool (*wind_down)(struct sim *sim, char *ret_why, size_t why_size);
@@ -546,10 +549,10 @@ extern const struct server_kind server_daemon;
 enum fault {
     FAULT_CRASH,
     FAULT_CRASH_LEADER,
-    FAULT_POWER_LOSS, /* of several at once */
+    FAULT_POWER_LOSS, /* several servers crash at once */
     FAULT_PAUSE,
     FAULT_PAUSE_LEADER,
-    FAULT_STALL, /* in the middle of a step */
+    FAULT_STALL, /* a server is paused in the middle of a step */
     FAULT_PARTITION,
     FAULT_ONE_WAY_CUT,
     FAULT_ISOLATE_LEADER,
@@ -563,29 +566,30 @@ enum fault {
     FAULT_SNAPSHOT,
     FAULT_CHANGE,
     FAULT_TRANSFER,
-    FAULT_WAKE_LEADER, /* this and the following: adversary.c */
+    FAULT_WAKE_LEADER, /* from here to FAULT_DEAFEN: scripted faults of adversary.c */
     FAULT_HUNT,
     FAULT_DUEL,
     FAULT_STRIKE,
     FAULT_DEAFEN,
     FAULTS_OF_CORE,
-    FAULT_LONG_PAUSE = FAULTS_OF_CORE, /* outlasts a lease; this and the following need nodes */
+    /* A pause about as long as a lease; faults from here on need nodes. */
+    FAULT_LONG_PAUSE = FAULTS_OF_CORE,
     FAULT_LONG_PARTITION,
-    FAULT_LONG_CUT,       /* of any server */
-    FAULT_RESTART_DAEMON, /* at once */
+    FAULT_LONG_CUT,       /* one server is isolated for about as long as a lease */
+    FAULT_RESTART_DAEMON, /* a daemon crashes and restarts at once */
     FAULT_REBOOT,
     FAULT_LATE_SESSION, /* session messages to a node are delayed, then lost */
     FAULT_LAG,          /* a follower gets nothing for a while, and then a snapshot */
-    FAULTS_DRAWN,       /* mixed profiles draw the faults above */
-    /* No message of a server arrives for longer than a lease: oracles_waits.c */
+    FAULTS_DRAWN,       /* mixed profiles choose at random from the faults above */
+    /* All messages of one server are lost for longer than a lease. */
     FAULT_SILENCE = FAULTS_DRAWN,
-    FAULT_FULL_LEADER, /* the leader's disk is full for nearly as long */
-    FAULT_ATTACK,      /* adversary_leases.c */
-    FAULT_DAMAGE,      /* damage.c; also for plain Raft servers */
-    FAULT_LOANS,       /* adversary_loans.c; likewise */
+    FAULT_FULL_LEADER, /* the leader's disk is full for many election timeouts */
+    FAULT_ATTACK,      /* a scripted attack on the lease of one node */
+    FAULT_DAMAGE,      /* a disk loses the end of its log; also for plain Raft servers */
+    FAULT_LOANS,       /* a scripted attack on read leases; also for plain Raft servers */
     FAULT_ABSENCE,     /* a node is away until its lockfiles are about to expire */
-    FAULT_VOTES,       /* votes.c */
-    FAULT_FENCES,      /* callers_fences.c */
+    FAULT_VOTES,       /* servers stop or stay away, so that their votes move */
+    FAULT_FENCES,      /* faults that make the fencer pause or kill holders */
     FAULTS_COUNT,
 };
 
@@ -598,24 +602,24 @@ enum profile {
     PROFILE_MEMBERS,
     PROFILE_HUNTED, /* new leaders are deposed at once, with many uncommitted entries */
     PROFILE_ALL,
-    PROFILE_BEYOND,   /* all, and clocks that differ by more than the bound */
+    PROFILE_BEYOND,   /* like PROFILE_ALL, with more clock drift than lockfs allows */
     PROFILE_DAMAGE,   /* disks lose the end of a log: damage.c */
-    PROFILE_LOANS,    /* all servers read, and faults aim at the rules of raft/loans.c */
-    PROFILE_LEASES,   /* faults outlast leases; this and the following need nodes */
+    PROFILE_LOANS,    /* all servers read, and the faults target read leases */
+    PROFILE_LEASES,   /* faults outlast leases; profiles from here on need nodes */
     PROFILE_STORM,    /* no faults, and very many short claims */
     PROFILE_WAITS,    /* long waits, while one server at a time is silent or has a full disk */
-    PROFILE_ATTACK,   /* faults aim at the rules of leases: adversary_leases.c */
-    PROFILE_EXPIRY,   /* faults aim at leaders that log an expiry: adversary_expiry.c */
-    PROFILE_NAMES,    /* like `leases`, in unlimited locks, with a check for leaks */
-    PROFILE_RESTORE,  /* the majority is lost, and a new cluster begins: disaster.c */
-    PROFILE_FILES,    /* the faults of `names`, in a file directory: see files.h */
+    PROFILE_ATTACK,   /* scripted attacks on the lease of one node */
+    PROFILE_EXPIRY,   /* scripted attacks on a leader that logs an expiry */
+    PROFILE_NAMES,    /* like `leases`, in locks without a limit, and with a leak check */
+    PROFILE_RESTORE,  /* the quorum is lost, and a new cluster starts from a backup */
+    PROFILE_FILES,    /* the faults of `names`, with programs that lock ordinary files */
     PROFILE_OPERATOR, /* members are invited, replaced and drained: members.c */
     PROFILE_BUSY,     /* so many callers that commands are sent in batches, under faults */
     PROFILE_ROOT,     /* lockfiles and flock files, and long absences: root.h */
     PROFILE_VOTES,    /* servers stop and are away, and their votes move: votes.c */
     PROFILE_MANUAL,   /* callers also take manual claims: manual.c */
     PROFILE_JOBS,     /* callers also run jobs, and choose labels and TTLs: jobs.c */
-    PROFILE_HOLDERS,  /* the holders of lockfiles sign them, lose them and end: holders.h */
+    PROFILE_HOLDERS,  /* scripts write their PIDs into lockfiles, lose them and exit */
     PROFILE_FENCES,   /* programs work under their locks until they are stopped: fences.h */
     PROFILES_COUNT,
 };
@@ -625,55 +629,55 @@ const char *profile_name(enum profile profile);
 /* The options of the command line. */
 struct options {
     uint64_t seed;
-    uint64_t events;   /* 0: the seed chooses */
-    unsigned servers;  /* 0: the seed chooses */
-    unsigned members;  /* 0: as many as `servers` */
-    int profile;       /* -1: the seed chooses */
-    bool all_profiles; /* even seeds take the profiles in turn */
+    uint64_t events;   /* length of the fault phase in steps; 0: chosen by the seed */
+    unsigned servers;  /* initial voters; 0: chosen by the seed */
+    unsigned members;  /* voters plus learners; 0: the same as `servers` */
+    int profile;       /* an enum profile; -1: chosen by the seed */
+    bool all_profiles; /* half of the seeds cycle through all profiles */
     bool trace;
-    const char *mutant; /* NULL: none */
-    bool every_write;   /* the run branches at each write to a mirror */
-    bool takeovers;     /* callers outlive the server of their node */
+    const char *mutant; /* name of the deliberate bug to switch on, or NULL */
+    bool every_write;   /* fork the run at each checkpoint write, and crash the server there */
+    bool takeovers;     /* simulate live restarts, which callers survive */
     bool fence;         /* nodes have fencers */
     bool far;
-    bool nodes;   /* servers are nodes */
-    bool daemons; /* and they have fs/membership/ */
-    uint64_t old; /* the age of the cluster when it begins, as old_age_get() has it; or 0 */
+    bool nodes;   /* servers run the real node, not just the Raft core */
+    bool daemons; /* servers also run fs/membership/ */
+    uint64_t old; /* start with large tokens, terms and indices (old_age_get()); or 0 */
 };
 
 /* The parameters of a run. The seed chooses those that the options leave open. */
 struct plan {
     uint64_t events;
-    unsigned servers;  /* that vote at the beginning */
+    unsigned servers;  /* number of initial voters */
     unsigned learners; /* further members; nodes join, plain Raft servers exist from the start */
     enum profile profile;
     enum profile workload; /* callers of nodes act as in this profile */
     bool has_fencers;
-    bool has_only_outages; /* of all servers */
+    bool has_only_outages; /* the only faults are outages of all servers at once */
 
     uint32_t election_ms;
     uint32_t heartbeat_ms;
-    uint32_t ttl_ms; /* of nodes' sessions */
+    uint32_t ttl_ms; /* TTL of the nodes' sessions */
     uint32_t max_drift_permille;
     bool clocks_beyond;    /* drift exceeds the bound, so reads may be stale */
-    bool compares_answers; /* see oracles_answers.c */
+    bool compares_answers; /* check the answers that nodes could give, even if nobody reads */
     uint64_t rate_min, rate_max;
 
     uint64_t delay_min_us, delay_max_us;
-    uint64_t far_us; /* is added to the delay between a far server and any other; 0: none is far */
-    uint64_t loss, repeat, late; /* per million messages */
+    uint64_t far_us;             /* extra delay to and from a far server; 0: no server is far */
+    uint64_t loss, repeat, late; /* lost, duplicated and late messages per million */
     uint64_t late_max_us;
     bool in_order; /* messages arrive in order, except for late ones */
 
     uint64_t sync_min_us, sync_max_us;
     uint64_t turn_max_us;
-    uint64_t stall_chance; /* per million steps */
+    uint64_t stall_chance; /* stalls per million steps */
     bool read_clock_often;
     bool applies_late;
     bool join_reports;
     uint64_t replays; /* one in so many acknowledgements is delivered again; 0: none */
 
-    uint64_t call_us; /* between calls, on average */
+    uint64_t call_us; /* average time between two client calls */
     uint32_t batch_max;
     uint32_t entry_bytes_max;
     uint32_t reads_percent;
@@ -711,14 +715,14 @@ enum event_type {
     EVENT_DEPOSAL,
     EVENT_FENCER,
     EVENT_FENCER_REPORT,
-    EVENT_PACKET, /* between daemons */
+    EVENT_PACKET, /* a packet from one daemon reaches another */
 };
 
 enum strike {
     STRIKE_ISOLATE,
     STRIKE_CRASH,
     STRIKE_COMMIT,
-    STRIKE_SILENCE, /* for longer than a lease */
+    STRIKE_SILENCE, /* isolate the server for longer than a lease */
 };
 
 struct event {
@@ -730,9 +734,9 @@ struct event {
     union {
         struct message *message;
         struct blob *blob;
-        bool failed; /* of EVENT_SYNCED */
+        bool failed; /* EVENT_SYNCED: the sync has failed */
         enum strike strike;
-        unsigned peer; /* of EVENT_CONNECT: a slot */
+        unsigned peer; /* EVENT_CONNECT: the other server's slot */
     };
 };
 
@@ -744,9 +748,11 @@ struct schedule {
 };
 
 struct network {
-    uint64_t cut_until[SIM_SERVERS_MAX][SIM_SERVERS_MAX]; /* [from][to] */
+    /* When the cut of the link [from][to] ends. */
+    uint64_t cut_until[SIM_SERVERS_MAX][SIM_SERVERS_MAX];
     uint64_t last_us[SIM_SERVERS_MAX][SIM_SERVERS_MAX];
-    /* Indexed [lower][higher]: the connection of two nodes is down, and has lost messages. */
+    /* Set if the connection between two nodes is down and has lost messages. Indexed by [lower
+     * slot][higher slot]. */
     bool broken[SIM_SERVERS_MAX][SIM_SERVERS_MAX];
     uint64_t lossy_until;
     uint64_t
@@ -763,7 +769,8 @@ struct callers {
     bool stopped;
 };
 
-/* Of FAULT_WAKE_LEADER. */
+/* State of FAULT_WAKE_LEADER, which isolates and pauses a leader, and wakes it after its successor
+ * has committed entries. */
 struct scenario {
     enum {
         SCENARIO_NONE,
@@ -793,10 +800,10 @@ struct adversary {
     enum {
         DUEL_NONE,
         DUEL_ARMED,
-        DUEL_HELD,     /* a candidate is stopped, and its requests are kept back */
+        DUEL_HELD,     /* a candidate is paused, and its vote requests are held back */
         DUEL_RELEASED, /* the requests are being delivered */
     } duel;
-    bool duel_won; /* by another candidate */
+    bool duel_won; /* another candidate has won the term */
     bool duel_crashes;
     bool duel_transfers;
     unsigned duelist;
@@ -806,19 +813,19 @@ struct adversary {
     unsigned held_count;
 };
 
-/* A leader is deposed just after it has lent its lease: see adversary_loans.c. */
+/* State of a scripted fault that deposes a leader just after it has granted a read lease. */
 struct deposal {
     enum {
         DEPOSAL_NONE,
         DEPOSAL_QUIET,   /* nobody writes, so that all logs become equal */
         DEPOSAL_UNHEARD, /* the leader's messages are lost */
         DEPOSAL_HIDDEN,  /* a candidate is cut off, and the others follow the leader again */
-        DEPOSAL_OPEN,    /* the leader reaches the candidate, and a borrower is cut off */
+        DEPOSAL_OPEN,    /* the leader reaches the candidate, and a leaseholder is cut off */
     } step;
-    unsigned leader, candidate;      /* slots */
+    unsigned leader, candidate;      /* slots of these two servers */
     uint64_t until_us;               /* when this step ends */
-    struct message *acknowledgement; /* the last one sent to the leader */
-    struct message *vote;            /* the candidate's request to the leader */
+    struct message *acknowledgement; /* the last acknowledgement sent to the leader */
+    struct message *vote;            /* the candidate's vote request to the leader */
 };
 
 struct known_entry {
@@ -827,7 +834,7 @@ struct known_entry {
     uint64_t command;
     enum raft_entry_type type;
     struct raft_change change;
-    struct known_entry *next; /* of the same index and another term */
+    struct known_entry *next; /* next entry with the same index but another term */
 };
 
 struct committed_entry {
@@ -841,7 +848,7 @@ struct applied_entry {
     uint64_t command;
 };
 
-/* Items by terms or tokens, which have large gaps. */
+/* A map for keys with large gaps, such as terms or tokens. */
 struct sparse {
     uint64_t *keys; /* in ascending order */
     char *items;
@@ -860,8 +867,8 @@ struct known_leader {
 };
 
 struct known_command {
-    uint64_t applied_index; /* 0: not applied anywhere */
-    uint64_t done_index;    /* 0: its caller has no answer */
+    uint64_t applied_index; /* the command's log index; 0: not applied anywhere yet */
+    uint64_t done_index;    /* the index reported to its caller; 0: no answer yet */
 };
 
 struct server_marks {
@@ -869,25 +876,26 @@ struct server_marks {
     uint64_t term;
     uint64_t commit;
     uint64_t now_ms;
-    struct disk_state vote; /* the last one that the core asked to persist */
+    struct disk_state vote; /* the last term and vote that the core asked to persist */
     size_t members_count;
-    uint64_t removed_ms; /* when it has last removed a member */
-    /* The entry whose commit waits for keyed borrowers, a hash of their ids, and since when. */
+    uint64_t removed_ms; /* when this leader last removed a member */
+    /* The entry whose commit waits for holders of keyed read leases, a hash of their ids, and when
+     * the wait began. */
     uint64_t held_index, holders, held_ms;
 };
 
-/* When the leader of the latest term has first sent each entry to one server, by its own clock. */
+/* Records when the latest leader first sent each entry to one server, by the leader's clock. */
 struct sent_entries {
     uint64_t term;
-    uint64_t acknowledged; /* the highest match that the leader of that term has had */
-    uint64_t met_index;    /* the last entry whose footprint has met that server's keys */
-    uint64_t *ms;          /* by index */
+    uint64_t acknowledged; /* highest index that the server has acknowledged in this term */
+    uint64_t met_index;    /* last entry whose write set overlapped the server's leased keys */
+    uint64_t *ms;          /* send time of each entry, by index */
     size_t capacity;
 };
 
 /* What the oracles have recorded of the run. */
 struct oracles {
-    /* The arrays by index begin at the index of the cluster's initial state. */
+    /* Arrays that are indexed by log position begin at the index of the cluster's initial state. */
     struct known_entry **known;
     size_t known_capacity;
     struct committed_entry *committed;
@@ -902,10 +910,10 @@ struct oracles {
     uint64_t floor; /* the highest index in any answer to a caller */
     uint64_t done_count;
     uint64_t last_term_led;
-    uint64_t last_term_given; /* campaigned for in a transfer */
-    struct machine newest;    /* as of the last change of the members */
+    uint64_t last_term_given; /* last term whose election was started by a leadership transfer */
+    struct machine newest;    /* the state machine after the latest membership change */
     struct server_marks marks[SIM_SERVERS_MAX];
-    uint64_t commit_max; /* of any core, even if its server has not acted on it yet */
+    uint64_t commit_max; /* highest commit index of any core, even if not yet acted on */
     struct sent_entries sent[SIM_SERVERS_MAX];
 };
 
@@ -913,22 +921,22 @@ struct oracles {
 struct trace_record;
 struct sim_shared;
 
-/* Of PROFILE_WAITS. */
+/* State of PROFILE_WAITS, which checks that waiters get a free lock while one server is silent. */
 struct waits {
-    unsigned slot; /* of the silent server */
+    unsigned slot; /* slot of the silent server */
     uint64_t until_us;
-    uint64_t state;   /* the cluster's state at the last check */
+    uint64_t state;   /* hash of the cluster's state at the last check */
     uint64_t calm_us; /* since when that state is known to be unchanged */
 };
 
 struct sim {
     struct options options;
-    struct old_age old; /* all zeros: the cluster begins with nothing */
+    struct old_age old; /* initial token, index and term; all zeros for a new cluster */
     struct plan plan;
     struct rng rng;
     uint64_t now_us;
-    bool recovering;          /* the second phase */
-    uint64_t absent_until_us; /* of FAULT_ABSENCE, of which there is one at a time */
+    bool recovering;          /* the faults have ended, and the cluster must recover */
+    uint64_t absent_until_us; /* when the current FAULT_ABSENCE ends; they never overlap */
     uint64_t recovering_us;
     uint64_t phase_done;
     struct schedule schedule;
@@ -937,7 +945,7 @@ struct sim {
     unsigned servers_count;
     bool is_growing; /* learners join, before calls and faults begin */
     uint64_t ids;
-    unsigned slot_of_id[SIM_IDS_MAX]; /* SIM_SERVERS_MAX: gone */
+    unsigned slot_of_id[SIM_IDS_MAX]; /* SIM_SERVERS_MAX if the server no longer exists */
     struct raft_member first_members[SIM_VOTERS_MAX + SIM_LEARNERS_MAX];
     struct network network;
     struct callers callers;
@@ -946,12 +954,12 @@ struct sim {
     struct deposal deposal;
     struct waits waits;
     struct oracles oracles;
-    struct world *world;       /* nodes only */
-    struct site *site;         /* daemons only */
+    struct world *world;       /* shared state of callers and oracles, if servers are nodes */
+    struct site *site;         /* shared state of all machines, if servers are daemons */
     struct attack *attack;     /* NULL before the first attack */
     uint32_t format;           /* the newest format; daemons are upgraded one after another */
-    struct sim *predecessor;   /* the old cluster, of one that was restored; else NULL */
-    struct disaster *disaster; /* likewise */
+    struct sim *predecessor;   /* in a cluster restored from a backup, the old cluster; else NULL */
+    struct disaster *disaster; /* in such a cluster, the state of the restore; else NULL */
     struct sim_stats *stats;
     struct sim_shared *shared;
 };
@@ -970,8 +978,8 @@ struct sim_stats *sim_shared_stats(struct sim_shared *shared);
 const char *sim_shared_message(const struct sim_shared *shared);
 uint64_t sim_shared_digest(const struct sim_shared *shared);
 void trace_begin(struct sim_shared *shared, bool print);
-/* Returns true in a copy of this run, and then false in the run itself. If the copy fails, so does
- * the run, with the trace of the copy. */
+/* Forks the run. Returns true in the child, and afterwards false in the original. If the child
+ * fails, so does the original, with the child's trace. */
 bool sim_branch(struct sim *sim);
 void trace_print(const struct sim_shared *shared);
 void trace_step(struct server *server, const struct raft_event *event, enum raft_error error);
@@ -989,13 +997,15 @@ __attribute__((format(printf, 3, 4))) void sim_broken(struct sim *sim, const str
                                                       const char *format, ...);
 
 /* mutants.c */
-const char *mutants_name(unsigned at); /* NULL: there are no more */
+const char *mutants_name(unsigned at); /* name of mutant number `at`; NULL after the last */
 const char *mutants_text(unsigned at);
-/* Counts failed assertions of the core there, and goes on. */
+/* Switches on the named mutant. Failed assertions in the mutated code then increment `*failed`
+ * instead of ending the run. */
 void mutants_choose(const char *name, uint64_t *failed);
-/* Whether the server has the bug ARRIVAL_BEFORE_EVENT. */
+/* Returns true if the mutant ARRIVAL_BEFORE_EVENT is on, with which a server reads its clock too
+ * early. */
 bool mutants_read_clock_early(void);
-/* Whether it has the bug CLOCK_IS_SLEWED. */
+/* Returns true if the mutant CLOCK_IS_SLEWED is on, with which clocks drift more than allowed. */
 bool mutants_slew_clock(void);
 bool mutants_answer_before_commit(void);
 
@@ -1006,8 +1016,9 @@ void schedule_destroy(struct sim *sim);
 
 /* entries.c */
 void entries_reset(struct entries *entries, uint64_t base, uint64_t base_term);
-struct entry *entries_at(const struct entries *entries, uint64_t index); /* NULL: not there */
-uint64_t entries_term_at(const struct entries *entries, uint64_t index); /* 0: not known */
+/* NULL if not in the log. */
+struct entry *entries_at(const struct entries *entries, uint64_t index);
+uint64_t entries_term_at(const struct entries *entries, uint64_t index); /* 0 if unknown */
 /* Replaces the entries from `first` on. No gap may result. */
 void entries_write(struct entries *entries, uint64_t first, const struct entry *list, size_t count);
 void entries_drop(struct entries *entries, uint64_t base);
@@ -1016,42 +1027,44 @@ void entries_destroy(struct entries *entries);
 /* machine.c */
 void machine_init(struct machine *machine, const struct raft_member *members, size_t count);
 void machine_apply(struct machine *machine, uint64_t index, const struct entry *entry);
-/* `members` are the core's at that index. `salt` makes the bytes differ between servers. */
+/* Creates a snapshot. `members` is the Raft core's configuration at that index, and `salt` makes
+ * the bytes differ between servers. */
 struct blob *machine_save(const struct machine *machine, const struct raft_member *members,
                           size_t members_count, uint32_t padding, uint64_t salt);
 /* Like machine_save(), with `bytes` in place of the padding. */
 struct blob *machine_save_with(const struct machine *machine, const struct raft_member *members,
                                size_t members_count, const void *bytes, size_t size);
 const void *machine_saved_bytes(const struct blob *blob, size_t *ret_size);
-/* Returns false if the bytes are damaged. `ret_members` receives the members as the core had
- * them. */
+/* Loads a snapshot, and stores the Raft core's configuration in `ret_members`. Returns false if the
+ * bytes are damaged. */
 bool machine_load(struct machine *machine, const struct blob *blob, struct raft_member *ret_members,
                   size_t *ret_members_count);
 struct blob *blob_make(uint32_t size);
 struct blob *blob_ref(struct blob *blob);
-void blob_unref(struct blob *blob); /* NULL is fine */
+void blob_unref(struct blob *blob); /* accepts NULL */
 
 /* disk.c */
 /* Gives a server a snapshot and an empty log before its first start. Takes the reference. */
 void disk_begin_old(struct server *server, struct blob *snapshot);
-void disk_write(struct server *server, struct disk_write write); /* takes the entries */
+/* Takes ownership of the entries. */
+void disk_write(struct server *server, struct disk_write write);
 void disk_synced(struct server *server, bool failed);
 /* Starts a sync if writes are pending. */
 void disk_start_sync(struct server *server);
 void disk_store_snapshot(struct server *server, struct blob *blob, bool own);
 void disk_snapshot_stored(struct server *server, struct blob *blob, bool own);
 void disk_drop_log(struct server *server, uint64_t base);
-/* Loses the pending writes from a random one on. */
+/* Simulates a crash: only a random prefix of the pending writes survives. */
 void disk_crash(struct server *server);
 /* Makes everything durable that is still readable. */
 void disk_recover(struct server *server);
-/* The log of a server that is down loses its entries from `first` on, and all pending writes. */
+/* Removes the entries from `first` on, and all pending writes. The disk's server must be down. */
 void disk_lose_tail(struct disk *disk, uint64_t first);
 void disk_wipe(struct disk *disk);
-/* Makes `to` what would be left of `from` if none of its pending writes survived. */
+/* Copies the durable state of `from`, without its pending writes. */
 void disk_copy(struct disk *to, const struct disk *from);
 bool disk_voted(const struct disk *disk, uint64_t term, uint64_t vote);
-/* Whether the entry is durable, by itself or below a snapshot. */
+/* Returns true if the entry is durable, either in the log or as part of a snapshot. */
 bool disk_has(const struct disk *disk, uint64_t index, uint64_t term);
 
 /* damage.c: crashes the server and damages its log, unless that is more than a cluster survives. */
@@ -1059,10 +1072,11 @@ void damage_strike(struct server *server);
 
 /* network.c */
 struct message *message_make(const struct raft_message *raft, size_t entries_count);
-/* Fits a chunk to the end of the server's snapshot `blob`. False if there is nothing to send. */
+/* Shortens a chunk so that it ends within the server's snapshot `blob`. Returns false if there is
+ * nothing to send. */
 bool message_fit_chunk(struct server *server, const struct blob *blob, struct raft_message *chunk);
 void message_unref(struct message *message);
-/* Takes over the reference to the message. */
+/* Sends a message, subject to the network's faults. Takes over the caller's reference. */
 void network_send(struct server *server, struct message *message);
 /* Delivers even across a cut link. Takes over the reference. */
 void network_deliver_soon(struct sim *sim, struct message *message);
@@ -1089,7 +1103,7 @@ void server_pause(struct server *server, uint64_t until_us);
 void server_stop_clock(struct server *server, uint64_t until_us);
 /* Whether the server would answer a read without a round trip now, and at which index. */
 bool server_knows_read_index(const struct server *server, uint64_t *ret_index);
-/* The same for a read of these keys by a keyed loan, on a server that is the bare core. */
+/* The same for a read of `keys` under a keyed read lease. Only for plain Raft servers. */
 bool server_knows_keyed_index(const struct server *server, const uint32_t *keys, size_t count,
                               uint64_t *ret_index);
 void server_resume(struct server *server);
@@ -1098,7 +1112,7 @@ bool server_stalls(struct server *server);
 void server_change_rate(struct server *server);
 uint64_t server_clock_ms(const struct server *server);
 bool server_leads(const struct server *server);
-struct server *server_by_id(struct sim *sim, uint64_t id); /* NULL: gone */
+struct server *server_by_id(struct sim *sim, uint64_t id); /* NULL if it no longer exists */
 /* Returns the leader with the highest term, or NULL. */
 struct server *sim_leader(struct sim *sim);
 void item_release(struct item *item);
@@ -1112,7 +1126,8 @@ uint32_t callers_command_bytes(const struct sim *sim, uint64_t command);
 
 /* footprints.c */
 struct raft_footprint footprint_of(uint64_t index, uint64_t command);
-/* A key that one of the next commands may change, and the keys of a request that begins with it. */
+/* The first returns a random key that one of the next commands may write. The second expands such a
+ * key into the keys of a read lease request. */
 uint32_t footprints_draw_key(struct sim *sim);
 struct raft_keys footprints_keys_from(uint32_t first);
 
@@ -1133,7 +1148,7 @@ void adversary_deafen(struct sim *sim);
 void adversary_begin_duel(struct sim *sim);
 void adversary_duel_event(struct sim *sim);
 void adversary_strike(struct sim *sim, const struct event *event);
-/* Is shown each message before it is sent. Returns true if the adversary holds it back. */
+/* Called before each message is sent. Returns true if the adversary holds the message back. */
 bool adversary_sends(struct server *server, struct message *message);
 void adversary_elected(struct server *server, uint64_t term);
 void adversary_committed(struct server *server);
@@ -1143,21 +1158,23 @@ void adversary_destroy(struct sim *sim);
 /* adversary_loans.c */
 void loans_strike(struct sim *sim);
 void deposal_event(struct sim *sim);
-/* Is shown each message of the core before it is sent. */
+/* Called before each Raft message is sent, so that the scripted deposal of a leader can react to
+ * it. */
 void deposal_sees(struct server *server, struct message *message);
 void deposal_end(struct sim *sim);
 
 /* daemons/ */
 void daemons_plan(struct plan *plan, const struct options *options);
-/* Runs both phases. */
+/* Runs the fault phase and the recovery phase for a cluster of daemons. */
 void daemons_run(struct sim *sim);
 /* Handles EVENT_PACKET. */
 void daemons_deliver(struct sim *sim, const struct event *event);
 
 /* disaster.c */
-/* Makes a backup on some server. NULL if that one is down. */
+/* Takes a backup on a random server. Returns NULL if that server is down. */
 struct disaster *disaster_prepare(struct sim *sim);
-/* Ends the majority, and prepares a cluster that has no servers yet to take its place. */
+/* Destroys the old cluster's quorum, and prepares `successor`, which has no servers yet, to replace
+ * it. */
 void disaster_strike(struct disaster *disaster, struct sim *successor);
 /* Visits the records of the snapshot with which the new cluster begins. */
 void disaster_each_record(const struct disaster *disaster, old_age_visitor *visitor, void *context);
@@ -1168,7 +1185,7 @@ void disaster_destroy(struct disaster *disaster);
 /* adversary_leases.c */
 void attack_begin(struct sim *sim);
 void attack_event(struct sim *sim);
-/* Is shown each message before it is sent. Returns true if the adversary holds it back. */
+/* Called before each message is sent. Returns true if the attack holds the message back. */
 bool attack_sends(struct server *server, struct message *message);
 /* Whether the attack keeps the callers of this server idle. */
 bool attack_silences(const struct server *server);
@@ -1201,7 +1218,7 @@ void oracle_send(struct server *server, const struct message *message, const str
 
 /* oracles_loans.c */
 void oracle_read_confirmed(const struct server *server, const struct call *read, uint64_t index);
-/* A clone has taken the place of one of the server's peers. */
+/* Records that a clone has replaced one of the server's peers. */
 void oracle_loans_copied(const struct server *server);
 void oracle_loans_after_step(struct server *server);
 void oracle_loans_committed(struct sim *sim);

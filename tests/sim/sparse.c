@@ -1,4 +1,7 @@
-/* A sorted array, which is quick since new keys are nearly always the largest. */
+/*
+ * A map from 64-bit keys to items of a fixed size, stored as a sorted array. Insertion is fast
+ * because a new key is nearly always the largest.
+ */
 #include <stdlib.h>
 #include <string.h>
 

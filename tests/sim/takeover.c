@@ -1,7 +1,10 @@
 /*
- * With --takeovers, the callers of a node outlive its server, and the next server takes over (rule
- * C18). Besides the crashes of the profile, a server dies after any single write of a commit:
- * at random, or with --every-write after each one, in a branch of the run.
+ * Simulates live restarts (rule C18). After each step, a server commits the node's state to a
+ * checkpoint. When the server dies, its callers survive, and the next server continues from that
+ * checkpoint.
+ *
+ * In addition to the profile's crashes, a server can die after any single write of such a commit.
+ * The write is chosen at random; with --every-write, the run forks and tries each one.
  */
 #include <assert.h>
 #include <setjmp.h>
@@ -11,9 +14,10 @@
 #include "server_node.h"
 #include "tests/lib/node_inspect.h"
 
-/* A server that is to die does so within so many writes, if its commit has them. */
+/* The fatal write is chosen among this many first writes of a commit. A shorter commit may
+ * survive. */
 enum { WRITES_MAX = 600 };
-/* It is to die in one of so many steps for callers. */
+/* A server dies in one of this many steps that handle a caller's request. */
 enum { REQUESTS_OF_DEATH = 100 };
 
 static void *map(size_t bytes)
@@ -41,7 +45,8 @@ static void let_go(struct server *server)
     callers_daemon_gone(server);
 }
 
-/* What callers were yet to be told is in the shared file. */
+/* Keeps the undelivered replies and notices for the next server. The real daemon has them in a file
+ * that both processes share. */
 static void hold_replies(struct node_server *own)
 {
     struct takeover *takeover = &own->takeover;
@@ -125,7 +130,8 @@ void takeover_done(struct server *server)
     server_post(server, (struct item){.type = ITEM_PROBE});
 }
 
-/* With --every-write: returns true in a branch, whose last fault is the death of this server. */
+/* With --every-write, forks the run. Returns true in the child, where this server's death is the
+ * last fault. */
 static bool branches_here(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -146,11 +152,11 @@ static void count_write(void *context)
         longjmp(death, 1);
 }
 
-/* Returns false if the commit was left unfinished. */
+/* Commits the checkpoint. Returns false if the server has died in the middle of that. */
 static bool commit(struct server *server)
 {
     struct takeover *takeover = &node_kind_of(server)->takeover;
-    /* A node that has failed has no successor. */
+    /* No server takes over from a node that has failed, so inject no death then. */
     mirror_observe(takeover->mirror, node_kind_of(server)->failed ? NULL : count_write, server);
     if (setjmp(death) != 0)
         return false;
@@ -158,7 +164,8 @@ static bool commit(struct server *server)
     return true;
 }
 
-/* In the profile `calm` no claim may be lost, so there is time for an election between deaths. */
+/* Kills the server's process. In the profile `calm` no claim may be lost, so deaths are spaced far
+ * enough apart for an election. */
 static void die(struct server *server, bool is_awaited)
 {
     struct sim *sim = server->sim;
@@ -182,7 +189,8 @@ static void die(struct server *server, bool is_awaited)
                  (unsigned)server->id);
 }
 
-/* One of so many steps like the last one is to die. Rare and delicate ones die more often. */
+/* Returns n so that the server dies in one of n steps like the last one. Rare and delicate steps
+ * get a higher chance. */
 static uint64_t steps_of_death(const struct node_server *own)
 {
     if (own->restored)
@@ -193,7 +201,8 @@ static uint64_t steps_of_death(const struct node_server *own)
     return 60;
 }
 
-/* No other node can have confirmed a renewal in the step that took over. */
+/* Checks that a live restart has not extended the lease. No other node can have confirmed a renewal
+ * within that step. */
 static void check_lease(struct server *server)
 {
     const struct takeover *takeover = &node_kind_of(server)->takeover;

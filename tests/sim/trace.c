@@ -1,6 +1,6 @@
 /*
- * The last events of a run, kept as they are and turned into text when they are wanted. They lie in
- * memory shared with the process that started the run, which prints them however the run ended.
+ * Records the last events of a run in binary form, and formats them on demand. The records are in
+ * memory shared with the parent process, which can therefore print them even after a crash.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -22,7 +22,7 @@ struct trace_record {
         TRACE_SAY,
     } type;
     uint64_t us;
-    uint64_t id; /* 0: no server's */
+    uint64_t id; /* the server concerned, or 0 */
     uint64_t now_ms;
     enum raft_role role;
     uint64_t term, commit, last;
@@ -38,7 +38,7 @@ struct trace_record {
 struct sim_shared {
     struct sim_stats stats;
     bool print;
-    uint64_t digest; /* of all records: equal runs have equal ones */
+    uint64_t digest; /* hash of all records, to check that runs are deterministic */
     uint64_t count;
     struct trace_record records[SIM_TRACE_LINES];
     char message[SIM_MESSAGE_CHARS];
@@ -266,7 +266,7 @@ void sim_broken(struct sim *sim, const struct server *server, const char *format
     sim_fail(sim, SIM_SAFETY, "server %" PRIu64 ": %s", server->id, text);
 }
 
-/* Text */
+/* Formatting */
 
 static const char *role_text(enum raft_role role)
 {

@@ -1,7 +1,8 @@
 /*
- * See votes.h. The cluster grows by up to four servers, so that it has spares now and then. Even
- * seeds have zones, and in two of five seeds servers die for good. A server stops by the drain of
- * the node, as it does after SIGTERM.
+ * The profile `votes`, which checks how a leader moves the votes of stopped or dead voters to
+ * spares (rule C23). The cluster grows by up to four servers, so that it sometimes has spares. With
+ * even seeds the servers are in zones, and with two seeds in five some die permanently. A server
+ * stops by draining its node, as it does after SIGTERM.
  */
 #include "votes.h"
 
@@ -14,7 +15,8 @@
 
 enum { INVITATION = 1, ZONES = 3, DOWN_ELECTIONS = 10, DRAIN_ELECTIONS = 15 };
 
-/* What the manual promises. */
+/* The documented times: until a voter counts as down, until it is replaced, and until a vote may
+ * move back. */
 enum { DOWN_MS = 10 * 1000, REPLACED_MS = 30 * 1000, STABLE_MS = 10 * 60 * 1000 };
 
 static bool has_zones(const struct sim *sim)
@@ -51,7 +53,7 @@ bool votes_operate(struct server *server, const struct raft_change *change,
     const struct settings_view settings = lock_table_get_settings(table);
     while (lock_table_next_member(table, record.id, &record))
         members++;
-    if (settings.away_ms == 0) /* No vote may depend on whether it is short or long. */
+    if (settings.away_ms == 0) /* set `away` at random: votes must not depend on it */
         *ret_command = (struct command){.type = COMMAND_SET_AWAY,
                                         .cluster.away_ms = (sim->options.seed % 3 ? 60 : 5) *
                                                            sim->plan.election_ms};
@@ -71,7 +73,8 @@ bool votes_operate(struct server *server, const struct raft_change *change,
     return true;
 }
 
-/* From a reboot to an absence of twice the time after which a vote moves. */
+/* Returns when a server comes back: between a quick reboot and twice the time after which its vote
+ * moves. */
 static uint64_t return_us(struct sim *sim)
 {
     const uint64_t election_us = 1000 * (uint64_t)sim->plan.election_ms;
@@ -101,8 +104,8 @@ static bool is_dead(struct sim *sim, uint64_t id)
     return server != NULL && server->held_down;
 }
 
-/* Whether the cluster has three voters or more, and has got over all earlier faults. A change that
- * is under way may rightly count on a server that dies at this moment. */
+/* Returns true if the cluster has at least three voters, and has recovered from all earlier faults.
+ * A change in progress could legitimately depend on the server that is about to die. */
 static bool must_survive_a_death(struct sim *sim)
 {
     const struct server *leader = sim_leader(sim);
@@ -189,7 +192,8 @@ static uint64_t find_replaceable(const struct server *leader)
     return has_spare && margin > 0 ? dead : 0;
 }
 
-/* A pause of the leader starts the time again. */
+/* Checks that a spare replaces a dead voter within REPLACED_MS. A pause of the leader restarts that
+ * time. */
 static void check_replaced_in_time(const struct server *leader)
 {
     struct node_server *own = node_kind_of(leader);
@@ -211,7 +215,8 @@ void oracle_votes_received(const struct server *server, const struct raft_messag
     struct node_server *own = node_kind_of(server);
     const unsigned slot = server->sim->slot_of_id[message->from];
 
-    /* A voter that answers but lacks entries may be down, too. */
+    /* Only a reply that acknowledges the whole log counts, because a lagging voter may also be
+     * treated as down. */
     if (slot < SIM_SERVERS_MAX && message->type == RAFT_MESSAGE_APPEND_REPLY &&
         message->append_reply.match == raft_get_last_index(node_inspect_raft(own->node)) &&
         node_is_leader(own->node) && message->term == node_term(own->node))
@@ -220,11 +225,11 @@ void oracle_votes_received(const struct server *server, const struct raft_messag
         check_replaced_in_time(server);
 }
 
-/* The configuration of a leader, and its records. */
+/* Numbers of members by state, according to a leader's configuration and member records. */
 struct roll {
     size_t voters, ready, leaving;
-    size_t gone;   /* voters that stop, or do not answer */
-    size_t spares; /* that answer, and do not stop */
+    size_t gone;   /* voters that are stopping, or do not answer */
+    size_t spares; /* spares that answer, and are not stopping */
 };
 
 static struct roll call_roll(const struct node *leader, uint64_t but)
@@ -260,7 +265,7 @@ static bool is_down(const struct server *leader, uint64_t id)
                own->answered_ms[sim->slot_of_id[id]] + (down_ms > DOWN_MS ? down_ms : DOWN_MS);
 }
 
-/* Returns what is wrong with it, or NULL. */
+/* Returns why the leader must not take this member's vote, or NULL if the demotion is justified. */
 static const char *judge_demotion(const struct server *leader, const struct member_view *record)
 {
     struct sim_stats *stats = leader->sim->stats;
@@ -289,8 +294,8 @@ static const char *judge_demotion(const struct server *leader, const struct memb
     return NULL;
 }
 
-/* Whether a promotion that only zones can explain comes too soon after a reboot. A quarter of the
- * time allows for the drift of the leader's clock. */
+/* Returns true if a rebooted server gets its vote back too soon, merely to balance the zones. The
+ * limit is reduced by a quarter to allow for clock drift. */
 static bool moves_back_early(const struct server *leader, uint64_t id)
 {
     const struct roll others = call_roll(node_of(leader), id);

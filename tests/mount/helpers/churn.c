@@ -1,7 +1,9 @@
 /*
- * churn DIRECTORY PROCESSES CYCLES: takes and gives back locks as fast as it can, CYCLES in all: by
- * O_EXCL, by flock on a file that is opened each time, by flock on one that stays open, and by
- * mkdir and rmdir with a claim inside. Each process has a lock of its own in DIRECTORY.
+ * Usage: churn DIRECTORY PROCESSES CYCLES
+ *
+ * Acquires and releases locks as fast as possible, CYCLES times in total. It alternates between
+ * O_EXCL, flock on a newly opened file, flock on a file that stays open, and mkdir and rmdir with a
+ * claim in between. Each process uses its own lock in DIRECTORY.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -58,7 +60,7 @@ static void work(const char *directory, long cycles)
     int kept = openat(dir, "kept", O_RDONLY | O_CREAT, 0644);
     check(kept, "kept");
     for (long i = 0; i < cycles; i++) {
-        /* Some names come again, some are new. */
+        /* Mix reused names with new ones. */
         snprintf(name, sizeof(name), "x%ld", i % 3 ? i % 50 : i);
         switch (i % 8) {
         case 0:

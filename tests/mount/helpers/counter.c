@@ -1,8 +1,9 @@
 /*
- * counter LOCK COUNTER PROCESSES ROUNDS: so many processes, each of which so many times locks the
- * file LOCK by flock(2), reads the number in the file COUNTER, writes it back plus one, and
- * unlocks. Nothing but the lock keeps an update from being lost. Prints how often a lock had to be
- * waited for, and how often two processes were inside at once.
+ * Usage: counter LOCK COUNTER PROCESSES ROUNDS
+ *
+ * Tests mutual exclusion. In each round, each process locks the file LOCK with flock(2), increments
+ * the number in the file COUNTER, and unlocks. Only the lock prevents lost updates. Prints how
+ * often a process had to wait, and how often two held the lock at once.
  */
 #include <errno.h>
 #include <fcntl.h>

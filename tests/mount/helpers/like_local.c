@@ -1,12 +1,12 @@
 /*
- * fcntl locks by byte range, on lockfs and on a local file: the same random requests of the same
- * processes get the same answers, the pid of F_GETLK apart.
+ * Compares fcntl byte-range locks on lockfs with those on a local file. Several processes make the
+ * same random requests on both, and must get the same answers, except for the PID from F_GETLK.
  *
  *   like_local SEED STEPS LOCAL-DIRECTORY FILE...
  *
- * FILE is the same file of lockfs for each process, through one mount or another. Nobody waits:
- * what becomes of waiters is lockfs's own (first come, first served). Prints what it did, or the
- * first difference, and exits with 0 or 1.
+ * Each FILE is one process's path to the same lockfs file, possibly through a different mount. No
+ * request blocks, because lockfs has its own order for waiters (first come, first served). Prints a
+ * summary and exits with 0, or prints the first difference and exits with 1.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -26,7 +26,7 @@ enum op { OP_LOCK, OP_CLOSE };
 
 struct order {
     enum op op;
-    int file; /* which of its open files */
+    int file; /* index among the process's open files */
     int command;
     short type;
     off_t start;
@@ -35,7 +35,7 @@ struct order {
 
 struct answer {
     int error;
-    struct flock found; /* by F_GETLK, F_OFD_GETLK */
+    struct flock found; /* result of F_GETLK or F_OFD_GETLK */
 };
 
 struct answers {
@@ -76,8 +76,8 @@ static struct answer lock(int file, const struct order *order)
     return answer;
 }
 
-/* What close() gives back is free on other nodes when it is committed. An unlock returns then, and
- * that of this file is behind it. */
+/* Waits until other nodes can see the locks that a close() has released. An explicit unlock returns
+ * only when it is committed, and is logged after that release. */
 static void wait_for_commit(int file)
 {
     struct order order = {.command = F_SETLK, .type = F_RDLCK};
@@ -144,7 +144,8 @@ static struct child start(const char *path, const char *local)
     return (struct child){.orders = orders[1], .answers = answers[0], .pid = pid};
 }
 
-/* A range has bytes of the few that all ask for, or reaches to the end of the file. */
+/* Returns a random request. Its range lies within a few contended bytes, or extends to the end of
+ * the file. */
 static struct order draw(void)
 {
     static const int commands[] = {F_SETLK, F_SETLK, F_SETLK, F_GETLK, F_OFD_SETLK, F_OFD_GETLK};

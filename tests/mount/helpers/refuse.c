@@ -1,5 +1,9 @@
-/* refuse CALL[,CALL...] ERRNO COMMAND...: runs the command under a seccomp filter that answers
- * those system calls with that number. With 0 they succeed and do nothing. */
+/*
+ * Usage: refuse CALL[,CALL...] ERRNO COMMAND...
+ *
+ * Runs the command under a seccomp filter that makes the listed system calls fail with ERRNO. If
+ * that is 0, they succeed without doing anything.
+ */
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <stddef.h>

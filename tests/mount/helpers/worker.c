@@ -1,13 +1,15 @@
 /*
- * worker LOCK JOURNAL SEED: takes the lock LOCK (a directory), by O_EXCL and by flock in turn,
- * again and again until SIGTERM, whatever happens to the daemon. Each grant is a line of JOURNAL:
+ * Usage: worker LOCK JOURNAL SEED
  *
- *     TOKEN BEFORE AFTER END HOW
+ * Repeatedly acquires the lock directory LOCK, alternating between O_EXCL and flock, until it gets
+ * SIGTERM. It keeps going if the daemon fails. Each grant adds a line to JOURNAL:
  *
- * the number, and CLOCK_MONOTONIC in nanoseconds just before the request, just after the grant, and
- * at the end of its use, before the release. A last line tells what else happened:
+ *   TOKEN BEFORE AFTER END HOW
  *
- *     # grants N refusals N failures N unexpected ERRNO
+ * The three times are nanoseconds of CLOCK_MONOTONIC: just before the request, just after the
+ * grant, and just before the release. The last line is a summary:
+ *
+ *   # grants N refusals N failures N unexpected ERRNO
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -39,7 +41,7 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
 }
 
-/* What a daemon that dies, is dead, or comes back may answer. */
+/* Returns true for the errors that can occur while the daemon dies, is down or restarts. */
 static int is_expected(int error)
 {
     return error == ENOTCONN || error == ECONNABORTED || error == ENOENT || error == EROFS ||

@@ -1,5 +1,7 @@
-/* LD_PRELOAD: as long as the file $LOCKFS_TEST_FLAG exists, fsync(2) and fdatasync(2) return only
- * in the process whose PID is in it. */
+/*
+ * LD_PRELOAD: while the file $LOCKFS_TEST_FLAG exists, fsync(2) and fdatasync(2) block in every
+ * process except the one whose PID is in that file.
+ */
 #include <fcntl.h>
 #include <stdbool.h>
 #include <stdlib.h>

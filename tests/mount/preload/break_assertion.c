@@ -1,5 +1,7 @@
-/* LD_PRELOAD: SIGPWR is a broken assertion. The daemon must be idle then, or it would be told amid
- * a message. */
+/*
+ * LD_PRELOAD: makes SIGPWR trigger a failed assertion. Send it only to an idle daemon, or the
+ * failure could be reported in the middle of another message.
+ */
 #include <assert.h>
 #include <signal.h>
 

@@ -1,13 +1,14 @@
 /*
- * LD_PRELOAD: the server dies at a chosen point. The points are: a request was read, it was handled
- * but is not committed, a reply is about to be written, a reply was written. The file
- * LOCKFS_TEST_POINTS has a byte for each point up to the deadly one. The server also dies of each
- * request with the word "poison".
+ * LD_PRELOAD: kills the daemon's worker process at a chosen point. Each request passes four points:
+ * after it is read, after it is handled but before the commit, before its reply is written, and
+ * after that. If the file $LOCKFS_TEST_POINTS has n bytes, the worker dies at the n-th point. It
+ * also dies at every request that contains the word "poison".
  *
- * With LOCKFS_TEST_ACCEPTS_TWICE the kernel seems to accept a second reply to a request.
+ * With LOCKFS_TEST_ACCEPTS_TWICE, the kernel appears to accept a second reply to a request.
  *
- * If $LOCKFS_TEST_CALLS/NAME exists, the process that gets there first removes it and dies. NAME is
- * `umount2`, or `pidfd_open` for another process, which a supervisor calls right after its fork.
+ * If the file $LOCKFS_TEST_CALLS/NAME exists, the first process to make the call NAME removes the
+ * file and dies. NAME is `umount2`, or `pidfd_open` for another process, which the supervisor calls
+ * right after a fork.
  */
 #include <dlfcn.h>
 #include <errno.h>

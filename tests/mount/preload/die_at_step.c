@@ -1,7 +1,7 @@
 /*
- * LD_PRELOAD: a command and its children are killed before a chosen step. A step is a call that
- * changes a directory, syncs a file, sends a signal or starts a child. The file LOCKFS_TEST_POINTS
- * has a byte for each step up to the deadly one. The command must have a process group of its own.
+ * LD_PRELOAD: kills a command and its children before a chosen step. A step is a call that changes
+ * a directory, syncs a file, sends a signal or starts a child. If the file $LOCKFS_TEST_POINTS has
+ * n bytes, the n-th step is fatal. The command must have its own process group.
  */
 #include <dlfcn.h>
 #include <signal.h>

@@ -1,4 +1,4 @@
-/* LD_PRELOAD: /proc/locks has no end. */
+/* LD_PRELOAD: makes /proc/locks endless, so that a reader never reaches the end of the file. */
 #include <dlfcn.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,7 @@
-/* LD_PRELOAD: there is a hardware clock while the file $LOCKFS_TEST_RTC exists. It is ahead of the
- * true time by as many seconds as that file says. */
+/*
+ * LD_PRELOAD: simulates a hardware clock while the file $LOCKFS_TEST_RTC exists. The file contains
+ * the number of seconds by which that clock is ahead of the real time.
+ */
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>

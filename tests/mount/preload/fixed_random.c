@@ -1,5 +1,7 @@
-/* LD_PRELOAD: each secret of 256 bits from getrandom(2) is the same. A virtual machine that is
- * cloned with its memory repeats numbers like this. */
+/*
+ * LD_PRELOAD: getrandom(2) returns the same bytes for every 256-bit secret. This imitates a virtual
+ * machine that repeats random numbers because it was cloned with its memory.
+ */
 #include <string.h>
 #include <sys/random.h>
 #include <sys/syscall.h>

@@ -1,5 +1,7 @@
-/* Holds back the request that turns a flock claim into a manual one, for as long as the file that
- * LOCKFS_TEST_FLAG names exists. It writes a line into that file when it begins to wait. */
+/*
+ * LD_PRELOAD: delays the request that turns a flock claim into a manual one while the file
+ * $LOCKFS_TEST_FLAG exists. Writes a line into that file when the wait begins.
+ */
 #include <fcntl.h>
 #include <stdarg.h>
 #include <stdint.h>

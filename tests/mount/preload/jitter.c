@@ -1,7 +1,7 @@
 /*
- * LD_PRELOAD: a thread that wakes up, or wakes another one, is often late, by up to $JITTER
- * milliseconds, as on a busy machine. A test that counts on who of two processes is faster then
- * fails far more often. After each delay a thread is left alone for a while, so that it gets on.
+ * LD_PRELOAD: imitates a busy machine, to expose races in tests. A thread that wakes up, or wakes
+ * another one, is often delayed by up to $JITTER milliseconds. After each delay the thread runs
+ * undisturbed for a while, so that it still makes progress.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -35,8 +35,8 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }
 
-/* The low bits of the clock serve as a random number. Short delays are as likely as long ones, and
- * cheaper. */
+/* Sometimes sleeps, using the clock's low bits as a random number. The length is the maximum halved
+ * a random number of times, because short delays cost less test time. */
 static void maybe_late(void)
 {
     static _Thread_local uint64_t rests_until_ns;

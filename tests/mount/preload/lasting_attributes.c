@@ -1,6 +1,6 @@
 /*
- * LD_PRELOAD: where the daemon lets the kernel cache attributes for some milliseconds, the kernel
- * caches them for an hour. A slow machine then sends no more GETATTR requests than a fast one.
+ * LD_PRELOAD: extends attribute cache timeouts of a few milliseconds to one hour, so that a slow
+ * machine sends no more GETATTR requests than a fast one.
  */
 #include <linux/fuse.h>
 #include <stdbool.h>

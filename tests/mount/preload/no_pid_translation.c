@@ -1,5 +1,7 @@
-/* LD_PRELOAD: ioctl(2) knows no requests for namespaces, so it translates no process numbers, like
- * Linux before 6.11. */
+/*
+ * LD_PRELOAD: makes namespace ioctls fail, so that PIDs cannot be translated between namespaces, as
+ * on Linux before 6.11.
+ */
 #include <errno.h>
 #include <linux/nsfs.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /*
- * LD_PRELOAD for cron, beside still_clock.c: a job is not started. Instead, cron's time and the
- * job's command are appended to the file /run/starts.
+ * LD_PRELOAD for cron, used together with still_clock.c: instead of starting a job, appends cron's
+ * time and the job's command to the file /run/starts.
  */
 #include <fcntl.h>
 #include <stdarg.h>

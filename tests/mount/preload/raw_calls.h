@@ -1,4 +1,4 @@
-/* Lets a preloaded library see the calls of syscall(2), as fs/os/compat.c makes them. */
+/* Lets a preloaded library intercept calls of syscall(2), such as those in fs/os/compat.c. */
 #ifndef TESTS_MOUNT_PRELOAD_RAW_CALLS_H
 #define TESTS_MOUNT_PRELOAD_RAW_CALLS_H
 
@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <unistd.h>
 
-/* The library defines this. It sets errno if it returns true. */
+/* The including library defines this. To make a call fail, it sets errno and returns true. */
 static bool refuses_call(long number, const long *arguments);
 
 long syscall(long number, ...)

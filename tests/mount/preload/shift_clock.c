@@ -1,8 +1,11 @@
 /*
- * LD_PRELOAD: the system clock leaps, and is slewed. The file $LOCKFS_TEST_CLOCK has up to three
- * numbers: the seconds, perhaps negative, by which the wall clock, and no other, is ahead; by how
- * many millionths all clocks but CLOCK_MONOTONIC_RAW run too fast, or too slow if negative; and
- * since which second of CLOCK_MONOTONIC_RAW they do.
+ * LD_PRELOAD: steps and slews the system clocks. The file $LOCKFS_TEST_CLOCK contains up to three
+ * numbers:
+ *
+ * 1. The offset of the wall clock in seconds, which may be negative. Other clocks are not stepped.
+ * 2. The rate error of all clocks except CLOCK_MONOTONIC_RAW, in parts per million. Negative means
+ *    slow.
+ * 3. The second of CLOCK_MONOTONIC_RAW at which that rate error began.
  */
 #include <stdlib.h>
 #include <sys/syscall.h>
@@ -45,7 +48,7 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     if (error || clock == CLOCK_MONOTONIC_RAW)
         return error;
     syscall(SYS_clock_gettime, CLOCK_MONOTONIC_RAW, &raw);
-    /* Millionths of seconds are microseconds. */
+    /* Seconds multiplied by parts per million give microseconds. */
     const long long ahead_ns = (raw.tv_sec - shift.since_s) * shift.slewed_ppm * 1000LL +
                                raw.tv_nsec / 1000 * shift.slewed_ppm / 1000;
     const long long ns = now->tv_nsec + (shift.slewed_ppm ? ahead_ns : 0);
@@ -60,7 +63,8 @@ int clock_gettime(clockid_t clock, struct timespec *now)
     return 0;
 }
 
-/* Of CLOCK_BOOTTIME, once. A timer of a clock that is slow is late. */
+/* Scales a timer by the rate error, so that it fires late on a slow clock. Supports only one-shot
+ * timers on CLOCK_BOOTTIME. */
 int timerfd_settime(int fd, int flags, const struct itimerspec *when, struct itimerspec *old)
 {
     const struct timespec *value = &when->it_value;

@@ -1,5 +1,7 @@
-/* LD_PRELOAD: a process that compares the name SLOW_NAME computes while the file SLOW_WHILE exists.
- * So an entry of the log takes as long as a test wants, for each server that meets it. */
+/*
+ * LD_PRELOAD: a process that compares the name $SLOW_NAME spins while the file $SLOW_WHILE exists.
+ * This lets a test make one log entry arbitrarily slow for every daemon that applies it.
+ */
 #include <stdlib.h>
 #include <unistd.h>
 

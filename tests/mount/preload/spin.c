@@ -1,4 +1,4 @@
-/* LD_PRELOAD: the thread that gets SIGURG computes for ever. */
+/* LD_PRELOAD: the thread that receives SIGURG enters an endless busy loop. */
 #include <signal.h>
 
 static void spin(int number)

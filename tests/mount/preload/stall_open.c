@@ -1,5 +1,7 @@
-/* LD_PRELOAD: open(2) and openat(2) do not return as long as the file $LOCKFS_TEST_FLAG has their
- * path as its content. */
+/*
+ * LD_PRELOAD: open(2) and openat(2) of a path block while the file $LOCKFS_TEST_FLAG contains that
+ * path.
+ */
 #undef _FORTIFY_SOURCE
 #include <fcntl.h>
 #include <stdarg.h>

@@ -1,5 +1,7 @@
-/* LD_PRELOAD: a new server calls setsid(2) first. If the file $LOCKFS_TEST_FLAG exists, the server
- * writes its pid there and waits until the file is gone. */
+/*
+ * LD_PRELOAD: stalls a new worker process of the daemon in setsid(2), its first call. If the file
+ * $LOCKFS_TEST_FLAG exists, the worker writes its PID there and waits until the file is removed.
+ */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,10 +1,11 @@
 /*
- * LD_PRELOAD: the wall clock stands still at the Unix time in the file $LOCKFS_TEST_CLOCK. All
- * other clocks run as ever.
+ * LD_PRELOAD: freezes the wall clock at the Unix time in the file $LOCKFS_TEST_CLOCK. All other
+ * clocks run normally.
  *
- * With $LOCKFS_TEST_ALARM, the process has a wall clock of its own, which each sleep() advances but
- * never beyond that time. So cron lives through every minute up to there, in no time. While it has
- * to wait, the file $LOCKFS_TEST_ALARM says for which time.
+ * With $LOCKFS_TEST_ALARM, the process gets its own wall clock, which each sleep() advances
+ * instantly, but never beyond the frozen time. This lets cron pass through every minute up to that
+ * time without waiting. When it does have to wait, the file $LOCKFS_TEST_ALARM contains the time
+ * that it waits for.
  */
 #include <fcntl.h>
 #include <stdio.h>

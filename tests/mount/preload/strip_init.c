@@ -1,7 +1,7 @@
 /*
- * LD_PRELOAD: the kernel's FUSE_INIT request arrives without some of its flags, as from a kernel
- * that cannot forward locks. $LOCKFS_TEST_STRIP is the mask of the flags to take away, whose upper
- * half is that of `flags2`.
+ * LD_PRELOAD: clears flags in the kernel's FUSE_INIT request, for example to imitate a kernel that
+ * cannot forward locks. $LOCKFS_TEST_STRIP is a 64-bit mask of the flags to clear; its upper half
+ * applies to `flags2`.
  */
 #include <linux/fuse.h>
 #include <stddef.h>

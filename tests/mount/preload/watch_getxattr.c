@@ -1,6 +1,8 @@
-/* Watches the reads of extended attributes whose names begin with LOCKFS_TEST_XATTR. It adds each
- * name to the file that LOCKFS_TEST_NOTES names. Once a process has made LOCKFS_TEST_READS such
- * reads, further ones fail with the errno LOCKFS_TEST_ERRNO. */
+/*
+ * LD_PRELOAD: logs reads of extended attributes whose names begin with $LOCKFS_TEST_XATTR, by
+ * appending each name to the file $LOCKFS_TEST_NOTES. After a process has made $LOCKFS_TEST_READS
+ * such reads, further ones fail with the errno $LOCKFS_TEST_ERRNO.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdbool.h>

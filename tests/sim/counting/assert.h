@@ -1,7 +1,7 @@
 /*
- * Stands before the system's <assert.h> where the core is built with mutants: a failed assertion is
- * counted and the program goes on, so that a mutant is found by the answers to callers,
- * and not by the core's own assertions.
+ * Replaces the system's <assert.h> in builds with mutants (deliberate bugs). A failed assertion is
+ * only counted, so that the simulator has to detect a mutant by the answers that callers get,
+ * without help from the code's own assertions.
  */
 #ifndef TESTS_SIM_COUNTING_ASSERT_H
 #define TESTS_SIM_COUNTING_ASSERT_H

@@ -1,8 +1,9 @@
 /*
- * The programs on a machine: one that takes a lock again and again, and the operator's tool.
+ * The two programs on each simulated machine: one that takes a lock repeatedly, and the operator's
+ * tool.
  *
- * When a lock is granted, no other machine counts it as held (promises B1 and B3). Its token is
- * new, and larger than all that were told before it was asked for (promise B2).
+ * At each grant, the oracles check that no other machine considers the lock held (promises B1 and
+ * B3). The token must be new, and larger than all tokens reported before the request (promise B2).
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -63,7 +64,8 @@ static void check_token(struct host *host, uint64_t token)
         return;
     trace_say(host->sim, host->server, "grants lock %llu with token %llu", host->run.caller.lock,
               token, 0);
-    /* An unnoticed rollback of a voter takes tokens back together with their entries. */
+    /* An undetected rollback of a voter can lose log entries, so their tokens may be granted
+     * again. */
     const bool may_repeat = site->may_have_lost_entries;
     require(host, token > host->run.caller.floor || may_repeat,
             "grants token %" PRIu64 " after %" PRIu64, token, host->run.caller.floor);
@@ -92,7 +94,7 @@ void callers_take_reply(struct host *host, const struct node_reply *reply)
         check_token(host, reply->number);
 }
 
-/* The program */
+/* The locking program */
 
 static void rest(struct host *host)
 {
@@ -142,7 +144,8 @@ static void begin(struct host *host)
                               .mode = 0777});
 }
 
-/* Some claims outlast a lease, so that faults meet them. */
+/* Returns how long to hold a lock. Some claims last longer than a lease, so that faults hit
+ * them. */
 static uint64_t draw_hold_ms(struct sim *sim)
 {
     return rng_skewed(&sim->rng, 1,

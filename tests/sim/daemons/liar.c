@@ -1,6 +1,6 @@
 /*
- * A learner whose daemon is modified, and lies in its pings and hellos. No oracle makes an
- * allowance for what the other members do then (rule C24).
+ * Simulates a malicious learner, which lies in its pings and hellos. Learners are not trusted, so
+ * the other members must still pass all checks (rule C24).
  */
 #include <string.h>
 
@@ -23,7 +23,7 @@ void liar_change_ping(struct host *host, struct peer_ping *ping)
     const uint64_t victim = rng_between(&sim->rng, 1, sim->site->last_id);
 
     sim->stats->lies++;
-    /* Each new hello claims a new start. */
+    /* Force a reconnect, so that the next hello can claim yet another start of the daemon. */
     if (sim->options.seed % 8 == 5 && rng_below(&sim->rng, 2) == 0)
         peers_reset_one(host);
     ping->key = draw_key_number(sim, ping->newest_key);

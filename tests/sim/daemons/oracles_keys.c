@@ -1,9 +1,10 @@
 /*
- * Changes of the key, and who gets which key (rule C24).
+ * Checks changes of the cluster key, and who gets which key (rule C24).
  *
- * Only a voter or spare that is ordered to do so draws a key, and it is the first to use it. By
- * then a majority of the voters has stored the key, and so has every member that is not silent. Its
- * answer names all others. Nobody goes back to an earlier key, or keeps a connection that has one.
+ * Only a voter or spare generates a key, on the operator's command, and it is the first to use that
+ * key. By then a quorum of the voters must have stored the key, and so must every member that is
+ * not silent. The answer to the operator names the members that lack it. No daemon returns to an
+ * earlier key, or keeps a connection that uses one.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -26,7 +27,8 @@ const struct known_key *oracle_find_key(const struct site *site, uint64_t number
     return find(site, number);
 }
 
-/* A learner has only a key of its own. */
+/* Checks that a key is the right one for the member `id`. A learner must only get a key derived for
+ * itself. */
 static void check_key_for(const struct host *host, const struct peer_key *key, uint64_t id)
 {
     const struct site *site = host->sim->site;
@@ -72,7 +74,8 @@ static void take_drawn_key(struct host *host, const struct peer_key *key)
     observed->rekey_handle = host->run.order_handle;
 }
 
-/* The only machine that has switched to a key may have been scrapped since. */
+/* Returns true if any machine uses this key. The only one that had switched to it may have been
+ * destroyed since. */
 static bool is_in_use(struct sim *sim, uint64_t number)
 {
     EACH_HOST (host, sim)
@@ -105,7 +108,8 @@ void oracle_keys_stored(struct host *host, const struct cluster *cluster)
                 "drops key %" PRIu64 ", which is in use elsewhere", before->items[i].number);
 }
 
-/* The switch to a key is decided when the first write with it begins. */
+/* Checks the conditions for switching to a new key. The switch is decided when the first write with
+ * that key begins. */
 void oracle_switch_begins(struct host *host, const struct cluster *cluster)
 {
     const struct observations *observed = &host->run.observed;
@@ -132,8 +136,8 @@ void oracle_switch_begins(struct host *host, const struct cluster *cluster)
     }
 }
 
-/* The daemon before this one may have ended just after it had stored the switch to this key. That
- * switch was checked when its write began. */
+/* Accepts the key with which a daemon starts. The previous daemon may have died just after storing
+ * the switch to it, and that switch was checked when its write began. */
 void oracle_starts_with_key(struct host *host, uint64_t number)
 {
     struct known_key *key = find(host->sim->site, number);
@@ -224,7 +228,8 @@ void oracle_rekey_answered(struct host *host, bool failed, const char *text)
               observed->offered_key, failed, 0);
     require(host, failed ? !key->is_adopted : observed->key >= observed->offered_key,
             "gives a wrong answer about its new key");
-    /* If the voter's own disk has ended the change, the members are not the reason. */
+    /* If the change has failed because of the voter's own disk, the answer need not name any
+     * members. */
     const bool blames_disk = failed && strstr(text, "cannot be written") != NULL;
     for (size_t i = 0; i < cluster->members_count && !blames_disk; i++) {
         const uint64_t id = cluster->members[i].id;

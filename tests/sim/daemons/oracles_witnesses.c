@@ -1,9 +1,10 @@
 /*
- * Voters and spares whose whole disk is rolled back (rule C33).
+ * Checks the detection of voters and spares whose whole disk was rolled back (rule C33).
  *
- * A witness tells a member the most that its pings have reported, and stores that when the member
- * falls silent. If the member has heard a witness before it votes, every other oracle stays in
- * force. Otherwise committed entries may be lost, and with them exclusion and the order of tokens.
+ * Each peer records the highest log position that a member has reported in its pings, stores it
+ * when the member falls silent, and reports it back to the member. If a rolled-back member hears of
+ * that position before it votes, all other checks stay in force. Otherwise committed entries may be
+ * lost, and with them mutual exclusion and the order of tokens.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -22,7 +23,7 @@ static bool are_witnesses(const struct host *host, uint64_t other)
     return !members[host_id(host)].is_learner && !members[other].is_learner;
 }
 
-/* The witness */
+/* The peer that records log positions */
 
 void oracle_progress_sent(struct host *host, uint64_t to, struct log_position progress)
 {
@@ -48,7 +49,8 @@ void oracle_progress_told(struct host *host, uint64_t to, struct log_position pr
             "has forgotten the progress of %" PRIu64, to);
 }
 
-/* The member was silent at the last look of the daemon, so its status shows that by now. */
+/* Checks that a member's log position is stored if the member was already silent when the daemon's
+ * timer last ran. */
 void oracle_progress_stored(struct host *host, const struct cluster_member *stored)
 {
     const struct observations *observed = &host->run.observed;
@@ -65,13 +67,14 @@ void oracle_reverts(struct host *host)
 {
     struct site *site = host->sim->site;
 
-    /* Two of them may have been all that had an entry. */
+    /* Two rolled-back members may have been the only ones that had a committed entry. */
     EACH_HOST (other, host->sim)
         site->may_have_lost_entries |= other != host && other->data.lacks_entries;
     site->has_reverted_voter = host->data.lacks_entries = true;
 }
 
-/* Data without a log have nothing to doubt. */
+/* Checks that the daemon notices a reboot since its last session. A new data directory is exempt,
+ * because it has no log that could be rolled back. */
 void oracle_boot(struct host *host)
 {
     if (host_cluster(host)->is_new)

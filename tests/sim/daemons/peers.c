@@ -1,9 +1,8 @@
 /*
- * The connections between daemons, with the behaviour that fs/net/peer.h describes.
- *
- * A hello travels with its handshake in one packet. Packets arrive in order, and wait for the end
- * of a short cut. A long cut breaks a connection, which only a side that sends finds out. A cut
- * from one machine to another concerns the connections that the first one makes.
+ * Simulates the connections between daemons, as fs/net/peer.h describes them. A hello and its
+ * handshake travel in one packet. Packets arrive in order, and a short network cut only delays
+ * them. A long cut breaks the connection, which a side notices only when it sends. A one-way cut
+ * from A to B affects the connections that A opens.
  */
 #include <assert.h>
 #include <errno.h>
@@ -17,7 +16,7 @@
 
 enum { JOIN_PAUSE_MS = 20 };
 
-/* The contents of a blob. */
+/* A packet on a connection. It is stored in the bytes of a struct blob. */
 struct packet {
     enum packet_type { PACKET_HELLO, PACKET_ANSWER, PACKET_MESSAGE, PACKET_CLOSE } type;
     struct connection *connection;
@@ -53,7 +52,7 @@ static uint64_t timeout_ms(const struct sim *sim)
 
 /* Keys */
 
-/* Stands for HMAC, which would take much of the time of a run. */
+/* A cheap replacement for HMAC, which would take up much of a run's time. */
 static void mix_secret(const unsigned char *secret, uint64_t salt,
                        unsigned char ret_secret[PEER_KEY_BYTES])
 {
@@ -84,7 +83,8 @@ static bool write_invitation(void *context, struct invitation *invitation,
     return true;
 }
 
-/* A learner tries its newest key first. */
+/* Chooses the key or join token for an outgoing connection. A learner tries its newest key
+ * first. */
 static void choose_key(const struct peers *peers, const struct peer *peer,
                        struct connection *connection)
 {
@@ -194,7 +194,8 @@ static bool listens_at(const struct server *server, unsigned address)
            host->run.peers.is_open && !host->run.peers.options.only_dials;
 }
 
-/* The kernel of a machine that is on resets a connection that it does not know. */
+/* Delivers a packet. If its connection is unknown, a running machine resets it, as a kernel would;
+ * with a machine that is off, the sender times out. */
 void daemons_deliver(struct sim *sim, const struct event *event)
 {
     const struct packet *packet = packet_of(event->blob);
@@ -464,7 +465,8 @@ static void send_raft(void *context, const struct raft_message *raft)
     oracle_sends(host, raft->to, raft);
     if (peers_connection(host, raft->to) == NULL || host->run.is_dying)
         return;
-    /* This one may have been held back while its snapshot was replaced. */
+    /* An empty chunk may have been held back while its snapshot was replaced, so encode it without
+     * that snapshot. */
     if (raft->type == RAFT_MESSAGE_SNAPSHOT && raft->snapshot.bytes == 0) {
         char head[CODEC_PEER_HEADER_BYTES];
         enqueue(host, raft->to, (struct span){head, codec_encode_message(raft, head)});

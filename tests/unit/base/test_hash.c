@@ -1,4 +1,4 @@
-/* The keyed hash is SipHash-2-4, and the other one does not change. */
+/* Tests that hash_keyed() is SipHash-2-4, and that the values of hash_bytes() never change. */
 #include "fs/base/hash.h"
 #include "tests/lib/tap.h"
 

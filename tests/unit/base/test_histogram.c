@@ -1,4 +1,4 @@
-/* Histograms, as Prometheus reads them. */
+/* Tests that histograms count values correctly and are written in Prometheus' text format. */
 #include "fs/base/histogram.h"
 
 #include <string.h>

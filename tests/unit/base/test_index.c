@@ -1,5 +1,7 @@
-/* Hash indexes over the items of a slab: each inserted item is found, after any other insertions
- * and removals. */
+/*
+ * Tests the hash index over the items of a slab: an inserted item must be found after any sequence
+ * of other insertions and removals.
+ */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,8 @@
-/* A mirror stays consistent if its process dies after any single write, and damage is detected. A
- * build with more members can load a mirror, and a build with fewer cannot. */
+/*
+ * Tests the checkpoint, from which a new worker process takes over in a live restart. It must stay
+ * consistent if its writer dies after any single write, and damage must be detected. A build whose
+ * structs have more members can load a checkpoint, but a build with fewer cannot.
+ */
 #include <setjmp.h>
 #include <string.h>
 

@@ -1,5 +1,7 @@
-/* Quotas: the shares of one, two and many greedy users, what is left for others, and the
- * consistency of the counts under random use. */
+/*
+ * Tests quotas: how much one, two or many greedy users get, how much is left for others, and that
+ * the counters stay consistent under random use.
+ */
 #include <stdlib.h>
 #include <string.h>
 

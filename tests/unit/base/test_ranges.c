@@ -1,5 +1,7 @@
-/* Byte ranges in the lock table: single cases, random commands compared with a model of single
- * bytes, and the cost of many ranges. */
+/*
+ * Tests byte-range locks in the lock table. After individual cases, random commands are compared
+ * with a model that tracks every byte, and the cost of many ranges is checked.
+ */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

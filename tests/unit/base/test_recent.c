@@ -1,4 +1,4 @@
-/* A table of recent items forgets the oldest one when it is full, and no other. */
+/* Tests that a full table of recently used items evicts the oldest item, and no other. */
 #include <stdlib.h>
 
 #include "fs/base/recent.h"

@@ -1,4 +1,4 @@
-/* The parsing of durations and other values that people write: valid and invalid texts. */
+/* Tests the parsers of durations and other values that users type, with valid and invalid input. */
 #include <string.h>
 
 #include "fs/base/text.h"

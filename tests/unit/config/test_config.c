@@ -1,4 +1,7 @@
-/* fs/config/config.c: the command line. fs/os/report.c: messages to people. */
+/*
+ * Tests the daemon's command line and configuration files (fs/config/config.c), and its log
+ * messages (fs/os/report.c).
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>

@@ -1,4 +1,4 @@
-/* The metrics server in front of an event loop that answers, and of one that does not. */
+/* Tests the HTTP server for metrics, both when the event loop answers it and when it does not. */
 #include "fs/daemon/metrics_server.h"
 
 #include <arpa/inet.h>

@@ -1,4 +1,7 @@
-/* The file `holders`: what a daemon reads from it, and what it does not trust. */
+/*
+ * Tests the file `holders`, which records the processes to be fenced: what a daemon reads back from
+ * it, and when it refuses to trust the file.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>

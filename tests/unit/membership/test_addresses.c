@@ -1,4 +1,4 @@
-/* Where a member listens, and where it looks for the others. */
+/* Tests which address a member listens on, and which addresses it dials to reach the others. */
 #include <errno.h>
 #include <string.h>
 
@@ -77,8 +77,8 @@ static void test_redial(void)
     site_close(site);
 }
 
-/* Two copies of node 3 were accepted at the same time, and node 1 has dialled the one that loses.
- */
+/* Two clones of node 3 were accepted at the same time, and node 1 has dialled the one that
+ * loses. */
 static void test_later_copy(void)
 {
     struct site *site = site_open(3, 0, 0);

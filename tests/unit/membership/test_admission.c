@@ -1,4 +1,6 @@
-/* What a member gives to a node that joins, and when it gives nothing. See fs/membership/admit.c.
+/*
+ * Tests what a member sends to a node that asks to join the cluster, and when it refuses. The code
+ * under test is fs/membership/admit.c.
  */
 #include <string.h>
 
@@ -114,7 +116,7 @@ static void test_unfit_member(void)
     site_close(site);
 }
 
-/* Node 1 has each sign by itself that a member has run. */
+/* Node 1 is given each kind of evidence that a member has run before, one kind at a time. */
 static void test_lost_data(void)
 {
     struct site *site = site_open(3, 1, 0);

@@ -1,4 +1,7 @@
-/* Each condition under which a member refuses a stranger, a hello or a repeated join, by itself. */
+/*
+ * Tests, one at a time, the conditions under which a member refuses an unknown node, a hello (the
+ * first message on a connection) or a repeated request to join.
+ */
 #include <string.h>
 
 #include "tests/lib/membership_fixture.h"

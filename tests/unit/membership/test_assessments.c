@@ -1,5 +1,8 @@
-/* Which hellos, welcomes and refusals count, and what each of them changes: see
- * fs/membership/hellos.c. */
+/*
+ * A node opens each connection with a hello, which the peer answers with a welcome or a refusal.
+ * These tests check which of those messages a node takes into account, and how each changes its
+ * state (fs/membership/hellos.c).
+ */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,7 @@
-/* The file `cluster`, the checks of a member's hello, keys and invitations. */
+/*
+ * Tests the file `cluster` in the data directory, the validation of the hello with which a member
+ * opens a connection, and the handling of keys and join tokens.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

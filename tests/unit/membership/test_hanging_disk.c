@@ -1,4 +1,7 @@
-/* What must be durable first has no effect while the write of the file `cluster` hangs. */
+/*
+ * Tests that a change which must first be stored in the file `cluster` takes no effect while the
+ * write of that file hangs.
+ */
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 

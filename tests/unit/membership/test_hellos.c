@@ -1,4 +1,7 @@
-/* Whom a member accepts, and what follows from a refusal (rule C15). */
+/*
+ * Tests which peers a member accepts when they connect, including cloned and removed nodes, and
+ * what a refused node does (rule C15).
+ */
 #include <errno.h>
 #include <string.h>
 
@@ -205,7 +208,8 @@ static void test_copy_beside_original(uint64_t id, const char *what)
     site_close(site);
 }
 
-/* By the copy's log nodes 1 to 3 vote, but node 1 has since handed its vote to node 4. */
+/* According to the clone's log, nodes 1 to 3 are the voters. However, node 1 has since handed its
+ * vote to node 4. */
 static void test_copy_after_votes_have_moved(void)
 {
     struct site *site = site_open(3, 1, 0);

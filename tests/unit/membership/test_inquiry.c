@@ -1,5 +1,7 @@
-/* The new node's side of a join, against a member that the test plays: whom it asks, for how long,
- * and which answers it takes. See fs/membership/join.c. */
+/*
+ * Tests the new node's side of a join (fs/membership/join.c): which addresses it asks, how long it
+ * keeps trying, and which answers it accepts. The test acts as the existing member.
+ */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

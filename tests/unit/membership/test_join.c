@@ -1,4 +1,7 @@
-/* Both sides of a join: see fs/membership/join.c and fs/membership/admit.c. */
+/*
+ * Tests complete joins, with the real code of both the new node (fs/membership/join.c) and the
+ * member that admits it (fs/membership/admit.c).
+ */
 #include <errno.h>
 #include <string.h>
 

@@ -1,4 +1,7 @@
-/* Keys that cannot be made, stored or handed out, and a learner's doubts about its key. */
+/*
+ * Tests failures to generate, store or distribute a key, and what a learner does when it suspects
+ * that its key is no longer valid.
+ */
 #include <errno.h>
 #include <string.h>
 

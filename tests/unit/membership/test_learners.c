@@ -1,4 +1,7 @@
-/* Whom a learner connects to, and when it starts over (rule C15). */
+/*
+ * Tests which members a learner connects to, and when it discards its log and starts over (rule
+ * C15).
+ */
 #include <string.h>
 
 #include "tests/lib/membership_fixture.h"

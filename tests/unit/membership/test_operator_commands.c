@@ -1,5 +1,7 @@
-/* Invitations and moves: which addresses they accept, which port they open, and how they fail. See
- * fs/membership/operator_commands.c. */
+/*
+ * Tests the commands that create a join token or change a node's address: which addresses they
+ * accept, which port they open, and how they fail (fs/membership/operator_commands.c).
+ */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,7 @@
-/* What follows from the assessments of voters, for each number of voters and each set of them. */
+/*
+ * Tests how far a node, especially a clone, may take part in Raft, depending on which voters have
+ * accepted or refused it. Every number of voters and every subset of them is tried.
+ */
 #include "fs/base/limits.h"
 #include "fs/membership/participation.h"
 #include "tests/lib/tap.h"

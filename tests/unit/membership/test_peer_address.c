@@ -1,4 +1,4 @@
-/* Addresses of nodes as text. */
+/* Tests the parsing of node addresses, and the reasons given for invalid ones. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

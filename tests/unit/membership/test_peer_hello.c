@@ -1,5 +1,7 @@
-/* The encoding of the hello and its answer: round trips, invalid bytes, and hellos of other
- * versions. */
+/*
+ * Tests the encoding of the hello, which opens a connection between nodes, and of its answer. It
+ * covers round trips, invalid bytes, and hellos from other versions.
+ */
 #include <string.h>
 
 #include <pb_encode.h>

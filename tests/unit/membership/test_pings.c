@@ -1,5 +1,8 @@
-/* What pings carry, what a member takes from them, and which messages wait for a new hello: see
- * fs/membership/pings.c and fs/membership/send.c. */
+/*
+ * Tests the pings between members: what they contain, and what the receiver learns from them
+ * (fs/membership/pings.c). Also tests which messages are held back until the next hello
+ * (fs/membership/send.c).
+ */
 #include <errno.h>
 #include <string.h>
 

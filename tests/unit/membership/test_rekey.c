@@ -1,4 +1,7 @@
-/* Changes of the key: see fs/membership/rekey.c. */
+/*
+ * Tests the rotation of the cluster's key (fs/membership/rekey.c), including members that are down
+ * or cannot store the new key.
+ */
 #include <errno.h>
 #include <string.h>
 

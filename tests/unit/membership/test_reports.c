@@ -1,4 +1,4 @@
-/* When a member tells the operator of refusals and distances. */
+/* Tests when a member logs a message about refused connections or distant peers. */
 #include <string.h>
 
 #include "tests/lib/membership_fixture.h"

@@ -1,5 +1,8 @@
-/* What the operator is told of a new member's role and of the voters, and how long a start waits
- * for that. See fs/membership/report_role.c and fs/membership/report_votes.c. */
+/*
+ * Tests the messages that report a new member's role and the state of the voters to the operator,
+ * and how long a starting daemon waits for them. See fs/membership/report_role.c and
+ * fs/membership/report_votes.c.
+ */
 #include <string.h>
 
 #include "tests/lib/membership_fixture.h"

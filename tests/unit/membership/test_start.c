@@ -1,4 +1,7 @@
-/* What a start makes of a data directory: see fs/membership/start.c. */
+/*
+ * Tests how a starting daemon interprets its data directory, and when it refuses to start
+ * (fs/membership/start.c).
+ */
 #include <errno.h>
 
 #include "tests/lib/membership_fixture.h"
@@ -6,7 +9,7 @@
 
 static const char *const elsewhere[] = {"10.1.0.1", NULL};
 
-/* Returns a machine with the data of a member, which do not count as a copy. */
+/* Returns a machine that has the data of member `id`, but is not detected as a clone. */
 static struct machine *twin_of(const struct site *site, uint64_t id)
 {
     struct machine *twin = site_copy(site->machines[id]);

@@ -1,5 +1,7 @@
-/* A table of the decisions of a start: what it finds, what it returns and says, and all that it
- * does to the data directory. See fs/membership/start.c. */
+/*
+ * Table-driven tests of the daemon's start (fs/membership/start.c). Each case gives what the daemon
+ * finds, the expected result and message, and every change to the data directory.
+ */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,7 @@
-/* What a daemon that ends leaves for its next start, and whether that follows at once. See
- * fs/membership/stop.c. */
+/*
+ * Tests what a stopping daemon stores for its next start, and whether it restarts immediately
+ * (fs/membership/stop.c).
+ */
 #include <errno.h>
 
 #include "tests/lib/membership_fixture.h"
@@ -142,7 +144,7 @@ static void set_record(const struct machine *machine, struct member_view record)
     *machine_record(machine, machine->id) = record;
 }
 
-/* A server that has taken over continues the session of the last one. */
+/* After a live restart, the new worker continues the session of the previous one. */
 static void test_joining_anew(void)
 {
     for (size_t i = 0; i < sizeof removals / sizeof *removals; i++) {

@@ -1,5 +1,8 @@
-/* Who is a witness of whose progress, and when that reaches the disk: see
- * fs/membership/witness.c. */
+/*
+ * Members record each other's log positions in order to detect a disk that was rolled back
+ * (fs/membership/witness.c). These tests check who records whose position, and when the record is
+ * written to disk.
+ */
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 

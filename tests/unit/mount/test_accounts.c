@@ -1,4 +1,4 @@
-/* The owners of subordinate uids, read from files that useradd or a person has written. */
+/* Tests finding the owner of a subordinate UID, in files written by useradd or edited by hand. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

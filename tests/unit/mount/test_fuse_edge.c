@@ -1,6 +1,7 @@
 /*
- * The FUSE edge on a real mount, with a handler that leaves some requests unanswered. The tests
- * check which requests fail when no slot is left, and which ones still get through.
+ * Tests the FUSE I/O layer on a real mount. The handler leaves some requests unanswered, so that
+ * they keep their request slots. The tests check which requests fail when no slot is left, and
+ * which still get through.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -50,7 +51,7 @@ struct world {
     uv_signal_t child_ended;
     uint64_t handles;
     uint64_t forgotten; /* inode of the last FORGET */
-    int refused;        /* requests for the sake of a share */
+    int refused;        /* number of requests refused because of a user's quota */
     bool gone_wanted;
     struct shared *shared;
     char mount[64];
@@ -296,7 +297,7 @@ static void test_answer_to_nobody(struct world *world)
     tap_equal((long long)world->forgotten, FILE_INODE + 1, "the inode is forgotten");
 }
 
-/* The error that a server would get if it tried to take over now. */
+/* Returns the error that a new worker would get if it tried to take over now. */
 static int error_of_successor(const struct shared_file *file)
 {
     int status = 0;

@@ -1,8 +1,9 @@
 /*
- * The names in the mirror are those that mirror_names.txt lists (rule C18). Most of them are names
- * of C members, so a mere renaming would keep this version from taking over from the previous one.
+ * Checks that the field names in the checkpoint for live restarts match the list in
+ * mirror_names.txt (rule C18). Most are names of C struct members, so merely renaming a member
+ * would prevent this version from taking over from the previous one.
  *
- * TESTS_DIR says where tests/ is. REWRITE=1 writes the list anew.
+ * TESTS_DIR is the path of tests/. REWRITE=1 regenerates the list.
  */
 #include <limits.h>
 #include <string.h>

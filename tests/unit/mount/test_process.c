@@ -1,5 +1,7 @@
-/* fs/mount/process.c: finding a thread's process and its ancestors, checking that a process is
- * alive, and sending it signals. */
+/*
+ * Tests fs/mount/process.c, which finds a thread's process and its ancestors, checks whether a
+ * process is alive, and sends it signals.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -618,7 +620,7 @@ static bool reuses_number(struct process_cache *cache)
     return first.pid == second.pid && first.start != second.start;
 }
 
-/* Asks for the thread 300 and for this process as the edge does for a group of requests. */
+/* Looks up thread 300 and this process, as the I/O layer does for a group of requests. */
 static bool agrees_in_group(struct process_cache *cache)
 {
     const uint32_t tids[] = {300, (uint32_t)getpid()};

@@ -1,4 +1,7 @@
-/* The edge reports each watched process that has ended, and only a few in one turn of its loop. */
+/*
+ * Tests that the I/O layer reports the exit of every watched process, but only a few in each
+ * iteration of the event loop.
+ */
 #include "fs/mount/watch.h"
 #include "tests/lib/tap.h"
 

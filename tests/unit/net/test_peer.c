@@ -1,4 +1,7 @@
-/* Connections between correct nodes. test_peer_hostile.c tests peers that break the protocol. */
+/*
+ * Tests connections between nodes that follow the protocol. test_peer_hostile.c tests peers that
+ * break it.
+ */
 #include <errno.h>
 #include <malloc.h>
 #include <signal.h>

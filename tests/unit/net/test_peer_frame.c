@@ -1,4 +1,7 @@
-/* Frames between nodes: a sealed frame is read back, and a damaged or partial one is not. */
+/*
+ * Tests the framing of messages between nodes: a complete frame is read back unchanged, and a
+ * damaged or partial one is not delivered.
+ */
 #include <string.h>
 
 #include "fs/net/peer_frame.h"

@@ -1,7 +1,7 @@
 /*
- * Accepted and dialled connections to a peer that has the key but breaks the protocol or stays
- * silent. Node 1 is the node under test, and node 2 is a plain socket. All tests run a second time
- * in plaintext. test_peer_tls.c tests peers without the key.
+ * Tests accepted and dialled connections to a peer that has the key but breaks the protocol or
+ * stays silent. Node 1 is the node under test, and node 2 is a plain socket. All tests run a second
+ * time in plaintext. test_peer_tls.c tests peers without the key.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -371,7 +371,7 @@ static void test_pieces(void)
             uv_run(rig_loop(), UV_RUN_NOWAIT);
     }
     tap_ok(rig_until(node.messages == 4), "frames that come in pieces are whole");
-    /* Slowly, in pieces that are cut anywhere. */
+    /* Send the bytes slowly, split at random positions. */
     uint64_t random = 5;
     uint32_t messages = 4;
     for (int round = 0; round < 30; round++) {

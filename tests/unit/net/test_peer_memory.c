@@ -1,5 +1,7 @@
-/* A node without memory for a connection closes it, and accepts connections again when it has
- * memory. */
+/*
+ * Tests that a node closes a connection for which it cannot allocate memory, and accepts
+ * connections again once memory is available.
+ */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

@@ -1,6 +1,6 @@
 /*
- * A peer with no key, a wrong key or a replayed handshake is refused at little cost, and the reason
- * is logged. Node 1 is the node under test; node 2 is a plain socket or a second node.
+ * Tests that a peer with no key, a wrong key or a replayed handshake is refused at little cost, and
+ * the reason is logged. Node 1 is the node under test; node 2 is a plain socket or a second node.
  */
 #include <fcntl.h>
 #include <malloc.h>

@@ -1,4 +1,4 @@
-/* Requests on names and files, for the tests of one node. */
+/* Helpers that send requests for names and files, for the tests of a single node. */
 #ifndef TESTS_UNIT_FIXTURE_CALLS_H
 #define TESTS_UNIT_FIXTURE_CALLS_H
 

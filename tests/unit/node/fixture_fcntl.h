@@ -1,4 +1,4 @@
-/* Requests for fcntl locks of whole files, for the tests of one node. */
+/* Helpers that request fcntl locks on whole files, for the tests of a single node. */
 #ifndef TESTS_UNIT_FIXTURE_FCNTL_H
 #define TESTS_UNIT_FIXTURE_FCNTL_H
 

@@ -1,4 +1,7 @@
-/* Helpers and names of nodes for the tests of the rows of README.md. */
+/*
+ * Node names and helpers for tests that drive a simulated cluster step by step. The prefix `rows_`
+ * refers to the table of interleavings in README.md.
+ */
 #ifndef TESTS_UNIT_INTERLEAVINGS_H
 #define TESTS_UNIT_INTERLEAVINGS_H
 
@@ -9,10 +12,11 @@
 #include "tests/lib/node_cluster.h"
 #include "tests/lib/tap.h"
 
-/* Voters, the first of which leads at first; a node that only holds. */
+/* Node IDs. A, B and C are voters, and A is the first leader. N is a learner. The last ID is for a
+ * clone. */
 enum { A = 1, B = 2, C = 3, N = 4, COPY = 5 };
 
-/* A cluster led by A, in which everybody is ready and knows lock `l`. */
+/* Returns a running cluster that is led by A and has the lock `l`. All nodes are ready. */
 static inline struct nodes *rows_begin(uint32_t ttl_ms)
 {
     struct nodes *nodes = nodes_open(3, 1, ttl_ms);
@@ -25,7 +29,8 @@ static inline struct nodes *rows_begin(uint32_t ttl_ms)
     return nodes;
 }
 
-/* A claim on lock `l` by creating, under watch. */
+/* Acquires lock `l` on node `at` by creating `name` with O_EXCL. The harness then watches the
+ * claim, and fails the test if a conflicting claim is valid at the same time. */
 static inline void rows_claim(struct nodes *nodes, uint32_t at, const char *name, uint32_t pid,
                               struct nodes_file *ret_file)
 {
@@ -35,8 +40,9 @@ static inline void rows_claim(struct nodes *nodes, uint32_t at, const char *name
     nodes_watch(nodes, ret_file);
 }
 
-/* Asks for an exclusive claim of a kind on a name of lock `l`, and returns the slot. For flock and
- * fcntl it opens the file first. The owner of an fcntl lock is the pid. */
+/* Requests an exclusive claim on the file `name` in lock `l`, and returns the request's slot
+ * without waiting for the reply. For flock and fcntl, the file is opened first. `pid` also serves
+ * as the owner of an fcntl lock. */
 static inline uint32_t rows_ask_claim(struct nodes *nodes, uint32_t at, const char *name,
                                       enum claim_kind kind, bool wait, uint32_t pid,
                                       struct nodes_file *ret_file)
@@ -50,7 +56,8 @@ static inline uint32_t rows_ask_claim(struct nodes *nodes, uint32_t at, const ch
                : nodes_ask_fcntl(nodes, ret_file, NODE_FLOCK_EXCLUSIVE, wait, pid, pid);
 }
 
-/* The same, for a claim that must be granted. It is not under watch. */
+/* Like rows_ask_claim(), but waits for the reply and fails the test unless the claim is granted.
+ * The harness does not watch this claim for conflicts. */
 static inline void rows_hold(struct nodes *nodes, uint32_t at, const char *name,
                              enum claim_kind kind, uint32_t pid, struct nodes_file *ret_file)
 {
@@ -61,7 +68,8 @@ static inline void rows_hold(struct nodes *nodes, uint32_t at, const char *name,
         nodes_file_of(nodes, at, slot, ret_file);
 }
 
-/* From now on, nodes_take_over() is possible for a server that holds nothing yet. */
+/* Restarts node `at` with a checkpoint, so that nodes_take_over() can later simulate a live
+ * restart. The node must not hold any claim yet. */
 static inline void rows_mirror(struct nodes *nodes, uint32_t at)
 {
     nodes_crash(nodes, at, false);
@@ -81,7 +89,8 @@ static inline bool rows_is_lost(struct nodes *nodes, const void *file)
     return rows_token(nodes, file) == -ESTALE;
 }
 
-/* There is a connection anew: a node renews at once, and has the acknowledgement. */
+/* Reports a new connection to the leader, which makes node `at` renew its lease immediately, and
+ * waits for the acknowledgement. */
 static inline void rows_renew(struct nodes *nodes, uint32_t at, uint32_t leader)
 {
     nodes_connect(nodes, at, leader);
@@ -99,7 +108,7 @@ static inline void rows_give_snapshot(struct nodes *nodes)
     nodes_run(nodes, 500);
 }
 
-/* The disks of B and C take long: nothing commits, while heartbeats are answered. */
+/* Stalls the disks of B and C. Nothing can commit, but both nodes still answer heartbeats. */
 static inline void rows_hold_disks(struct nodes *nodes)
 {
     nodes_at(nodes, B)->holds_writes = nodes_at(nodes, C)->holds_writes = true;
@@ -113,8 +122,8 @@ static inline void rows_let_disks_go(struct nodes *nodes)
     }
 }
 
-/* Somebody tries to claim until that works, while it is watched that the old claim is not valid
- * beside the new one. Returns after how long; UINT64_MAX: not within that time. */
+/* Retries a claim on node `at` until it is granted, and checks that no watched earlier claim is
+ * still valid. Returns the milliseconds that this took, or UINT64_MAX if `max_ms` passed first. */
 static inline uint64_t rows_claim_at_last(struct nodes *nodes, uint32_t at, const char *name,
                                           uint32_t pid, uint64_t max_ms,
                                           struct nodes_file *ret_file)

@@ -1,4 +1,4 @@
-/* Runs each input in tests/fuzz/ once. */
+/* Replays each saved fuzzer input in tests/fuzz/ once, as a regression test. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,7 @@
-/* Rows of README.md about giving up: timeouts, interrupts, nodes that are silent. */
+/*
+ * Tests races in which a request is abandoned because of a timeout, an interrupt or an unresponsive
+ * node. The functions are named after the rows of the table in README.md.
+ */
 #include "interleavings.h"
 
 static bool is_timed_out(struct nodes *nodes, const void *slot)

@@ -1,4 +1,8 @@
-/* Rows of README.md about incarnations: what the start of a daemon proves, and what it ends. */
+/*
+ * Tests races around the start of a daemon (a new incarnation): when the start proves that the
+ * previous daemon is dead, and which claims it ends. The functions are named after the rows of the
+ * table in README.md.
+ */
 #include "interleavings.h"
 
 static bool is_ready(struct nodes *nodes, const void *at)

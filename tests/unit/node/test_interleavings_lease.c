@@ -1,4 +1,7 @@
-/* Rows of README.md about leases: renewals, their confirmation, and expiry. */
+/*
+ * Tests races between the renewal of a lease, its confirmation and its expiry. The functions are
+ * named after the rows of the table in README.md.
+ */
 #include "interleavings.h"
 
 #include "fs/wire/peer_codec.h"
@@ -73,8 +76,8 @@ static void row_01_woken_leader_logs_expiry(void)
     nodes_close(nodes);
 }
 
-/* A server leads again, and knows of N's renewals to itself only: those that another leader has
- * acknowledged since it must allow for, as it would for all that it does not know of. */
+/* A former leader is elected again. It knows only the renewals that N sent to it directly, so it
+ * must assume that the other leader has acknowledged later ones in the meantime. */
 static void row_01_leads_again(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);

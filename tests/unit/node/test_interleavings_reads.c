@@ -1,4 +1,7 @@
-/* Rows of README.md about linearizable reads: who may answer them, and from when on. */
+/*
+ * Tests races that could make a read stale: which node may answer a linearizable read, and from
+ * what moment. The functions are named after the rows of the table in README.md.
+ */
 #include "interleavings.h"
 
 #include "fs/wire/peer_codec.h"

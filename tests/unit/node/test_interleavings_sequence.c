@@ -1,5 +1,8 @@
-/* Rows of README.md about the sequence of commands: those that are refused, lost, repeated, or
- * many. */
+/*
+ * Tests that a node's commands are applied once and in order, even when some are refused, lost or
+ * repeated, or when very many are in flight. The functions are named after the rows of the table in
+ * README.md.
+ */
 #include "interleavings.h"
 
 #include "fs/wire/command_codec.h"

@@ -1,7 +1,7 @@
 /*
- * Every limit of fs/base/limits.h that the lock table and the node enforce. The tests check the
- * error at the limit, that claims can still be released (rule C10), and that requests succeed when
- * there is room again. They use the daemon's real limits where that takes only seconds.
+ * Tests every limit of fs/base/limits.h that the lock table and the node enforce. The tests check
+ * the error at the limit, that claims can still be released (rule C10), and that requests succeed
+ * when there is room again. They use the daemon's real limits where that takes only seconds.
  */
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-/* A single node without I/O: its replies to requests, and its state after a restart. */
+/* Tests a single node without real I/O: its replies to requests, and its state after a restart. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,6 @@
-/* Which removals are announced to inotify, and when: fs/view/inotify.c. */
+/*
+ * Tests which removals of files a node reports to inotify watchers, and when (fs/view/inotify.c).
+ */
 #include <errno.h>
 #include <stdio.h>
 

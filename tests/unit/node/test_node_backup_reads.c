@@ -1,5 +1,7 @@
-/* A read of `.lockfs/backup` waits for the edge, and gets one reply whatever happens meanwhile
- * (rule C14). */
+/*
+ * Tests that a read of `.lockfs/backup` waits for the I/O layer to produce the text, and gets
+ * exactly one reply whatever happens in the meantime (rule C14).
+ */
 #include "interleavings.h"
 
 static struct nodes *nodes;

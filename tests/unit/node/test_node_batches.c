@@ -1,4 +1,7 @@
-/* A busy node has one batch of commands under way at a time: fs/session/outbox.c. */
+/*
+ * Tests that a busy node sends its commands to the leader in batches, with one batch in flight at a
+ * time (fs/session/outbox.c).
+ */
 #include "interleavings.h"
 
 enum { FILES = LIMIT_BATCH_COMMANDS + 2 };

@@ -1,6 +1,8 @@
-/* A node serves before its session has begun, and while there is no quorum. It answers for
- * `.lockfs` at once. Requests that need the cluster wait for a quorum or time out (rules A4,
- * A5). */
+/*
+ * Tests how a node serves before its session has begun, and while there is no quorum. Requests for
+ * `.lockfs` are answered immediately. Those that need the cluster wait for a quorum or time out
+ * (rules A4, A5).
+ */
 #include "interleavings.h"
 
 static bool is_ready(struct nodes *nodes, const void *at)

@@ -1,5 +1,7 @@
-/* A child process may release its parent's claim, and gets ESTALE for a claim that its parent has
- * lost. */
+/*
+ * Tests that a child process may release its parent's claim, and gets ESTALE for a claim that its
+ * parent has lost.
+ */
 #include "fixture_calls.h"
 #include "fs/node_internal.h"
 #include "fs/requests/requests_internal.h"

@@ -1,5 +1,7 @@
-/* The leader detects a clock that runs faster or slower than its own, and does not mistake slow
- * messages for drift. */
+/*
+ * Tests that the leader detects a clock that runs faster or slower than its own, and does not
+ * mistake slow messages for drift.
+ */
 #include "interleavings.h"
 
 enum { MINUTES_MS = 4 * 60 * 1000 };

@@ -1,5 +1,7 @@
-/* A node that is cut off from its leader still reports its own losses, also to a process that opens
- * `token` by its path (rule A4). Reads of the claims of other nodes time out. */
+/*
+ * Tests that a node which is cut off from the leader still reports the loss of its own locks, even
+ * to a process that opens `token` by path (rule A4). Reads of other nodes' claims time out.
+ */
 #include "interleavings.h"
 
 static int read_control(struct nodes *nodes, const char *lock, const char *control, uint32_t pid)

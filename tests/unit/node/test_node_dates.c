@@ -1,4 +1,7 @@
-/* The cluster's date (rule C29): whose clock counts as wrong, and what such a node may do. */
+/*
+ * Tests how the cluster agrees on the wall-clock time: when a node's clock counts as wrong, and
+ * what that node may still do (rule C29).
+ */
 #include "fs/lockfs.h"
 #include "interleavings.h"
 

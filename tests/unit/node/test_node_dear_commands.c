@@ -1,4 +1,4 @@
-/* A cluster gets through commands that take much work (rule C28). */
+/* Tests that a cluster keeps working while it applies very expensive commands (rule C28). */
 #include "interleavings.h"
 
 enum { WAITERS = LIMIT_BATCH + 100 };

@@ -1,5 +1,8 @@
-/* A node removes its own lockfiles without a majority (rule C21), and shows no more of them than is
- * safe (promise B6). */
+/*
+ * Tests that a process can remove its own lockfile while its node has no quorum; the removal is
+ * committed later (rule C21). Meanwhile the node must answer only those reads of the lockfile that
+ * cannot be stale (promise B6).
+ */
 #include <stdio.h>
 
 #include "fixture_calls.h"
@@ -9,7 +12,7 @@
 enum { MAKER = 7, USER = 1000, LIFETIME_MS = NODES_TTL_MS + 15000, SETTLE_MS = 5000 };
 
 static struct nodes *nodes;
-static uint64_t tops[N + 1]; /* the directory for files, as each server's kernel knows it */
+static uint64_t tops[N + 1]; /* for each node, the inode of the directory for files */
 static struct node_reply reply;
 static uint32_t user;
 static uint32_t namespace;
@@ -80,7 +83,7 @@ static bool shows_identity(uint32_t at, uint64_t inode)
            reply.attr.ino == ino_of_id(tree_ordinary_id(inode));
 }
 
-/* Returns the inode of the lockfile `j.lock`, which the server `at` has made. */
+/* Creates the lockfile `j.lock` on node `at`, and returns its inode. */
 static uint64_t begin(uint32_t at, const char *text)
 {
     if (nodes)

@@ -1,5 +1,7 @@
-/* An entry that a caller waits for is written at once. Other entries are deferred until the next
- * write. */
+/*
+ * Tests that a log entry is written to disk immediately if a caller waits for it, and is otherwise
+ * deferred until the next write.
+ */
 #include <errno.h>
 #include <stdlib.h>
 

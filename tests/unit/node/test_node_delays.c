@@ -1,4 +1,7 @@
-/* `.delay` on one node: a delay ends although the log was full, or another one replaced it. */
+/*
+ * Tests the setting `.delay`, which keeps a lock closed for a while after an unclean release, on a
+ * single node. A delay must end even if the log was full, or if another delay replaced it.
+ */
 #include <errno.h>
 
 #include "fixture_fcntl.h"

@@ -1,5 +1,7 @@
-/* A node that is stopped refuses new claims and waits for the end of its current ones. A leader
- * then hands leadership over before it reports that it has drained (rule C13). */
+/*
+ * Tests a graceful stop (drain). The node refuses new claims and waits for its current ones to end.
+ * A leader then hands over leadership before it reports that it has drained (rule C13).
+ */
 #include <string.h>
 
 #include "interleavings.h"

@@ -1,5 +1,7 @@
-/* A follower answers its caller before the leader has committed (raft/early_commit.c), and reads
- * on other nodes still show the claim (rule B6). */
+/*
+ * Tests that a follower answers its caller before the leader has committed (raft/early_commit.c),
+ * and reads on other nodes still show the claim (rule B6).
+ */
 #include "interleavings.h"
 
 static void test_read_after_grant(uint32_t reader)

@@ -1,4 +1,7 @@
-/* Voters elect a leader although each sync takes longer than the election timeout. */
+/*
+ * Tests that the voters elect a leader even if every disk sync takes longer than the election
+ * timeout.
+ */
 #include "tests/lib/node_cluster.h"
 #include "tests/lib/tap.h"
 

@@ -1,5 +1,7 @@
-/* Ephemeral members (rule C15): when they leave, and that they leave nothing behind. Also a learner
- * whose machine was rolled back. */
+/*
+ * Tests when ephemeral members are removed from the cluster automatically, and that they leave no
+ * state behind (rule C15). Also tests a learner whose machine was rolled back.
+ */
 #include <stdlib.h>
 
 #include "fixture_calls.h"
@@ -160,7 +162,7 @@ static void test_lockfile(void)
     nodes_close(nodes);
 }
 
-/* Sends a command to the leader in the name of a member that has no server here. */
+/* Sends a command to the leader on behalf of a member for which the test runs no node. */
 static void speak(struct nodes *nodes, uint64_t id, uint64_t number, struct command command)
 {
     char encoded[LIMIT_COMMAND_BYTES];
@@ -254,7 +256,7 @@ static void test_churn(void)
     nodes_close(nodes);
 }
 
-/* The memory and the disk of a server, as the snapshot of a virtual machine has them. */
+/* The memory and disk of a node, as a snapshot of its virtual machine would save them. */
 struct image {
     char *memory;
     struct nodes_log log;

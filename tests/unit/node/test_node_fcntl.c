@@ -1,4 +1,7 @@
-/* fcntl locks on one node, where threads convert, close and are interrupted at the same time. */
+/*
+ * Tests fcntl locks on a single node while several threads concurrently convert locks, close
+ * descriptors and are interrupted.
+ */
 #include <errno.h>
 
 #include "fixture_fcntl.h"

@@ -1,4 +1,7 @@
-/* How the fencer's reports reach the history, the events and the metrics (rule C30). */
+/*
+ * The fencer process reports when it pauses or kills a lock holder. These tests check how its
+ * reports reach the history, the events and the metrics (rule C30).
+ */
 #include "interleavings.h"
 
 static char text[1 << 20];

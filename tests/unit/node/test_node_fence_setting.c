@@ -1,4 +1,7 @@
-/* The cluster's setting `fence`, and a lock's `.fence` (rule C30). */
+/*
+ * Tests the two settings that control fencing: `fence` for the whole cluster, and `.fence` for one
+ * lock (rule C30).
+ */
 #include "interleavings.h"
 
 static bool shows(struct nodes *nodes, uint32_t at, const char *lock, const char *file,

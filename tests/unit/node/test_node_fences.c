@@ -1,4 +1,8 @@
-/* Which claims have a fence, their grace, and for how long they are withheld (rule C30). */
+/*
+ * Tests the fencing of claims, that is, pausing and killing holders that lose their lock (rule
+ * C30). It covers which claims are fenced, their grace periods, and how long a lost lock is
+ * withheld from the next holder.
+ */
 #include <stdio.h>
 #include <string.h>
 
@@ -108,7 +112,8 @@ static void test_outage(enum claim_kind kind, uint64_t outage_ms)
     nodes_close(nodes);
 }
 
-/* Time without a quorum is not counted as silence, so not even `away` ends the claim. */
+/* Time without a quorum does not count towards a node's heartbeat age, so the claim survives even
+ * an outage that is longer than the setting `away`. */
 static void test_long_outage(void)
 {
     struct nodes_file file;

@@ -1,5 +1,7 @@
-/* An open file keeps its identity when its claim has ended and another claim has its name. Changes
- * of ordinary files are undone when their requests time out. */
+/*
+ * Tests that an open file keeps its identity when its claim has ended and another claim has its
+ * name. Changes of ordinary files are undone when their requests time out.
+ */
 #include "fixture_calls.h"
 #include "fs/requests/requests_internal.h"
 

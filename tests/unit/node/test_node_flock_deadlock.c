@@ -1,4 +1,4 @@
-/* A node reports a deadlock of flock once, and marks its waiters. */
+/* Tests that a node reports a deadlock between flock calls once, and marks the waiters involved. */
 #include <string.h>
 
 #include "fixture_calls.h"

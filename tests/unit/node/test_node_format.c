@@ -1,5 +1,7 @@
-/* The format of a cluster follows its oldest daemon. A daemon that does not know the format
- * stops, and a command that the format lacks stays out of the log. */
+/*
+ * Tests that a cluster uses the data format of its oldest daemon. A daemon that does not support
+ * the format stops, and a command that is newer than the format is kept out of the log.
+ */
 #include "interleavings.h"
 
 struct expected {

@@ -1,5 +1,7 @@
-/* A leader whose disk has no room for new work hands over to a voter with room. A leader whose
- * followers have no room keeps leading, and renews leases. */
+/*
+ * Tests that a leader whose disk has no room for new work hands over to a voter with room. A leader
+ * whose followers have no room keeps leading, and renews leases.
+ */
 #include "interleavings.h"
 
 /* Room for what gives back, and for no new work. */

@@ -1,4 +1,7 @@
-/* Deadlocks by fcntl are recognized also on files that have inherited their lock (rule C22). */
+/*
+ * Tests that fcntl deadlocks are also detected on a file that was unlinked and recreated while it
+ * was locked, and so shares the old file's lock (rule C22).
+ */
 #include <errno.h>
 
 #include "tests/lib/node_cluster.h"

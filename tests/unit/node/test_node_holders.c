@@ -1,5 +1,8 @@
-/* A node watches the holders of its lockfiles (rule C21), also after it has lost its memory, and
- * keeps a process that has lost a lockfile from the next one's. */
+/*
+ * Tests that a node watches for the exit of the processes that hold its lockfiles, even after a
+ * restart has cleared its memory (rule C21). It must also keep a process that has lost a lockfile
+ * from touching the next holder's file.
+ */
 #include "fixture_calls.h"
 #include "fs/state/files/inodes.h"
 #include "interleavings.h"
@@ -59,7 +62,7 @@ static const struct lock_table *table(void)
     return node_table(nodes_at(nodes, A)->node);
 }
 
-/* Like the edge, this reports only the end of a process that the node watches. */
+/* Reports the exit of `pid` only if the node watches that process, as the I/O layer would. */
 static void end_if_watched(uint32_t pid)
 {
     nodes_run(nodes, SETTLE_MS);
@@ -160,8 +163,8 @@ static void test_successor_on_same_node(void)
     nodes_close(nodes);
 }
 
-/* A process in a container of its own creates, signs or removes `f.pid`. The containers of the
- * processes below `oldest` have ended. */
+/* Lets a process in its own container create `f.pid`, write its PID into it, or remove it. The
+ * containers of all processes with a PID below `oldest` have exited. */
 static int call_in_container(enum node_op op, uint32_t pid, uint32_t oldest,
                              struct nodes_file *file)
 {

@@ -1,6 +1,8 @@
-/* A learner is trusted for its own claims only (rule C24): each known way to harm others, and then
- * messages at random. ROUNDS=n sends more of these. tests/unit/state/test_trust.c has each
- * condition by itself. */
+/*
+ * Tests that a malicious learner can affect only its own claims (rule C24). The learner tries every
+ * known attack and then sends random messages; ROUNDS=n sends more of them.
+ * tests/unit/state/test_trust.c tests the individual permission checks.
+ */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>

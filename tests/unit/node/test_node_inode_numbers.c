@@ -1,5 +1,7 @@
-/* Inode numbers and offsets in directories have 32 bits, and still tell files apart when the ids
- * of a cluster have grown far beyond that. */
+/*
+ * Tests that inode numbers and offsets in directories have 32 bits, and still tell files apart when
+ * the ids of a cluster have grown far beyond that.
+ */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

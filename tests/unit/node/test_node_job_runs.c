@@ -1,4 +1,7 @@
-/* What a node does for the runs of its callers when the cluster does not answer (rule C25). */
+/*
+ * Tests how a node records the start and the outcome of a job's run while the cluster does not
+ * answer (rule C25).
+ */
 #include "fs/lockfs.h"
 #include "interleavings.h"
 

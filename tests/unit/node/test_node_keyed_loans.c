@@ -1,5 +1,8 @@
-/* A node far from the voters reads by loans for particular names (rule C12): its commands take few
- * round trips, changes of other names do not wait for it, and it misses no change (promise B6). */
+/*
+ * Tests keyed read leases, which let a node far from the voters answer reads of particular names
+ * locally (rule C12). Its commands must take few round trips, changes to other names must not wait
+ * for it, and it must never miss a change (promise B6).
+ */
 #include "interleavings.h"
 #include "tests/lib/span_of.h"
 

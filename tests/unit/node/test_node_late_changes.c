@@ -1,4 +1,7 @@
-/* Changes of ordinary files that are committed while their node receives no entries (rule C19). */
+/*
+ * Tests changes to ordinary files that are committed while the node that requested them receives no
+ * log entries, so that it learns the result late (rule C19).
+ */
 #include "interleavings.h"
 
 enum { CALLER = 7 };
@@ -13,7 +16,7 @@ static struct nodes *begin(struct nodes_file *ret_old)
     return nodes;
 }
 
-/* The attributes of a file, as a server shows them; zeros if it does not. */
+/* Returns the attributes of a file as node `at` reports them, or zeros on failure. */
 static struct node_attr attr_at(struct nodes *nodes, uint32_t at, uint64_t inode)
 {
     const struct node_request request = {.op = NODE_OP_GETATTR, .inode = inode};
@@ -64,8 +67,9 @@ static void test_undone(const struct way *way, bool session_ends)
     nodes_close(nodes);
 }
 
-/* A snapshot brings the results of the first batch together with the loss, so the lock table would
- * take the next piece for one that knows of the loss. */
+/* A long write is sent in batches of chunks. A snapshot delivers the results of the first batch
+ * together with the loss of the lock. If the node sent another chunk, the lock table would assume
+ * that the writer already knew of the loss. */
 static void test_long_write(void)
 {
     static const char data[LIMIT_WRITE_BATCH_BYTES + LIMIT_CONTENT_BYTES];

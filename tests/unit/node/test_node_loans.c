@@ -1,5 +1,7 @@
-/* Reads on a node that has a loan of the leader's lease (rule C12): which ones need no round trip,
- * and that none misses a change that is complete elsewhere (rule B6). */
+/*
+ * Tests reads on a node that holds a read lease from the leader (rule C12): which reads need no
+ * round trip, and that no read misses a change that has completed on another node (rule B6).
+ */
 #include <string.h>
 
 #include "fs/base/reserved_names.h"
@@ -213,8 +215,8 @@ static uint32_t ask_stat(const struct scene *scene, uint64_t inode)
                      READER);
 }
 
-/* A lookup of `name` waits, and ends with `wanted` as soon as the borrower receives the commit
- * index. */
+/* Checks that a lookup of `name` waits, and returns `wanted` as soon as the leaseholder receives
+ * the commit index. */
 static void end_scene(struct scene *scene, const char *name, int wanted)
 {
     struct nodes *nodes = scene->nodes;
@@ -345,7 +347,7 @@ static void test_both_under_way(void)
 {
     struct scene scene = begin_scene("unlimited\n");
     struct nodes *nodes = scene.nodes;
-    nodes_lock(nodes, C, "l"); /* commits wait for this second borrower */
+    nodes_lock(nodes, C, "l"); /* commits must wait for this second leaseholder */
     keep_commits_from_borrower(&scene);
     nodes_hold(nodes, C, A, NODES_APPEND_REPLY);
     nodes_ask_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
@@ -353,7 +355,7 @@ static void test_both_under_way(void)
     struct nodes_message *first = nodes_take(nodes, C, A, NODES_APPEND_REPLY);
     nodes_release(nodes, &scene.free);
     nodes_run(nodes, 5);
-    lookup_at_once(nodes, N, scene.lock, "none"); /* the borrower examines both entries */
+    lookup_at_once(nodes, N, scene.lock, "none"); /* the leaseholder examines both entries */
     nodes_give(nodes, first);
     nodes_free(first);
     nodes_let_go(nodes, A, N, NODES_HEARTBEAT | NODES_READ_INDEX);

@@ -1,5 +1,7 @@
-/* Which lockfiles have a fence, when their jobs are paused and killed, and what becomes of the
- * lockfiles of killed jobs (rule C30). */
+/*
+ * Tests the fencing of lockfiles: which ones are fenced, when the holder's process tree is paused
+ * or killed, and what happens to the lockfile afterwards (rule C30).
+ */
 #include "fixture_calls.h"
 #include "fs/state/files/inodes.h"
 #include "interleavings.h"

@@ -1,5 +1,7 @@
-/* Lockfiles in a cluster (rule C19): when the lockfiles of a silent machine expire, and who may
- * remove a lockfile. */
+/*
+ * Tests lockfiles in a cluster: when those of a node that is down expire, and who may remove a
+ * lockfile (rule C19).
+ */
 #include "fixture_calls.h"
 #include "fs/wire/format.h"
 #include "interleavings.h"
@@ -33,7 +35,7 @@ static struct node_request named(struct nodes *nodes, uint32_t at, enum node_op 
         .op = op, .inode = nodes_lock(nodes, at, "l"), .name = span_of(name), .mode = 0644};
 }
 
-/* Creates a file by O_EXCL that holds a process number, and closes it. Returns its inode. */
+/* Creates a file with O_EXCL, writes a PID into it, and closes it. Returns its inode. */
 static uint64_t make(struct nodes *nodes, uint32_t at, const char *name, uint32_t pid)
 {
     const struct node_reply *reply;

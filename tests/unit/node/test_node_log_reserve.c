@@ -1,4 +1,7 @@
-/* The room that the log reserves for releases is enough, and nothing else uses it (rule C10). */
+/*
+ * Tests that the space which the log reserves for releasing locks is sufficient, and that nothing
+ * else uses it (rule C10).
+ */
 #include <errno.h>
 #include <stdio.h>
 

@@ -1,4 +1,7 @@
-/* A process that has lost a lock does not remove the file until it has closed it (rule C20). */
+/*
+ * Tests that a process which has lost its lock on a file cannot remove that file until it has
+ * closed it (rule C20).
+ */
 #include <errno.h>
 #include <string.h>
 

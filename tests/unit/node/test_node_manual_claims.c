@@ -1,5 +1,8 @@
-/* Manual claims on whole nodes (rule C27): their time under changing leaders, full disks, and a
- * KEEP that times out. */
+/*
+ * Tests manual claims, which `lockfs lock` takes and which need no process (rule C27). It covers
+ * their expiry across leader changes, full disks, and a timeout of the KEEP command that makes a
+ * claim manual.
+ */
 #include "fs/lockfs.h"
 #include "interleavings.h"
 

@@ -1,4 +1,7 @@
-/* Claims of other pid namespaces: who may end or change them, and when anybody may. */
+/*
+ * Tests who may release or change a claim whose holder is in another PID namespace, and when
+ * anybody may.
+ */
 #include "fixture_calls.h"
 
 enum { HERE = 1, CONTAINER = 20 };

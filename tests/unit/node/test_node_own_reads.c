@@ -1,5 +1,7 @@
-/* A node answers questions about its own claim by itself, but only while its lease covers the claim
- * and it has sent nothing that may have ended it (rules B6 and C12). */
+/*
+ * Tests that a node answers questions about its own claim by itself, but only while its lease
+ * covers the claim and it has sent nothing that may have ended it (rules B6 and C12).
+ */
 #include "interleavings.h"
 
 enum { HOLDER = 7, NEXT_HOLDER = 8 };

@@ -1,4 +1,7 @@
-/* What a node does when it learns that its clock has missed some time (rule C2). */
+/*
+ * Tests what a node does when it learns that its clock has missed some time, for example because
+ * its virtual machine was paused (rule C2).
+ */
 #include "interleavings.h"
 
 static void tell_pause(struct nodes *nodes, uint32_t at, uint64_t paused_ms)

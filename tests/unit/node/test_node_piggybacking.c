@@ -1,6 +1,8 @@
-/* Which messages a node sends at once, and which ones it defers until the next message. A message
- * that no caller waits for costs as much as any other. nodes_settle() lets no time pass, so no
- * heartbeat can deliver a deferred message there. */
+/*
+ * Tests which messages a node sends at once, and which ones it defers until the next message. A
+ * message that no caller waits for costs as much as any other. nodes_settle() lets no time pass, so
+ * no heartbeat can deliver a deferred message there.
+ */
 #include "fs/requests/requests_internal.h"
 #include "interleavings.h"
 

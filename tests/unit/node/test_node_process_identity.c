@@ -1,4 +1,7 @@
-/* A node identifies a process by its pid and start time, and signals only one that it knows. */
+/*
+ * Tests that a node identifies a process by its PID and start time, and never signals a process
+ * that it cannot identify.
+ */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -1,4 +1,6 @@
-/* What a quiet learner costs, and that its callers lose nothing by it: fs/session/quiet_learners.c.
+/*
+ * The leader sends fewer messages to an idle ("quiet") learner (fs/session/quiet_learners.c). These
+ * tests check how much traffic remains, and that programs on the learner are not affected.
  */
 #include "interleavings.h"
 

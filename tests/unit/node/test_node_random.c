@@ -1,23 +1,25 @@
 /*
- * The node under random requests, checked from outside by the replies that its callers get.
+ * Sends random requests to a node, and checks it from the outside, through its replies.
  *
- * Callers open, claim, unlock, write, unlink and close, several threads through one
- * descriptor included. Interrupts come at any moment, the disk stands still for longer than the
- * operation timeout, the log runs out of room, the daemon drains, and power goes. After each step:
+ * Callers open, claim, unlock, write, unlink and close, sometimes with several threads on one
+ * descriptor. Meanwhile requests are interrupted, the disk stalls for longer than the operation
+ * timeout, the log fills up, the daemon drains, and the power fails.
  *
- *  - no two descriptors rely on claims that exclude each other, where to rely means: the request
- *    succeeded, and neither an unlock nor the other mode was asked for since;
- *  - such a descriptor has a token, unless somebody unlinked its claim, and reads show the claim;
- *  - tokens grow in the order of grants, restarts included, and none is given twice;
- *  - a process that lost a claim reads no token from `token`;
- *  - a lock that nobody can hold is never reported as held;
- *  - unlock and unlink find room;
- *  - the node has not given up.
+ * A descriptor "relies" on a claim if its request succeeded and it has not asked to unlock or
+ * convert since. After each step the test checks that:
+ * - no two descriptors rely on conflicting claims;
+ * - a descriptor that relies on a claim has a token, unless somebody unlinked the claim, and reads
+ *   show the claim;
+ * - tokens are unique and increase in the order of grants, even across restarts;
+ * - a process that has lost a claim cannot read a token from `token`;
+ * - a lock that nobody can be holding is never reported as held;
+ * - unlock and unlink never fail for lack of space;
+ * - the node has not stopped with a fatal error.
  *
- * Every now and then all is closed. Then every request has its answer, nothing that was given up is
- * left, and nothing is counted, pinned or taken any more.
+ * From time to time all descriptors are closed. Every request must then have its reply, and no
+ * claim, count or reference may be left over.
  *
- * SEED repeats a run, STEPS says how many steps. A failure prints both.
+ * SEED repeats a run, and STEPS sets its length. A failure prints both.
  */
 #include <errno.h>
 #include <inttypes.h>

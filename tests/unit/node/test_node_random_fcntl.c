@@ -1,18 +1,17 @@
 /*
- * The node under random requests for fcntl claims, force, settings and delays, checked by its
- * replies and its counters.
+ * Sends a node random requests for fcntl locks, forced releases, settings and delays, and checks
+ * its replies and counters.
  *
- * A process is an owner. It uses its own descriptors and inherited ones, with several threads;
- * closing any descriptor of a file gives up what the process has on it. After each step:
+ * Each process is one lock owner. Its threads use its own and inherited descriptors, and closing
+ * any descriptor of a file releases the process's locks on that file. After each step the test
+ * checks that:
+ * - no byte has more holders than the highest limit that its lock has ever had;
+ * - a lock that nobody can be holding is never reported as held;
+ * - the node's counters match the lock table.
  *
- *  - a byte of a resource is relied on, by a process on a file, no more often than its limit ever
- * was;
- *  - a lock that nobody can hold is never reported as held;
- *  - what the node counts is what the table has.
+ * From time to time everything is released, and the counters must return to zero.
  *
- * Every now and then all ends. Then nothing is counted any more.
- *
- * SEED repeats a run, STEPS says how many steps. A failure prints both.
+ * SEED repeats a run, and STEPS sets its length. A failure prints both.
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,8 @@
-/* Lockfiles in a busy directory wait for their commits outside the kernel's lock on it (rule C34).
- * The test plays the kernel. Each caller is a process with one thread. */
+/*
+ * Tests that calls on lockfiles in a busy directory are restarted, so that they wait for their
+ * commits without holding the kernel's lock on the directory (rule C34). The test acts as the
+ * kernel. Each caller is a process with one thread.
+ */
 #include "fixture_calls.h"
 #include "fs/view/tree.h"
 #include "interleavings.h"

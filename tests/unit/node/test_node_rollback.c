@@ -1,4 +1,7 @@
-/* A voter whose disk was rolled back, with and without a witness (rule C33). */
+/*
+ * Tests a voter whose disk was rolled back, both when a peer has recorded its later log position
+ * and when none has (rule C33).
+ */
 #include <errno.h>
 #include <string.h>
 

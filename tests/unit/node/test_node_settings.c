@@ -1,5 +1,7 @@
-/* `.lockfs/settings` and `.lockfs/members`, and the effect of a changed TTL on holders and waiters
- * (rules A4, C3). */
+/*
+ * Tests the files `.lockfs/settings` and `.lockfs/members`, and how a change of the TTL affects
+ * holders and waiters (rules A4, C3).
+ */
 #include "interleavings.h"
 
 static void expect_text(struct nodes *nodes, uint32_t at, const char *file, const char *expected)

@@ -1,5 +1,7 @@
-/* Which time counts as the silence of a machine (rule C1), and when an overdue claim ends (rule
- * C3). */
+/*
+ * Tests how the leader measures the time since a node's last heartbeat (rule C1), and when an
+ * expired but resumable claim finally ends (rule C3).
+ */
 #include "fs/lockfs.h"
 #include "interleavings.h"
 
@@ -181,7 +183,7 @@ static void test_frozen_only_voter(uint32_t learners)
     nodes_close(nodes);
 }
 
-/* Overdue claims */
+/* Claims that have expired but can still be resumed */
 
 /* N has a shared claim on an ordinary file, and is cut off. */
 static struct nodes *begin_file(const char *setting, enum claim_kind kind)

@@ -1,4 +1,7 @@
-/* A node whose own disk hangs applies what the others have committed, and so keeps its lease. */
+/*
+ * Tests that a node whose own disk hangs applies what the others have committed, and so keeps its
+ * lease.
+ */
 #include "interleavings.h"
 
 enum { PID = 100 };

@@ -1,5 +1,7 @@
-/* A node that receives a snapshot instead of entries: its leases, reads and requests during the
- * restore, also if it becomes the leader meanwhile. */
+/*
+ * Tests a node that catches up from a snapshot instead of log entries: what happens to its leases,
+ * reads and requests during the restore, even if it becomes the leader meanwhile.
+ */
 #include "interleavings.h"
 
 static bool is_restoring(struct nodes *nodes, const void *at)
@@ -7,8 +9,8 @@ static bool is_restoring(struct nodes *nodes, const void *at)
     return nodes_at(nodes, *(const uint32_t *)at)->snapshot_arrived;
 }
 
-/* A server misses some entries and gets a snapshot instead. The restore is slow: it takes one
- * record in each step. */
+/* Makes node `to` miss some entries, so that it gets a snapshot instead. The restore is slowed to
+ * one record per step. */
 static void give_snapshot(struct nodes *nodes, uint32_t to)
 {
     nodes_run(nodes, 50);
@@ -126,8 +128,9 @@ static bool is_applied(struct nodes *nodes, const void *at)
     return nodes_claims(nodes, *(const uint32_t *)at, "l", C) > 0;
 }
 
-/* A server is sent a snapshot, and then gets by a late message the entries that this stands for; by
- * the time that it is durable the server leads, and has not applied its no-op. */
+/* A node is sent a snapshot, and a delayed message then delivers the entries that the snapshot
+ * covers. By the time the snapshot is durable, the node is the leader but has not yet applied the
+ * no-op entry of its term. */
 static void test_durable_while_leading(void)
 {
     struct nodes *nodes = rows_begin(30000);

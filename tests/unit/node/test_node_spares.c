@@ -1,4 +1,7 @@
-/* When a spare gets the vote of a dead voter, and when that vote moves back (rule C23). */
+/*
+ * Tests when a spare (a standby voter) gets the vote of a dead voter, and when the vote moves back
+ * (rule C23).
+ */
 #include "interleavings.h"
 
 enum { PROMISED_MS = 30 * 1000, MINUTE_MS = 60 * 1000, SETTLE_MS = 6 * NODES_ELECTION_MS };

@@ -1,5 +1,7 @@
-/* No kind of read is answered from a lock table that lacks a committed entry (rule B6): not on a
- * follower, a learner or a deposed leader, and not at any offset. */
+/*
+ * Tests that no kind of read is answered from a lock table that lacks a committed entry (rule B6):
+ * not on a follower, a learner or a deposed leader, and not at any offset.
+ */
 #include <assert.h>
 
 #include "interleavings.h"

@@ -1,4 +1,7 @@
-/* When the name of a lock leads to its stand-in, and for whom (rule A7). */
+/*
+ * The kernel does not pass flock on a directory to FUSE, so lockfs redirects some opens of a lock
+ * directory to a lock file. These tests check when that happens, and for which processes (rule A7).
+ */
 #include <errno.h>
 #include <string.h>
 

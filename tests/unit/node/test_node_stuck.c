@@ -1,4 +1,7 @@
-/* A voter that answers the leader, but stores nothing (rule C23). */
+/*
+ * Tests how the cluster deals with a voter that answers the leader but stores no entries (rule
+ * C23).
+ */
 #include "interleavings.h"
 
 enum { SLACK_MS = 4 * NODES_ELECTION_MS };

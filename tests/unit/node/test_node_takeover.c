@@ -1,5 +1,7 @@
-/* The state that the next server takes over (rule C18). The lease begins anew only on a node that
- * was the only voter all the time. */
+/*
+ * Tests the state that a new worker process takes over in a live restart (rule C18). The lease is
+ * restarted only on a node that was the only voter the whole time.
+ */
 #include <signal.h>
 
 #include "interleavings.h"
@@ -78,8 +80,8 @@ static struct nodes *begin_mirrored(void)
     return nodes;
 }
 
-/* A shortened lease stays short after a takeover, and the next server reports its end without a
- * request. */
+/* A shortened lease stays short after a live restart, and the new worker reports its end without
+ * being asked. */
 static void test_lease_runs_on(const char *what, const char *ttl, uint64_t paused_ms)
 {
     struct nodes *nodes = begin_mirrored();
@@ -116,7 +118,8 @@ static uint32_t lock_after_flush(struct nodes *nodes, const char *name, uint32_t
     return slot;
 }
 
-/* The edges of the next server know nothing of the processes that the last one has watched. */
+/* The new worker's I/O layer does not know which processes the previous worker watched, so the node
+ * must register them again. */
 static void test_processes(void)
 {
     struct nodes *nodes = begin_mirrored();

@@ -1,5 +1,8 @@
-/* A node that the leader spares (raft/thrifty_replication.c) gets its entries later, and suffers
- * nothing else. The leader never needs N, which has no vote. */
+/*
+ * A busy leader delays entries to nodes that it does not need for a commit
+ * (raft/thrifty_replication.c). These tests check that the delay has no other effect on such a
+ * node. They use node N, which has no vote and is therefore never needed.
+ */
 #include "interleavings.h"
 
 enum { THRIFTY_DELAY_MS = NODES_HEARTBEAT_MS / 10 };

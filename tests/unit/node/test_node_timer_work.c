@@ -1,6 +1,7 @@
 /*
- * No step of a leader's timers works through a whole large lock table. With SCALE=n in the
- * environment the tables are n times as large; the processor time of the dearest step is printed.
+ * Tests that a leader's timers never scan the whole of a large lock table in one step. SCALE=n in
+ * the environment makes the tables n times as large. The CPU time of the most expensive step is
+ * printed.
  */
 #include <assert.h>
 #include <stdio.h>

@@ -1,5 +1,8 @@
-/* Tries by flock and fcntl: which ones are refused without a log entry (rule C12), and that no such
- * refusal is out of date (rule B6). test_node_silence.c has those against a silent machine. */
+/*
+ * Tests non-blocking flock and fcntl requests ("tries"): which ones a node refuses without a log
+ * entry (rule C12), and that such a refusal is never based on stale state (rule B6).
+ * test_node_silence.c tests tries for a lock whose holder's node is down.
+ */
 #include "interleavings.h"
 
 enum { HOLDER = 7, TRIER = 8, RTT_MS = 40, USER = 1000, GROUP = 77 };
@@ -44,7 +47,8 @@ static uint32_t acquires(const struct scene *scene)
     return nodes_logged(scene->nodes, A, COMMAND_ACQUIRE, 0);
 }
 
-/* Server `holder` holds a file in the lock, which server `at` has open. Nobody has a loan. */
+/* Sets up a file in `lock` that node `holder` has locked and node `at` has open. No node has a read
+ * lease. */
 static struct scene begin_in(struct nodes *nodes, const char *lock, enum claim_kind kind,
                              uint32_t holder, uint32_t at)
 {

@@ -1,6 +1,8 @@
-/* A node whose log runs ahead of its commit index. It takes the leader's commit index even from a
- * message whose entries find no room, and it does not run out of memory for entries that are on its
- * disk. */
+/*
+ * Tests a node whose log runs ahead of its commit index. It takes the leader's commit index even
+ * from a message whose entries find no room, and it does not run out of memory for entries that are
+ * on its disk.
+ */
 #include <stdlib.h>
 
 #include "fs/wire/peer_codec.h"

@@ -1,6 +1,7 @@
 /*
- * The dearest commands of an ordinary user in a whole node, with its events and replies (rule C28).
- * The bytes of the events are counted. Processor time is only printed.
+ * Runs the most expensive commands that an ordinary user can cause on a complete node, including
+ * the resulting events and replies (rule C28). The test checks the size of the events; CPU time is
+ * only printed.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -10,7 +11,7 @@
 #include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 
-/* About a user's share of the open files and of the requests of a node. */
+/* HANDLES and WAITERS are roughly one user's quota of a node's open files and requests. */
 enum { USER = 1000, HANDLES = 30000, WAITERS = 30000, MEASURED_SLOT = 1 << 16 };
 
 static struct fixture *fixture;

@@ -1,4 +1,4 @@
-/* The extended attributes of a claim: their values, and who may read them. */
+/* Tests the extended attributes of a claim: their values, and who may read them. */
 #include <errno.h>
 #include <string.h>
 

@@ -1,5 +1,7 @@
-/* When a leader moves votes for the sake of zones (rule C23). tests/unit/session/test_votes.c
- * checks which votes move. */
+/*
+ * Tests when a leader moves votes to spread them over failure zones (rule C23).
+ * tests/unit/session/test_votes.c tests which votes move.
+ */
 #include "interleavings.h"
 
 enum { VOTERS = 5, LAGGING = 5, SETTLE_MS = 6 * NODES_ELECTION_MS };

@@ -1,11 +1,10 @@
 /*
- * The cost of a request does not grow with the number of objects that one user has made. Otherwise
- * one user could stall the node, which has one thread.
+ * Tests that the cost of a request does not grow with the number of objects that a user has
+ * created. Otherwise one user could stall the node, which has a single thread.
  *
- * The pure part of the daemon is built so that it counts the basic blocks it goes through. Each
- * case makes `n` things, then `10 n`, and compares what the same requests cost; time is not
- * measured. Some requests may visit each thing once, and LIMIT_READ_WORK bounds how many of those
- * one step serves.
+ * Instead of measuring time, the test uses a build of the node that counts executed basic blocks.
+ * Each case creates n objects, then 10 n, and compares the cost of the same requests. Some requests
+ * may visit every object once; LIMIT_READ_WORK limits how many of those are served in one step.
  */
 #include <assert.h>
 #include <errno.h>

@@ -1,6 +1,6 @@
 /*
- * The daemon's clock on a simulated machine. The system clock is slewed, the machine sleeps, and
- * the process is stopped at any point, even between two readings of the kernel's clocks.
+ * Tests the daemon's clock on a simulated machine. The system clock is slewed, the machine sleeps,
+ * and the process is stopped at any point, even between two readings of the kernel's clocks.
  */
 #include <stdlib.h>
 #include <time.h>

@@ -1,5 +1,8 @@
-/* Memory that is charged as it is used. It begins as zeros, is private after fork(), and calls one
- * handler when a page is refused. Other faults end the process as usual. */
+/*
+ * Tests memory that the kernel charges to the process only as it is used. It must start as zeros,
+ * be private after fork(), and call a handler when the kernel refuses a page. Other faults must
+ * kill the process as usual.
+ */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -60,7 +63,7 @@ static void fill_with_little(char *memory)
     fill(memory, 'c');
 }
 
-/* All of a range but the pieces at its ends. */
+/* Forgetting a range discards all of it except the partial chunks at its ends. */
 static void test_forget(char *memory)
 {
     const size_t third = BYTES / 3;

@@ -1,6 +1,6 @@
 /*
- * fs/os/mounts.c: what is mounted on a path, from texts and on the real kernel. Runs as root, in a
- * mount namespace of its own.
+ * Tests fs/os/mounts.c, which finds out what is mounted on a path, with prepared mount tables and
+ * on the real kernel. Runs as root, in its own mount namespace.
  */
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,7 @@
-/* Which leaps of the hardware clock count as a pause, and how often it is read. The clocks here are
- * fakes. */
+/*
+ * Tests, with fake clocks, which jumps of the hardware clock count as a pause of the machine, and
+ * how often that clock is read.
+ */
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>

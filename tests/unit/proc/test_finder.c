@@ -1,8 +1,10 @@
 /*
- * The finder (rule C30), with real processes and a plain file, in a pid namespace of its own.
+ * Tests the finder, which finds, pauses and kills the process tree of a lock holder (rule C30). It
+ * uses real processes and a plain file, in a separate PID namespace.
  *
- * A scene starts processes that are named by letters. Those with a capital letter are the job, and
- * the others are bystanders. FINDER_CROWD=2000 also measures a pause among so many processes.
+ * Each scenario starts processes that are named by letters. Those with a capital letter belong to
+ * the holder's process tree, and the others must be left alone. FINDER_CROWD=2000 also measures how
+ * long a pause takes among that many processes.
  */
 #include <assert.h>
 #include <ctype.h>

@@ -1,11 +1,14 @@
-/* What the tests of loans share: a leader that lends, and a follower that borrows. */
+/*
+ * Helpers for the tests of read leases. They set up a single Raft server, either as a leader that
+ * grants leases or as a follower that holds one.
+ */
 #ifndef TESTS_UNIT_RAFT_LONE_LOANS_H
 #define TESTS_UNIT_RAFT_LONE_LOANS_H
 
 #include "tests/lib/raft_lone.h"
 
 enum { FOLLOWER = 2, OTHER = 3, LEARNER = 4, LOAN_MS = LONE_ELECTION_MS * RAFT_LOAN_PERCENT / 100 };
-/* The times of a majority and of a far server, for new_timed_leader(). */
+/* Response times of a nearby quorum and of a distant server, for new_timed_leader(). */
 enum { NEAR_MS = 5, FAR_MS = 45 };
 
 static inline uint64_t last_of(const struct lone *lone)
@@ -18,7 +21,8 @@ static inline void acknowledge(struct lone *lone, uint64_t from)
     lone_reply(lone, from, last_of(lone), lone->raft->round);
 }
 
-/* Three voters and some learners, which all have the committed no-op. */
+/* Returns the leader of three voters and `learners` learners. All have its committed no-op
+ * entry. */
 static inline struct lone *new_leader(size_t learners)
 {
     struct lone *lone = lone_new_of(3, 3 + learners);
@@ -45,7 +49,7 @@ static inline void propose(struct lone *lone)
     lone_persisted(lone);
 }
 
-/* Lets time pass, in which the voters answer each heartbeat. */
+/* Advances the clock by `ms`, while the other voters answer every heartbeat. */
 static inline void pass(struct lone *lone, uint64_t ms)
 {
     for (const uint64_t end_ms = lone->now_ms + ms; lone->now_ms < end_ms;) {
@@ -74,7 +78,8 @@ static inline bool votes(struct lone *lone)
     return reply && reply->vote_reply.granted;
 }
 
-/* A majority takes `majority_ms` to make an entry durable, and each learner `learner_ms`. */
+/* Like new_leader(), but the leader has observed that a quorum takes `majority_ms` to store an
+ * entry, and that each learner takes `learner_ms`. */
 static inline struct lone *new_timed_leader(size_t learners, uint64_t majority_ms,
                                             uint64_t learner_ms)
 {
@@ -103,7 +108,7 @@ static inline void take_entries(struct lone *lone, uint32_t count)
                 entries);
 }
 
-/* It has one durable entry of the leader of term 1. */
+/* Returns a follower that has one durable entry from the leader of term 1. */
 static inline struct lone *new_follower(void)
 {
     struct lone *lone = lone_new_of(3, 3);
@@ -123,7 +128,8 @@ static inline void borrow(struct lone *lone, uint64_t index, uint32_t ms, uint64
                                                         .asked_ms = lone->now_ms - asked_ago_ms}});
 }
 
-/* 0: it must ask the leader. */
+/* Returns the index at which the server could serve a read `in_ms` from now, or 0 if it would have
+ * to ask the leader. */
 static inline uint64_t read_index(const struct lone *lone, uint64_t in_ms)
 {
     uint64_t index;

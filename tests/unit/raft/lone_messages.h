@@ -1,5 +1,7 @@
-/* What the tests of single rules share: servers in common states, and short ways to write
- * messages. The server under test is 1. */
+/*
+ * Helpers for the tests of individual Raft rules: servers in common states, and shorthands for
+ * messages. The server under test has the ID 1.
+ */
 #ifndef TESTS_UNIT_RAFT_LONE_MESSAGES_H
 #define TESTS_UNIT_RAFT_LONE_MESSAGES_H
 
@@ -16,7 +18,7 @@ static inline bool has_role(const struct lone *lone, enum raft_role role)
     return raft_get_role(lone->raft) == role;
 }
 
-/* A message of the last step. All its members are 0 if there is none. */
+/* Returns a message of the given type that the last step sent, or all zeros if there is none. */
 static inline struct raft_message sent(const struct lone *lone, enum raft_message_type type,
                                        uint64_t to)
 {
@@ -24,7 +26,8 @@ static inline struct raft_message sent(const struct lone *lone, enum raft_messag
     return message ? *message : (struct raft_message){.to = 0};
 }
 
-/* Delivers an append of server 2 in `term`. Its entry, if it has one, follows the whole log. */
+/* Delivers an append message from server 2 in `term`. Its entry, if any, goes at the end of the
+ * log. */
 static inline void extend_log(struct lone *lone, uint64_t term, const struct raft_entry *entry,
                               uint64_t commit)
 {
@@ -41,8 +44,8 @@ static inline void extend_log(struct lone *lone, uint64_t term, const struct raf
         entry);
 }
 
-/* A follower of server 2 in term 2. It has `count` durable entries of term 1, and has committed the
- * first `commit`. */
+/* Returns a follower of server 2 in term 2. It has `count` durable entries of term 1, of which the
+ * first `commit` are committed. */
 static inline struct lone *new_follower_with(uint64_t count, uint64_t commit)
 {
     struct lone *lone = lone_new_of(3, 3);
@@ -53,7 +56,7 @@ static inline struct lone *new_follower_with(uint64_t count, uint64_t commit)
     return lone;
 }
 
-/* Begins a pre-vote. */
+/* Lets the election timeout expire, so that the server starts a pre-vote. */
 static inline void time_out(struct lone *lone)
 {
     lone_tick(lone, raft_get_deadline_ms(lone->raft));

@@ -1,8 +1,8 @@
 /*
- * The consensus core with one voter: each rule, restarts after every prefix of what could be on
- * disk, and random runs against what a server may at most have promised.
+ * Tests the Raft core with a single voter: the individual rules, a restart from every prefix of its
+ * writes, and random runs that check that the server never promises more than it may.
  *
- * SEED=number replays the random runs of an earlier call.
+ * SEED=number replays earlier random runs.
  */
 #include <errno.h>
 #include <string.h>

@@ -1,6 +1,7 @@
 /*
- * The window in which a snapshot is sent: two cores, and between them a link with a delay and a
- * speed, in simulated time. The tests count round trips, bytes, and how long heartbeats wait.
+ * Tests flow control while a snapshot is sent. Two Raft cores are connected by a simulated link
+ * with a given latency and bandwidth. The tests count round trips and bytes, and measure how long
+ * heartbeats are delayed.
  */
 #include <stdlib.h>
 

@@ -1,4 +1,7 @@
-/* Which commit index a leader sends ahead of its own: raft/early_commit.c. */
+/*
+ * Tests when a leader may send a follower a commit index that is ahead of its own, which saves the
+ * follower a round trip (raft/early_commit.c).
+ */
 #include "tests/lib/raft_lone.h"
 #include "tests/lib/tap.h"
 

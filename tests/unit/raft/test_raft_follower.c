@@ -1,4 +1,7 @@
-/* Each condition under which a follower accepts, refuses or ignores a message, by itself. */
+/*
+ * Tests, one at a time, the conditions under which a follower accepts, rejects or ignores a
+ * message.
+ */
 #include "lone_messages.h"
 
 static const struct raft_entry of_term_2 = {.term = 2, .type = RAFT_ENTRY_COMMAND};

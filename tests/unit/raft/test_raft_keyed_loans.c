@@ -1,8 +1,12 @@
-/* Keyed loans: the rules L10 to L12 of raft/loans.c, raft/loan_keys.c, and their price. */
+/*
+ * Tests keyed read leases, which cover only particular keys, so that entries which change other
+ * keys need not wait for the leaseholder. It covers rules L10 to L12 of raft/loans.c,
+ * raft/loan_keys.c, and how much these leases may delay commits.
+ */
 #include "lone_loans.h"
 #include "tests/lib/tap.h"
 
-/* The lender */
+/* Tests of the leader, which grants the leases */
 
 enum { KEY = 7, OTHER_KEY = 8 };
 
@@ -19,7 +23,7 @@ static struct raft_keys keys_from(uint32_t first, uint32_t count)
     return keys;
 }
 
-/* Returns the keys that are lent, as bits. */
+/* Requests a lease on `keys` for server `to`. Returns a bit mask of the keys that were granted. */
 static uint64_t lend_keys(struct lone *lone, uint64_t to, struct raft_keys keys, bool is_untrusted)
 {
     uint64_t lent_keys;
@@ -268,8 +272,9 @@ static void commit_slowly(struct lone *lone, struct raft_footprint footprint)
     acknowledge(lone, LEARNER);
 }
 
-/* The key is barred. Halfway through its bar there is a second entry. Returns whether the key is
- * lent after the end of the first bar, or at once. */
+/* Gets a key barred (excluded from leases for a while), and proposes an entry with the write set
+ * `second` halfway through that time. Returns whether the key is then leased: after the original
+ * bar has ended if `waits_for_end`, otherwise immediately. */
 static bool is_lent_after(struct raft_footprint second, bool waits_for_end)
 {
     enum { HALF_MS = RAFT_BAR_ELECTIONS * LONE_ELECTION_MS / 2 };
@@ -400,8 +405,8 @@ static void test_keyed_new_term(void)
 
 /* The price */
 
-/* Lets time pass until all is committed, while the borrower asks for new keys in every millisecond.
- * Returns how long that took. */
+/* Advances the clock until everything is committed, while the leaseholder requests new keys every
+ * millisecond. Returns the elapsed time. */
 static uint64_t wait_for_commit(struct lone *lone, struct raft_footprint footprint)
 {
     uint64_t ms = 0;
@@ -439,8 +444,8 @@ struct far_case {
     uint64_t percent_max;
 };
 
-/* One learner after the other borrows a key that is not barred, which the next entries change.
- * Returns for how long those wait. */
+/* Each learner in turn leases a key that is still available, and the next entries change that key.
+ * Returns how long those entries wait. */
 static uint64_t stall_far(struct lone *lone, const struct far_case *test, uint32_t turn)
 {
     const uint64_t id = LEARNER + turn % test->learners;
@@ -501,7 +506,7 @@ static void test_far_prices(bool is_unbounded)
     test_far_price((struct far_case){1, true, is_unbounded, 1, 200, 11}, "one answers bit by bit");
 }
 
-/* The borrower */
+/* Tests of the leaseholder */
 
 static void borrow_keys(struct lone *lone, uint64_t index, struct raft_keys keys,
                         uint64_t lent_keys)

@@ -1,5 +1,7 @@
-/* Each condition under which a leader believes an answer, changes the members or hands over, by
- * itself. */
+/*
+ * Tests, one at a time, the conditions under which a leader accepts a reply, changes the membership
+ * or transfers leadership.
+ */
 #include "lone_messages.h"
 
 static const struct raft__peer *peer_of(const struct lone *lone, uint64_t id)

@@ -1,6 +1,6 @@
 /*
- * Each limit of raft/limits.h at its real value: the last accepted case, the first refused one, and
- * what makes room again.
+ * Tests each limit of raft/limits.h at its real value: the last case that is accepted, the first
+ * that is refused, and what frees capacity again.
  */
 #include <string.h>
 
@@ -100,7 +100,7 @@ static bool terms_agree(const struct raft *raft, const uint64_t *terms, uint64_t
     return agree;
 }
 
-/* Logs of random runs, begun behind a random snapshot, cut off piece by piece. */
+/* Builds logs with random runs of terms after a random snapshot, and compacts them step by step. */
 static void test_compaction(void)
 {
     enum { LENGTH = 60, ROUNDS = 2000 };

@@ -1,8 +1,11 @@
-/* The rules L1 to L9 of raft/loans.c, and the price that raft/loan_price.c allows. */
+/*
+ * Tests read leases, with which a leader lets other servers answer reads locally. It covers rules
+ * L1 to L9 of raft/loans.c, and the limit that raft/loan_price.c puts on the delay of commits.
+ */
 #include "lone_loans.h"
 #include "tests/lib/tap.h"
 
-/* The lender */
+/* Tests of the leader, which grants the leases */
 
 static void test_length(void)
 {
@@ -35,7 +38,7 @@ static void test_commit_waits(void)
     lone_free(lone);
 }
 
-/* The borrower goes on asking for loans, as one does whose disk hangs. */
+/* The leaseholder acknowledges no entries but keeps requesting leases, as if its disk hung. */
 static void test_silent_borrower(void)
 {
     struct lone *lone = new_leader(1);
@@ -60,7 +63,7 @@ static void test_silent_borrower(void)
     lone_free(lone);
 }
 
-/* The borrower's disk hangs, and a lost message makes the leader probe it and send the entry again.
+/* The leaseholder's disk hangs, and a lost message makes the leader probe it and resend the entry.
  * The entry then looks as if it had only just been sent. */
 static void test_resent_entries(void)
 {
@@ -300,7 +303,7 @@ static void test_untrusted(enum trick trick, size_t learners, uint64_t percent_m
     lone_free(lone);
 }
 
-/* The borrower */
+/* Tests of the leaseholder */
 
 static void test_count(void)
 {

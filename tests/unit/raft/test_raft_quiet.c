@@ -1,4 +1,7 @@
-/* What a leader sends to a quiet learner, and what ends the waiting: raft/quiet.c. */
+/*
+ * Tests which messages a leader holds back from an idle ("quiet") learner, and what makes it send
+ * them (raft/quiet.c).
+ */
 #include "tests/lib/raft_lone.h"
 #include "tests/lib/tap.h"
 

@@ -1,10 +1,10 @@
 /*
- * Random runs of several servers of the core alone, over models of disks, a network that loses,
- * repeats and reorders, and clocks that differ in rate up to the bound: lib/raft_cluster.h says
- * what is checked at every action. Then all goes well for a while, and a leader must be found, and
- * commit.
+ * Runs several Raft cores at random, with simulated disks, a network that loses, duplicates and
+ * reorders messages, and clocks that drift as much as is allowed. The harness (lib/raft_cluster.h)
+ * checks Raft's guarantees after every action. Finally the faults stop, and the servers must elect
+ * a leader and commit.
  *
- * SEED=number is the seed of the first run, RUNS=number says how many there are.
+ * SEED=number is the seed of the first run, and RUNS=number sets the number of runs.
  */
 #include <errno.h>
 #include <inttypes.h>

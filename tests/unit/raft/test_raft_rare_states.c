@@ -1,4 +1,7 @@
-/* Rules for states that random runs hardly reach. Some are seen only in the core's own fields. */
+/*
+ * Tests the Raft core in states that random runs rarely reach. Some results are visible only in its
+ * internal fields.
+ */
 #include "lone_messages.h"
 
 static void test_early_acknowledgement(void)

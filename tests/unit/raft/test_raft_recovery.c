@@ -1,4 +1,7 @@
-/* Each condition that depends on what a server has found on its disk, by itself. */
+/*
+ * Tests, one at a time, the decisions that depend on what a Raft server finds on its disk at
+ * startup.
+ */
 #include "lone_messages.h"
 
 /* Server 1 of `voters`, in term 2, with `count` entries of term 1. It is not started. */

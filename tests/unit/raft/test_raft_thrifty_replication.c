@@ -1,4 +1,7 @@
-/* Which servers a busy leader spares, and what ends that: raft/thrifty_replication.c. */
+/*
+ * Tests to which servers a busy leader delays entries because it does not need them for a commit,
+ * and when it stops doing so (raft/thrifty_replication.c).
+ */
 #include "tests/lib/raft_lone.h"
 #include "tests/lib/tap.h"
 

@@ -1,7 +1,7 @@
 /*
- * Time, majorities and randomness in the core: the exact ends of a lease and of a voter's promise
- * under the largest clock drift, the spread of election timeouts, and the quorum functions compared
- * with their definitions.
+ * Tests time, majorities and randomness in the core: the exact ends of a lease and of a voter's
+ * promise under the largest clock drift, the spread of election timeouts, and the quorum functions
+ * compared with their definitions.
  */
 #include <math.h>
 

@@ -1,44 +1,48 @@
 /*
- * Golden transcripts of the consensus core: tests/raft/NAME.txt, each a run of one or several
- * servers that can be read as an explanation of a rule. One test point each.
+ * Runs the golden transcripts of the Raft core, tests/raft/NAME.txt. Each is a scripted run of one
+ * or more servers that also explains a rule, and counts as one test point.
  *
- * A line at the margin is a comment (#) or a command; the indented lines after a command say what
- * must come of it, in order: actions, an error, or "nothing". I/T is the entry at index I of term
- * T. Without a `cluster` command there is one server, not named, and the script holds its disk:
+ * An unindented line is a comment (#) or a command. The indented lines after a command are its
+ * expected output, in order: actions, an error, or "nothing". I/T is the entry with index I and
+ * term T.
+ *
+ * Without a `cluster` command there is one unnamed server, and the script acts as its disk:
  *
  *     recover-state TERM VOTE     recover-snapshot INDEX TERM     recover-entry INDEX TERM
  *     start                       restart (with an empty disk)    compacted INDEX
  *     propose COUNT               persisted WRITE                 persist-failed
- *     status, term-at INDEX       show role, term, last and commit index; the term of an entry
+ *     status                      print the role, term, last index and commit index
+ *     term-at INDEX               print the term of an entry
  *
- * With it, servers have names, disks that keep what is durable, and messages that wait until they
- * are delivered (beside the commands above: "A start", ...):
+ * With `cluster`, servers have names and simulated disks, and messages are queued until the script
+ * delivers them. The commands above then take a name ("A start"), and there are more:
  *
- *     cluster A B C joining D     A, B and C found a cluster; D knows of no configuration
- *     A disk term 2 vote B log 1 1 2     what it has before its start: the terms of entries 1 to 3
- *     A timeout, A heartbeat      the clocks go on to its next deadline, and it ticks
- *     time +10, A time +10        the clocks (or its own) go on; A tick: it looks at its clock
+ *     cluster A B C joining D     A, B and C form a cluster; D has no configuration yet
+ *     A disk term 2 vote B log 1 1 2     A's initial disk, with the terms of entries 1 to 3
+ *     A timeout, A heartbeat      advance the clocks to A's next deadline, and tick A
+ *     time +10, A time +10        advance all clocks, or only that of A
+ *     A tick                      let A read its clock
  *     A add D, promote, demote, remove, transfer;  A read;  A propose COUNT BYTES
- *     A persisted all             every write is durable
- *     A restart, A restart kept 3 only what is durable is left; write 3 was by luck
- *     A lose-tail INDEX           it restarts, and its disk has lost the entries from there on
- *     A boot, A boot INDEX        its machine boots; its disk was rolled back to before that entry
- *     A witnessed INDEX TERM, A caught-up      see rollback.c
- *     A snapshot INDEX BYTES      it makes one, and drops the log up to there
- *     B installed, B refused      the snapshot that has come is durable, or no good
- *     deliver A B, ... all, ... newest      the oldest message from A to B
- *     drop A B, duplicate A B
- *     hold A B NAME, deliver NAME it is kept aside, and delivered then, as often as wished
- *     cut C, heal C               C's messages are lost
- *     settle                      all is delivered and made durable, until nothing is left; shows
- *                                 no messages and no writes
- *     manual-turns, A turn-end    turns end by command; without, after each command
- *     queue, A members, A log, A lease      looks
+ *     A persisted all             complete all of A's writes
+ *     A restart, A restart kept 3 lose the incomplete writes; write 3 happens to survive
+ *     A lose-tail INDEX           restart without the entries from INDEX on
+ *     A boot, A boot INDEX        reboot the machine; roll its disk back to before INDEX
+ *     A witnessed INDEX TERM      a peer reports the log position that it recorded for A
+ *     A caught-up                 report that A has caught up (see rollback.c)
+ *     A snapshot INDEX BYTES      take a snapshot, and drop the log up to INDEX
+ *     B installed, B refused      the received snapshot is durable, or is unusable
+ *     deliver A B [all|newest]    deliver messages from A to B, by default the oldest
+ *     drop A B, duplicate A B     lose or duplicate a message
+ *     hold A B NAME, deliver NAME set a message aside; deliver it, any number of times
+ *     cut C, heal C               start or stop losing C's messages
+ *     settle                      complete all messages and writes, without printing them
+ *     manual-turns, A turn-end    end turns explicitly, instead of after each command
+ *     queue, A members, A log, A lease      print that part of the state
  *
- * A run in which a promise of Raft is broken fails, whatever the file says (lib/raft_cluster.h).
+ * A run that violates a guarantee of Raft fails, whatever the file expects (lib/raft_cluster.h).
  *
- * TESTS_DIR says where tests/ is. REWRITE=1 writes what comes of each command into the files; read
- * the difference before believing it.
+ * TESTS_DIR is the path of tests/. REWRITE=1 writes the actual output into the files; review the
+ * diff before you commit it.
  */
 #include <dirent.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* Each condition for giving a vote, and for counting one, by itself. */
+/* Tests, one at a time, the conditions for granting a vote and for counting one. */
 #include "lone_messages.h"
 
 /* A follower with two entries of term 1, in term 2, whose leader has been silent for long. */

@@ -1,6 +1,6 @@
 /*
- * `.lockfs/events` and `.lockfs/locks`: events are valid JSON for any names, the ring keeps whole
- * lines, and a reader with short reads never gets a torn line.
+ * Tests `.lockfs/events` and `.lockfs/locks`. Events must be valid JSON for any file name, the ring
+ * buffer must keep whole lines, and a reader with a small buffer must never get a torn line.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -343,7 +343,7 @@ static void test_half_line(void)
     tap_ok(events->begin > reading->offset, "the ring has overwritten the half-read line");
     while (text[len - 1] != '\n')
         len += read_some(reading, text + len, 7);
-    /* The last piece may have brought the beginning of the next line. */
+    /* The last read may have returned the beginning of the next line. */
     const char *newline = memchr(text, '\n', len);
     text[newline - text + 1] = 0;
     tap_ok(read_line(text, NULL, NULL, &end), "the half-read line is read to its end");

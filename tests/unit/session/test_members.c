@@ -1,6 +1,6 @@
 /*
- * A leader changes the configuration until it matches the records of the members. Every case of up
- * to five members is run to its end.
+ * Tests that a leader changes the Raft configuration until it matches the member records in the
+ * lock table. Every case with up to five members is run to completion.
  */
 #include <string.h>
 

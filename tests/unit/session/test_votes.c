@@ -1,6 +1,6 @@
 /*
- * The placement of votes (rule C23). Every cluster of up to nine members of the kinds below is run
- * until it settles, with and without zones.
+ * Tests which members the leader chooses as voters (rule C23). Every cluster of up to nine members
+ * of the kinds below is run until it is stable, with and without zones.
  */
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /*
- * The simulator's checker of reads against a naive one, which tries every order: short random
- * histories, with answers that are right, and with answers that may be wrong.
+ * Compares the simulator's linearizability checker with a naive one that tries every order. The
+ * inputs are short random histories, some with correct answers and some with possibly wrong ones.
  */
 #include <stdio.h>
 #include <stdlib.h>

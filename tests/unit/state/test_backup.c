@@ -1,6 +1,6 @@
 /*
- * Backups as text (rule C14): a table that is restored from one has the same locks, settings and
- * counter of tokens, and a backup that was damaged or cut off anywhere is refused.
+ * Tests backups as text (rule C14): a table that is restored from one has the same locks, settings
+ * and counter of tokens, and a backup that was damaged or cut off anywhere is refused.
  */
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,7 @@
-/* No kind of request gets a lock during its delay (rule C11) or a quarantine (rule C14). */
+/*
+ * Tests that no kind of request can acquire a lock during the delay after an unclean release (rule
+ * C11), or during the quarantine after a restore or recovery (rule C14).
+ */
 #include <errno.h>
 #include <stdio.h>
 

@@ -1,4 +1,7 @@
-/* Deadlocks in the lock table: which request closes a cycle, and which does not. */
+/*
+ * Tests deadlock detection in the lock table: which requests complete a cycle of waits, and which
+ * do not.
+ */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 /*
- * Each row of fs/state/saving/description.h: the member may have its largest value or length, and
- * nothing beyond that. Members that are 0 take no bytes, and unknown fields are skipped, so that a
- * later format can add members.
+ * Tests every saved field that fs/state/saving/description.h lists: its largest value or length is
+ * accepted, and anything larger is rejected. Fields that are 0 take no bytes and unknown fields are
+ * skipped, so that a later format can add fields.
  */
 #include <string.h>
 

@@ -1,4 +1,7 @@
-/* No directory for files becomes a lock by accident (rule A6). */
+/*
+ * Tests that a directory for ordinary files never turns into a lock directory by accident (rule
+ * A6).
+ */
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"

@@ -1,5 +1,7 @@
-/* The root as a directory for files, and its flock files (rule C22): an unlink never gives a name
- * two holders, and idle files do not pile up. */
+/*
+ * Tests ordinary files in the root that programs lock with flock (rule C22). Unlinking such a file
+ * must never give its name two holders, and unused files must not accumulate.
+ */
 #include <errno.h>
 
 #include "fs/node.h"
@@ -142,7 +144,7 @@ static void test_delay(void)
     tap_equal(root_flock(root_open("f"), 2), -EWOULDBLOCK, "an unlink does not end a delay");
 }
 
-/* Heirs */
+/* Files that are recreated while the unlinked file is still open */
 
 static void end_orphans(void)
 {

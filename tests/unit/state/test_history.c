@@ -1,4 +1,7 @@
-/* The history of the lock table (rule C26): what it records, what it drops, and its snapshots. */
+/*
+ * Tests the history in the lock table: what it records, what it drops, and how snapshots preserve
+ * it (rule C26).
+ */
 #include <string.h>
 
 #include "fs/state/files/inodes.h"

@@ -1,4 +1,6 @@
-/* `lockfs break` removes an idle, empty file, and no other one (rule C4). */
+/*
+ * Tests that `lockfs break` removes a file that is empty and unused, but no other file (rule C4).
+ */
 #include <errno.h>
 
 #include "fs/wire/format.h"

@@ -1,5 +1,8 @@
-/* Ordinary files in the lock table: random commands beside a naive filesystem, and the rules of
- * fs/state/files/inodes.h that it does not know. SEED=n repeats the random commands. */
+/*
+ * Tests ordinary files in the lock table. Random commands are compared with a naive filesystem
+ * model, and separate cases cover the rules of fs/state/files/inodes.h that the model lacks. SEED=n
+ * repeats the random commands.
+ */
 #include <errno.h>
 #include <string.h>
 #include <time.h>

@@ -1,4 +1,7 @@
-/* When a job is overdue or paused (rule C25). All times count from a Monday's midnight in UTC. */
+/*
+ * Tests when a periodic job counts as overdue or paused (rule C25). All times are relative to
+ * midnight UTC on a Monday.
+ */
 #include <stdlib.h>
 
 #include "fs/state/jobs/job_health.h"

@@ -1,5 +1,8 @@
-/* Jobs in the lock table (rule C25): each case by itself, and then commands at random against an
- * oracle that forgets nothing. SEED=n repeats those, and ROUNDS=n makes more. */
+/*
+ * Tests the records of jobs in the lock table (rule C25). After the individual cases, random
+ * commands are checked against an oracle that remembers every run. SEED=n repeats them, and
+ * ROUNDS=n runs more.
+ */
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>

@@ -1,4 +1,7 @@
-/* Labels in the lock table: they follow their claims, and never cause a refusal. */
+/*
+ * Tests labels, which describe the command and the reason of a claim. A label must stay with its
+ * claim, and must never cause a request to be refused.
+ */
 #include <string.h>
 
 #include "fs/base/text.h"

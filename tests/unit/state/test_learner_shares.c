@@ -1,4 +1,7 @@
-/* Each learner has a share of every pool, whichever accounts it names (rule C24). */
+/*
+ * Tests that each learner has a quota of every resource in the lock table, whichever users it
+ * claims to act for (rule C24).
+ */
 #include <string.h>
 
 #include <errno.h>

@@ -1,5 +1,7 @@
-/* The digest of the lock table: equal for equal states whatever path led there, and changed by each
- * part of the state. */
+/*
+ * Tests the digest of the lock table. Equal states must have equal digests however they were
+ * reached, and every part of the state must affect the digest.
+ */
 #include <stdlib.h>
 #include <string.h>
 

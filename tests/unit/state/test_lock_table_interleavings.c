@@ -1,5 +1,7 @@
-/* Rows of tests/unit/node/README.md that concern the lock table alone: which commands it ignores,
- * and what they end. */
+/*
+ * Tests those interleavings of tests/unit/node/README.md that involve only the lock table: which
+ * commands it ignores, and which claims the commands end.
+ */
 #include <errno.h>
 #include <string.h>
 

@@ -1,5 +1,7 @@
-/* The cost of many claims of one owner. It matters because the event loop serves nobody else
- * meanwhile. */
+/*
+ * Tests the cost of commands when one owner has many claims. This matters because the event loop
+ * serves nobody else while it applies a command.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>

@@ -1,9 +1,10 @@
 /*
- * Random commands for the lock table, beside the naive model: after each command the results and
- * effects of the two must agree, and often everything that can be seen of their states. A second
- * table that gets the same commands must have the same digest.
+ * Applies random commands to the lock table and to a naive model. Their results and effects must
+ * agree after every command, and their whole visible state is compared frequently. A second table
+ * gets the same commands and must have the same digest.
  *
- * SEED repeats a run, STEPS says how many commands in all, PROFILE picks one profile by its name.
+ * SEED repeats a run, STEPS sets the total number of commands, and PROFILE selects one profile by
+ * name.
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -1,5 +1,7 @@
-/* Sessions in the lock table, rule by rule: see fs/state/lock_table.h. test_lock_table_random
- * checks the same rules with random commands. */
+/*
+ * Tests each rule of fs/state/lock_table.h for sessions, which are the cluster's records of each
+ * node's lease and claims. test_lock_table_random checks the same rules with random commands.
+ */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>

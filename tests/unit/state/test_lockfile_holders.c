@@ -1,5 +1,8 @@
-/* The holders of lockfiles in the lock table (rule C21): signatures, data with the name of a
- * lockfile, what is set aside, and the successors of lost lockfiles. */
+/*
+ * Tests how the lock table tracks the holders of lockfiles (rule C21). It covers lockfiles with a
+ * PID, data files that are only named like lockfiles, files that are set aside instead of removed,
+ * and the lockfiles that replace lost ones.
+ */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -29,7 +32,7 @@ static void begin(void)
     be(1, 7);
 }
 
-/* The caller signs the file if the text begins with its number. */
+/* Writes `text` to the file. The write identifies the holder if it begins with the caller's PID. */
 static int64_t write_text(int64_t inode, const char *text)
 {
     const uint32_t pid = root.holder.processes[0].pid;

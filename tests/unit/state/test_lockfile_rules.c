@@ -1,5 +1,7 @@
-/* Lockfiles in the lock table (rule C21): locks on them, the names `lock` and `pid`, and the end of
- * a container. */
+/*
+ * Tests special cases of lockfiles in the lock table: locks taken on a lockfile, files named just
+ * `lock` or `pid`, and the exit of the holder's container (rule C21).
+ */
 #include <errno.h>
 
 #include "fs/state/files/lockfile_holders.h"

@@ -1,5 +1,7 @@
-/* Lockfiles in the lock table (rule C21): which files are lockfiles, when they expire, and who may
- * not change them. */
+/*
+ * Tests lockfiles in the lock table (rule C21): which files are lockfiles, when they expire, and
+ * who may not change them.
+ */
 #include <errno.h>
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /*
- * Manual claims in the lock table (rule C27). The rig passes the table through a snapshot after
- * each command.
+ * Tests manual claims (those of `lockfs lock`) in the lock table (rule C27). After each command,
+ * the harness saves the table to a snapshot and restores it.
  */
 #include <errno.h>
 #include <string.h>

@@ -1,5 +1,6 @@
 /*
- * The records of the cluster's members: an id is given once, and stands for one data directory.
+ * Tests the records of the cluster's members. An ID is assigned only once, and belongs to one data
+ * directory.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -1,5 +1,7 @@
-/* Random system calls on lockfiles and flock files, in a table with little room. SEED=n repeats
- * them. */
+/*
+ * Applies random system calls on lockfiles and flock files to a lock table with small limits.
+ * SEED=n repeats a run.
+ */
 #include <string.h>
 #include <time.h>
 

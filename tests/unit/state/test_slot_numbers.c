@@ -1,4 +1,7 @@
-/* Slot numbers (rule C31). The rig passes the table through a snapshot after each command. */
+/*
+ * Tests the slot numbers that distinguish the concurrent holders of a pool (rule C31). After each
+ * command, the harness saves the table to a snapshot and restores it.
+ */
 #include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"

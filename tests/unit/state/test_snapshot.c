@@ -1,8 +1,8 @@
 /*
- * Snapshots of the lock table as records. A restored table equals the saved one and behaves like
- * it, and damaged records do no harm.
+ * Tests saving the lock table as snapshot records. A restored table must equal the saved one and
+ * behave like it, and damaged records must do no harm.
  *
- * SEED repeats a run, ROUNDS says how many tables of each profile.
+ * SEED repeats a run, and ROUNDS sets the number of tables for each profile.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -496,7 +496,8 @@ static void test_largest(void)
     free(table.memory);
 }
 
-/* Unlocks may use room for pieces that a new waiter would not get: see fs/state/locks/pieces.c. */
+/* An unlock that splits a byte range may use capacity that a new waiter would be denied
+ * (fs/state/locks/pieces.c). A table that is this full must still be restorable. */
 static void test_most_holes(void)
 {
     struct table_fixture *fixture = table_fixture_open();

@@ -1,8 +1,10 @@
 /*
- * Each condition under which the lock table refuses a learner (rule C24), by itself.
+ * Tests, one at a time, the conditions under which the lock table refuses a learner's command (rule
+ * C24).
  *
- * A refusal proves little if the command is wrong in two ways. So each one here must come from the
- * rules for learners, and stands beside a command that succeeds and differs in one respect.
+ * A refusal proves little if the command is wrong in two ways. Each refusal here must therefore
+ * come from the rules for learners, and is paired with a successful command that differs in only
+ * one respect.
  */
 #include <errno.h>
 

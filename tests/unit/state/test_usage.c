@@ -1,5 +1,7 @@
-/* Quotas of the whole cluster (rule C17): in each pool a greedy user gets half, through whatever
- * nodes, and others still get some. */
+/*
+ * Tests cluster-wide quotas (rule C17). A greedy user gets half of each resource, through any
+ * number of nodes, and other users can still get some.
+ */
 #include <errno.h>
 #include <string.h>
 

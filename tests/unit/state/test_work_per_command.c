@@ -1,7 +1,7 @@
 /*
- * No command takes more than LIMIT_COMMAND_WORK, whatever a user has made (rule C28), and each
- * limit that ensures this gives its answer. Work is counted. The processor time of each dear
- * command is only printed. An argument picks one scene by its name.
+ * Tests that no command costs more than LIMIT_COMMAND_WORK, whatever a user has created (rule C28),
+ * and that each limit which ensures this has the expected effect. The test counts units of work;
+ * CPU time is only printed. An argument selects one scenario by name.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -16,7 +16,7 @@
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
-/* About a user's share of the waiters, and of the ordinary files. */
+/* Roughly one user's quota of waiters and of ordinary files. */
 enum { WAITERS = 60000, FILES = 120000 };
 
 static clock_t began;
@@ -365,7 +365,8 @@ static void chain_of_grants(void)
     tap_equal(root_counts().waiters, 0, "the whole chain is granted");
 }
 
-/* The claims of the searching owner have many pieces, and each waiter is compared with them. */
+/* The owner that starts the search holds many byte ranges, and each waiter is compared with
+ * them. */
 static void search_for_deadlock(void)
 {
     const int64_t lock = make_deep_lock();

@@ -1,6 +1,7 @@
 /*
- * The search for deadlocks without its limit of steps, for the comparison with the naive model. The
- * model counts no steps, and so would find a cycle in a large graph where the table has given up.
+ * Builds the deadlock search without its step limit, for the comparison with the naive model. The
+ * model has no such limit, so in a large graph it would find cycles that the real search gives up
+ * on.
  */
 #include "fs/base/limits.h"
 

@@ -1,5 +1,7 @@
-/* The data directory: its creation, its lock, its identity, and the refusal of unsuitable
- * directories. */
+/*
+ * Tests how the data directory is created, locked and identified, and that unsuitable directories
+ * are refused.
+ */
 #include "fs/store/data_dir.h"
 #include "tests/lib/tap.h"
 

@@ -1,9 +1,10 @@
 /*
- * A real follower and its store under changing leaders. Its log is appended to, overwritten and
- * replaced by snapshots, it makes snapshots of its own, and the power fails at random points. The
- * next start must succeed, and must find all that the follower has acknowledged as durable.
+ * Tests a real follower and its storage under changing leaders. Its log is appended to, overwritten
+ * and replaced by snapshots, it takes its own snapshots, and the power fails at random points. Each
+ * restart must succeed and find everything that the follower acknowledged as durable.
  *
- * The leaders are lists of terms. SEED replays a run, CUTS says how many starts there are.
+ * A leader is simulated by the list of its entries' terms. SEED replays a run, and CUTS sets the
+ * number of restarts.
  */
 #include <assert.h>
 #include <stdio.h>

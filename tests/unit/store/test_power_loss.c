@@ -1,8 +1,8 @@
 /*
- * Power loss under a real node, log and recovery, on a disk that forgets what was not synced. The
- * power fails at many random points. A new daemon then starts, and must find everything that was
- * acknowledged. Every other disk has frequent snapshots and small log files, so that the power also
- * fails while a snapshot is written or renamed, or while log files are dropped.
+ * Tests power loss under a real node, log and recovery, on a disk that forgets what was not synced.
+ * The power fails at many random points. A new daemon then starts, and must find everything that
+ * was acknowledged. Every other disk has frequent snapshots and small log files, so that the power
+ * also fails while a snapshot is written or renamed, or while log files are dropped.
  *
  * SEED and CUTS in the environment replay and lengthen it.
  */

@@ -1,6 +1,6 @@
 /*
- * Snapshots as files: damage to any byte is detected, and a failure to write a snapshot does no
- * harm.
+ * Tests snapshots as files: damage to any byte is detected, and a failure to write a snapshot does
+ * no harm.
  *
  * SEED repeats a run.
  */

@@ -38,7 +38,8 @@ struct sent {
 
 static struct sent older, newer; /* of one leader */
 
-/* A server with a running node, or a fixture's. */
+/* The sender or receiver of a snapshot. Its node is either a running one or that of a test
+ * fixture. */
 struct server {
     uv_loop_t loop;
     struct node *node;

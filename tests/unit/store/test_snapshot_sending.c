@@ -1,5 +1,7 @@
-/* A leader makes no new snapshot while it sends one. Otherwise the transfer might never
- * complete. */
+/*
+ * Tests that a leader makes no new snapshot while it sends one. Otherwise the transfer might never
+ * complete.
+ */
 #include <stdlib.h>
 
 #include <uv.h>

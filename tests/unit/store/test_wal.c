@@ -1,5 +1,7 @@
-/* The log on disk: what each promise of fs/store/wal.h means. Damage is tested by
- * test_wal_damage.c, loss of power at random points by test_wal_power_loss.c. */
+/*
+ * Tests each guarantee of the write-ahead log (fs/store/wal.h). test_wal_damage.c covers damage,
+ * and test_wal_power_loss.c covers power failures at random points.
+ */
 #include "tests/lib/tap.h"
 #include "tests/lib/wal_rig.h"
 

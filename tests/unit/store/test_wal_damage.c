@@ -1,5 +1,7 @@
-/* Damage to the log on disk: a torn tail is cut off, and a log with damage in the middle is
- * refused. */
+/*
+ * Tests damage to the log on disk: a torn tail is cut off, and a log with damage in the middle is
+ * refused.
+ */
 #include "tests/lib/tap.h"
 #include "tests/lib/wal_rig.h"
 

@@ -1,4 +1,6 @@
-/* Dropping the front of the log behind a snapshot: which files go, in which order, and what stays.
+/*
+ * Tests dropping the part of the write-ahead log that a snapshot covers: which files are deleted,
+ * in which order, and what is kept.
  */
 #include <errno.h>
 #include <stdio.h>

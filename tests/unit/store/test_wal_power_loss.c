@@ -1,6 +1,6 @@
 /*
- * The log on disk under loss of power, kills and failed writes, at random points, those in the
- * middle of recovery included. SEED replays a run, POINTS says how many points there are.
+ * Tests the write-ahead log under power failures, kills and failed writes at random points,
+ * including during recovery. SEED replays a run, and POINTS sets the number of faults.
  */
 #include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"

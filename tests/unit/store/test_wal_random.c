@@ -1,6 +1,6 @@
 /*
- * The log of a follower under random operations: entries that replace others, resets, votes, local
- * and received snapshots, and dropped files. At random points the power fails, the process is
+ * Tests the log of a follower under random operations: entries that replace others, resets, votes,
+ * local and received snapshots, and dropped files. At random points the power fails, the process is
  * killed, or the disk fails. The test keeps a list of all appends. After each start the log must
  * equal the result of a prefix of that list, and the prefix must include all that was reported
  * durable.
@@ -427,7 +427,7 @@ static bool on_read(void *context, uint64_t index, uint64_t term, uint32_t type,
     return true;
 }
 
-/* A piece of what is durable, read back. */
+/* Reads back some of the durable entries. */
 static void read_some(struct follower *follower)
 {
     static struct log read;

@@ -1,5 +1,7 @@
-/* A log that is overwritten by a leader's: replaced entries, resets, and the start with a received
- * snapshot. */
+/*
+ * Tests a write-ahead log that the leader overwrites: replaced entries, resets of the whole log,
+ * and starting from a received snapshot.
+ */
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>

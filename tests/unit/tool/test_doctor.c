@@ -1,4 +1,7 @@
-/* The verdicts of `lockfs doctor`. Each case changes the facts of a healthy cluster of three. */
+/*
+ * Tests the verdicts of `lockfs doctor`. Each case starts from the facts of a healthy three-node
+ * cluster and changes some of them.
+ */
 #include <errno.h>
 #include <linux/magic.h>
 #include <stdio.h>

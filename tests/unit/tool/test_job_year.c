@@ -1,10 +1,10 @@
 /*
- * A year of a daily job and a job for weekdays on three machines, in simulated time, with outages,
- * deaths, failures, freezes, breaks and wrong clocks. SEED=n repeats a run, and YEARS=n makes more.
+ * Tests a year of a daily job and a job for weekdays on three machines, in simulated time, with
+ * outages, deaths, failures, freezes, breaks and wrong clocks.
  *
- * The decisions (client-tools/run/once_per.h), the periods, the lock table and the job's record are
- * the real ones. This file plays cron, the commands, the network, the lock's queue and the check of
- * the date.
+ * SEED=n repeats a run, and YEARS=n makes more. The decisions (client-tools/run/once_per.h), the
+ * periods, the lock table and the job's record are the real ones. This file plays cron, the
+ * commands, the network, the lock's queue and the check of the date.
  */
 #include <errno.h>
 #include <inttypes.h>

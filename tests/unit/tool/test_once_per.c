@@ -1,4 +1,4 @@
-/* Decisions of `lockfs run --once-per` in cases that test_job_year meets too seldom. */
+/* Tests decisions of `lockfs run --once-per` that the random runs of test_job_year rarely reach. */
 #include "client-tools/run/once_per.h"
 #include "tests/lib/tap.h"
 

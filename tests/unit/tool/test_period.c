@@ -1,4 +1,7 @@
-/* The periods of `lockfs run --once-per`: where they begin, also when clocks change for summer. */
+/*
+ * Tests where the periods of `lockfs run --once-per` begin, including across daylight saving
+ * changes.
+ */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,4 +1,6 @@
-/* The tool reads the JSON objects of the daemon without loss, and refuses those that are damaged.
+/*
+ * Tests that the lockfs tool parses the daemon's JSON records without loss, and rejects damaged
+ * ones.
  */
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,7 @@
-/* What `lockfs jobs` and `lockfs log` make of the lines of the daemon, around the end of summer
- * time and with damaged lines. */
+/*
+ * Tests how `lockfs jobs` and `lockfs log` present the daemon's records, including damaged records
+ * and times around the end of daylight saving time.
+ */
 #include <string.h>
 
 #include "client-tools/reports/job_report.h"

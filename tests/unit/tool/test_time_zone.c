@@ -1,4 +1,7 @@
-/* Which time zones `lockfs run` accepts, and how it names the zone of a machine. */
+/*
+ * Tests which time zones `lockfs run` accepts, and how it determines the name of the machine's
+ * zone.
+ */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,5 +1,7 @@
-/* The frames of `lockfs top`: the order of locks, the width of lines, the keys, and the warnings
- * when the cluster grants no locks. */
+/*
+ * Tests the screens of `lockfs top`: the order of locks, line widths, key presses, and the warnings
+ * shown when the cluster cannot grant locks.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

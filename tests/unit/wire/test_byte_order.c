@@ -1,6 +1,7 @@
 /*
- * What is stored, sent or hashed is the same on every processor. The expected bytes were made on
- * amd64, and tests/system/byte_order.t runs this file on a big-endian one.
+ * Tests that everything which is stored, sent or hashed has the same bytes on every architecture.
+ * The expected bytes come from amd64, and tests/system/byte_order.t runs this test on a big-endian
+ * processor.
  */
 #include <fcntl.h>
 #include <inttypes.h>
@@ -26,7 +27,7 @@
 #define WIDE   UINT64_C(0x8102030405060708)
 #define NARROW UINT32_C(0x01121314)
 #define NOW_MS INT64_C(0x01a2b3c4d5e6)
-/* It has bytes that are negative where `char` is signed. */
+/* A name with bytes that are negative on platforms where `char` is signed. */
 #define NAME "gr\xc3\xbcn"
 
 static char bytes[1 << 16];

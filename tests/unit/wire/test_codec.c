@@ -1,5 +1,7 @@
-/* Commands as bytes: each type comes back as it was, has only its own family whatever was sent, and
- * is refused if it is not valid. */
+/*
+ * Tests the encoding of commands. Each type must survive a round trip, a decoded command must have
+ * only the fields of its own family of types, and invalid commands must be rejected.
+ */
 #include <errno.h>
 #include <string.h>
 

@@ -1,5 +1,7 @@
-/* The codec of plain messages compared with nanopb. It writes the same bytes, decodes the same
- * messages, and accepts nothing that nanopb refuses or decodes differently. */
+/*
+ * Compares our codec for flat messages with nanopb. It must write the same bytes, decode the same
+ * messages, and accept nothing that nanopb rejects or decodes differently.
+ */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>

@@ -1,5 +1,7 @@
-/* The encoding of messages between servers: each is decoded unchanged, and invalid bytes are
- * refused. */
+/*
+ * Tests the encoding of Raft messages: each must survive a round trip, and invalid bytes must be
+ * rejected.
+ */
 #include <string.h>
 
 #include "fs/wire/peer_codec.h"

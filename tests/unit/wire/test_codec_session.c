@@ -1,5 +1,7 @@
-/* The encoding of the messages of sessions: each is decoded unchanged, and invalid ones are
- * refused. */
+/*
+ * Tests the encoding of session messages: each must survive a round trip, and invalid ones must be
+ * rejected.
+ */
 #include <string.h>
 
 #include "fs/wire/peer_codec.h"
