@@ -1,41 +1,46 @@
 /*
- * A model for spin of early commit, reads by lease and loans of the lease, together with elections,
- * for three voters and a learner. tests/raft/model.t searches all of its states. To read a
- * counterexample, run these in an empty folder with a copy of this file:
+ * A model for the model checker spin. It covers early commit, the leader lease and read leases (see
+ * README.md), together with elections, for three voters and a learner. tests/raft/model.t searches
+ * all of its states. To see a counterexample, run these commands in an empty folder with a copy of
+ * this file:
  *
  *     spin -DWITHOUT=NO_VOTE_WHILE_LENDING -run model.pml
  *     spin -DWITHOUT=NO_VOTE_WHILE_LENDING -t -p -g model.pml
  *
- * It asserts that all applied entries agree, and that no read misses an entry that any server had
- * applied when the read began. A read of one key may miss the entries that do not change this key.
- * The model is written by hand, so it checks the rules and not the C code.
+ * The model asserts that all applied entries agree, and that no read misses an entry that any
+ * server had applied when the read began. A read of one key may miss entries that do not change
+ * that key. The model is written by hand, so it checks the rules and not the C code.
  *
- * The abstractions are meant to allow more than the code does. That is argued here, not proved.
- * - Time is the order in which timers end. The model assumes that a timer which begins later and is
- *   no shorter ends no sooner. Drift and rounding of clocks are left to the simulator.
- * - A message is knowledge that stays. A server may take what the leader of a term has sent at any
+ * The abstractions are meant to allow more behaviours than the code does. This is argued here, but
+ * not proved.
+ * - Time is only the order in which timers expire. A timer that starts later and is no shorter is
+ *   assumed to expire no sooner. Clock drift and rounding are left to the simulator.
+ * - There are no message queues. A server may receive what the leader of a term has sent at any
  *   later time or never, until it enters a later term. That covers loss, delay and duplication.
- * - Acknowledgements and loans arrive at once. They only permit steps that nobody has to take.
- * - An election is one step of the candidate and one voter, so one leader in a term is assumed.
- *   Pre-votes and failed campaigns appear only in that a leader may step down at any time.
- * - Nobody follows the last leader, so it neither steps down nor loses its lease.
- * - A server's log is what is durable on its disk, and it takes one entry at a time. A leader sends
+ * - Acknowledgements and read leases arrive at once. They only enable steps that nobody has to
+ *   take.
+ * - An election is one step of the candidate and one voter, so the model assumes one leader per
+ *   term. Pre-votes and failed campaigns appear only in that a leader may step down at any time.
+ * - The last leader has no successor, so it neither steps down nor loses its lease.
+ * - A server's log is what is durable on its disk, and grows by one entry at a time. A leader sends
  *   entries before its own disk has them.
- * - Only a loan makes others wait for the learner. So it takes its entries when it has one.
- * - Only the longest applied log is kept. A read takes one step, at the lowest index that the rules
- *   allow, since a read that takes longer only sees more.
- * - A borrower keeps its loan over a restart and a change of its term. So this model does not need
- *   rule L8 of loans.c.
- * - Each key is lent by a loan of its own. Any server may have loans of both kinds, in any order,
- *   and may go on using one that was replaced.
- * - Which key a command changes, and who has proposed it, is chosen when the leader examines it.
- *   Until then it changes both keys, and so it does once it is applied and no loan runs.
+ * - Others wait for the learner only while it holds a read lease, so it stores entries only then.
+ * - Only the longest applied log is tracked. A read takes one step, at the lowest index that the
+ *   rules allow, because a slower read would only see more.
+ * - A leaseholder keeps its read lease across a restart and a change of term. So the model does not
+ *   need rule L8 of loans.c.
+ * - Each key has its own read lease. Any server may hold keyed and whole-state leases, in any
+ *   order, and may keep using one that was replaced.
+ * - Which key a command changes, and who proposed it, is chosen when the leader examines it. It
+ *   counts as changing both keys before that, and again once it is applied and no read lease is
+ *   active.
  *
- * Not modelled: changes of members and other numbers of voters (rule L9), snapshots, lost tails,
- * reads by a round of heartbeats, and liveness.
+ * The model leaves out membership changes and other numbers of voters (rule L9), snapshots, lost
+ * tails, reads confirmed by a heartbeat round, and liveness.
  */
 
-/* The bounds. Restarts, heartbeats, reads and successive loans have none. */
+/* The bounds of the search. Restarts, heartbeats, reads and successive read leases are
+ * unbounded. */
 #ifndef TERMS
 #define TERMS 2 /* terms that have a leader, each with a no-op */
 #endif
@@ -43,14 +48,14 @@
 #define COMMANDS 1 /* further entries, in all terms together */
 #endif
 #ifndef LOANS
-#define LOANS 1 /* loans that run at the same time */
+#define LOANS 1 /* read leases that are active at the same time */
 #endif
 #ifndef KEYS
-#define KEYS 0 /* 2, or 0 for a search without keyed loans */
+#define KEYS 0 /* 2, or 0 for a search without keyed read leases */
 #endif
 
-/* The rules. With -DWITHOUT=NAME one is taken out, and the search must find a counterexample. L1 to
- * L12 are the numbers in loans.c. */
+/* The safety rules. With -DWITHOUT=NAME one is removed, and the search must find a counterexample.
+ * L1 to L12 are the rule numbers in loans.c. */
 #define VOTE_COMPARES_LOGS 1
 #define COMMIT_ONLY_OWN_TERM 2
 #define EARLY_ONLY_AFTER_NOOP 3
@@ -87,7 +92,7 @@
 #endif
 #define RULE(name) (WITHOUT != name)
 
-/* What must be possible. With -DWITNESS=NAME the search must find a run in which it happens. */
+/* Reachability checks. With -DWITNESS=NAME the search must find a run in which that happens. */
 #define EARLY_COMMIT 1
 #define SECOND_LEADER_COMMITS 2
 #define SECOND_LEADER_READS 3
@@ -113,11 +118,11 @@
 #define VOTERS 3
 #define LEARNER 3
 #define SERVERS 4
-#define ABSENT 255 /* the term of the learner while it matters to nobody */
+#define ABSENT 255 /* the learner's term while no step depends on it */
 #define BIT(n) (1 << (n))
 
-/* The scope of a loan is the whole state, or the key 1 or 2. A set of loans has one bit for each
- * scope and borrower. */
+/* The scope of a read lease is the whole state, or key 1 or 2. A set of read leases has one bit for
+ * each combination of scope and leaseholder. */
 #define WHOLE 0
 #define SCOPES (1 + KEYS)
 #define LOAN(scope, s) ((scope) * SERVERS + (s))
@@ -137,34 +142,34 @@
                      (log >> 4 & 1) + (log >> 5 & 1) + (log >> 6 & 1) + (log >> 7 & 1))
 
 typedef Term {
-    short running;                /* the set of loans that run on their borrowers' clocks */
-    byte loan[SCOPES * SERVERS];  /* the index of each, or 0 */
+    short running;                /* the read leases that their holders consider valid */
+    byte loan[SCOPES * SERVERS];  /* the read index of each read lease, or 0 */
     byte leader;
     byte entries;                 /* the leader's log, durable there or not */
     byte commit;
-    byte read_index;              /* the commit index, or the highest index that was told */
+    byte read_index;              /* the highest commit index, including early ones */
     byte match[SERVERS];          /* what each server has acknowledged */
-    byte told[SERVERS];           /* what each server was told to commit early */
-    byte examined;                /* the entry whose footprint the leader knows, or 0 */
-    byte affected;                /* the set of keyed borrowers for which that entry waits */
-    byte backer;                  /* the voter whose answer gives the lease, as a set */
+    byte told[SERVERS];           /* what each server may commit early */
+    byte examined;                /* the entry whose write set the leader knows, or 0 */
+    byte affected;                /* the keyed leaseholders for which that entry waits */
+    byte backer;                  /* the voter that backs the leader lease, as a set */
     bool leads;                   /* the leader has not stepped down */
     bool transferred              /* it has sent TIMEOUT_NOW */
 };
 
 Term terms[TERMS];
 byte elected;           /* how many terms have had a leader; terms count from 0 */
-byte commands;          /* how many were proposed */
+byte commands;          /* how many commands were proposed */
 byte spares[3];         /* by key: the entries that do not change it */
 byte proposed[SERVERS]; /* the entries that each server has proposed, where that matters */
-byte loans;             /* how many run */
+byte loans;             /* how many read leases are active */
 byte term[SERVERS];
 byte disk[SERVERS];
-short lent[VOTERS];     /* the set of loans, as the lender knows it */
+short lent[VOTERS];     /* the read leases that each voter knows it has granted */
 bool quiet[VOTERS];     /* no election timeout has passed since a heartbeat or a restart */
 byte applied;           /* the longest log that any server has applied */
 
-/* These live within one step. spin names the one whose assertion fails. */
+/* Temporary variables within one step. spin names the one whose assertion fails. */
 hidden byte entries_agree, lease_read_is_fresh, loan_read_is_fresh, witness_is_absent;
 hidden byte i, j, prefix, missed, passed, protecting, learner_matters;
 
@@ -177,8 +182,8 @@ hidden byte i, j, prefix, missed, passed, protecting, learner_matters;
 #define BORROWERS(t, scope) (LENT(t) >> LOAN(scope, 0) & 15)
 #define KEYED_BORROWERS(t) (BORROWERS(t, 1) | BORROWERS(t, 2))
 
-/* loan_keys.c: the set of servers that have borrowed the key which the examined entry changes,
- * without the one that has proposed it. */
+/* loan_keys.c: the servers that hold a read lease on the key that the examined entry changes,
+ * except for the one that proposed the entry. */
 #define MEETS(t, key) ((terms[t].examined & ~spares[key]) -> BORROWERS(t, key) : 0)
 #define IS_PASSED(t, s) \
     ((proposed[s] & terms[t].examined) -> (RULE(ONLY_PROPOSER_IS_PASSED) -> BIT(s) : 15) : 0)
@@ -186,7 +191,8 @@ hidden byte i, j, prefix, missed, passed, protecting, learner_matters;
     ((RULE(FOOTPRINT_MEETS_KEYS) -> MEETS(t, 1) | MEETS(t, 2) : 0) & \
      ~(IS_PASSED(t, 0) | IS_PASSED(t, 1) | IS_PASSED(t, 2) | IS_PASSED(t, 3)))
 
-/* The set of servers that have acknowledged an entry, and what a leader asks of such a set. */
+/* The set of servers that have acknowledged an entry, and the conditions on that set for a
+ * commit. */
 #define HOLDS(t, s, entry) ((terms[t].match[s] & (entry)) -> BIT(s) : 0)
 #define HOLDERS(t, entry) \
     (HOLDS(t, 0, entry) | HOLDS(t, 1, entry) | HOLDS(t, 2, entry) | HOLDS(t, 3, entry))
@@ -209,8 +215,9 @@ inline apply(log)
     applied = applied | log
 }
 
-/* Clears what no step can read any more, and ends each waiting that protects no lease or loan.
- * States that differ only in these then count as one. */
+/* Reduces the state space. It clears the variables that no step can read any more, and ends each
+ * election timeout that protects no lease, so that states that differ only in those count as
+ * one. */
 inline forget()
 {
     protecting = 0;
@@ -264,7 +271,8 @@ inline forget()
     skip /* The loop must not leave a d_step by its break. */
 }
 
-/* The lender stops waiting for the borrower at once, which the code may do later. */
+/* Ends a read lease. The leader stops waiting for the leaseholder at once, which the C code may do
+ * later. */
 inline end_loan(t, n)
 {
     if
@@ -278,8 +286,9 @@ inline end_loan(t, n)
     fi
 }
 
-/* election.c. A candidate has waited for an election timeout since it heard a leader, restarted or
- * stepped down, so its own loans are over. A transfer overrides the waiting of both servers. */
+/* election.c: a candidate has waited for an election timeout since it heard from a leader,
+ * restarted or stepped down, so the read leases that it granted have expired. In a leadership
+ * transfer, neither the candidate nor the voter waits. */
 #define MAY_CAMPAIGN(s) (!quiet[s] && lent[s] == 0)
 #define MAY_VOTE(s) \
     ((!quiet[s] || !RULE(NO_VOTE_AFTER_HEARTBEAT)) && \
@@ -325,16 +334,18 @@ end:
         forget()
     }
 
-    /* A voter restarts, a leader after stepping down. It forgets its loans and the last heartbeat,
-     * and waits for an election timeout instead. Other restarts would only forbid steps. */
+    /* A voter restarts; a leader steps down first. It forgets the read leases that it granted and
+     * the last heartbeat, and waits for an election timeout instead. Restarts in other states would
+     * only forbid steps, so they are left out. */
     :: d_step { !IS_LEADER(_pid) && (quiet[_pid] || lent[_pid] != 0) ->
         quiet[_pid] = quiet[_pid] && RULE(NO_VOTE_AFTER_FOLLOWER_RESTART) ||
                       lent[_pid] != 0 && RULE(NO_VOTE_AFTER_LENDER_RESTART);
         lent[_pid] = 0
     }
 
-    /* An election timeout has passed. It has outlasted each lease that rests on this voter,
-     * the loans of such a lease, and the loans that this voter gave before. */
+    /* This voter's election timeout passes. By then each leader lease that relies on it has
+     * expired, along with the read leases granted under it, and those that this voter granted
+     * earlier. */
     :: d_step { quiet[_pid] ->
         quiet[_pid] = false;
         for (i : 0 .. elected - 1) {
@@ -362,7 +373,8 @@ end:
 #define OTHER_KEY LOAN((SCOPE == WHOLE -> 1 : 3 - SCOPE), S)
 #define KEYS_ARE_ALIKE (spares[1] == spares[2] && KEYED_BORROWERS(T) == 0)
 
-/* The index of a new loan, and whether the borrower keeps that of its keyed loan instead. */
+/* The read index of a new read lease, and whether the leaseholder keeps that of its keyed lease
+ * instead, which happens only if a rule is removed. */
 #define NEW_INDEX \
     (!RULE(LOAN_NAMES_COMMIT) -> FIRST(terms[T].commit) : \
      (!RULE(LOAN_NAMES_TOLD) -> terms[T].commit : terms[T].read_index))
@@ -370,18 +382,18 @@ end:
     ((terms[T].running & BIT(OTHER_KEY)) != 0 && \
      (SCOPE == WHOLE -> !RULE(WHOLE_LOAN_HAS_NEW_INDEX) : !RULE(KEYED_LOAN_HAS_NEW_INDEX)))
 
-/* The loans that the leader forgets when it lends a key. */
+/* The read leases that the leader forgets when it grants a key, if a rule is removed. */
 #define DROPPED \
     ((RULE(KEYED_LOAN_LEAVES_WHOLE) -> 0 : BIT(LOAN(WHOLE, S))) | \
      (RULE(OLD_KEYS_STAY_LENT) -> 0 : BIT(OTHER_KEY)))
 
-/* loans.c: the loans of one scope that the leader of term T gives to server S. */
+/* loans.c: the read leases of one scope that the leader of term T grants to server S. */
 active [SCOPES * TERMS * SERVERS] proctype borrower()
 {
 end:
     do
-    /* The leader lends its lease. A loan that is renewed in time is one long loan here, with the
-     * index of the first. */
+    /* The leader grants a read lease. One that is renewed in time is modelled as a single long
+     * lease with the first read index. */
     :: d_step { IS_PEER && terms[T].loan[THIS] == 0 && loans < LOANS && KNOWS_COMMIT(T) &&
                 (SCOPE != 2 || !KEYS_ARE_ALIKE) &&
                 (HAS_LEASE(T) || !RULE(LOAN_NEEDS_LEASE)) &&
@@ -394,7 +406,8 @@ end:
         terms[T].affected = (KEYS && RULE(NEW_KEY_IS_COMPARED) -> AFFECTED(T) : terms[T].affected)
     }
 
-    /* The loan ends. The borrower counts from when it asked, so at worst both end together. */
+    /* The read lease expires. The leaseholder counts from its request, so at worst it expires on
+     * both servers at once. */
     :: d_step { terms[T].loan[THIS] != 0 ->
         if
         :: RULE(BORROWER_ENDS_FIRST) -> end_loan(T, THIS)
@@ -403,8 +416,8 @@ end:
         forget()
     }
 
-    /* The borrower reads once it has applied the loan's index and all that is on its disk. Under a
-     * keyed loan it also waits for its own entries. */
+    /* The leaseholder reads once it has applied the lease's read index and everything on its disk.
+     * Under a keyed lease it also waits for its own entries. */
     :: d_step { terms[T].loan[THIS] != 0 ->
         prefix = terms[T].loan[THIS];
         if
@@ -431,7 +444,7 @@ end:
     (IS_MAJORITY(HOLDERS(T, entry)) && \
      (HAS_BORROWERS(T, entry, HOLDERS(T, entry)) || !RULE(COMMIT_WAITS_FOR_BORROWERS)))
 
-/* The next entry to commit, the next to tell S of, and all that S may apply early. */
+/* The next entry to commit, the next one to let S commit early, and all that S may apply early. */
 #define TO_COMMIT \
     FIRST(terms[T].entries & ~terms[T].commit & (RULE(COMMIT_ONLY_OWN_TERM) -> -NOOP(T) : 255))
 #define TO_TELL \
@@ -448,7 +461,7 @@ inline examine(key)
     terms[T].affected = AFFECTED(T)
 }
 
-/* What passes between the leader of term T and server S, which may be that leader. */
+/* The interactions between the leader of term T and server S, which may be that leader. */
 active [TERMS * SERVERS] proctype link()
 {
 end:
@@ -464,7 +477,7 @@ end:
     :: d_step { MAY_EXAMINE -> examine(1) }
     :: d_step { MAY_EXAMINE -> examine(2) }
 
-    /* It is S that has proposed this entry. */
+    /* The examined entry turns out to have been proposed by S. */
     :: d_step { IS_PEER && (terms[T].affected & BIT(S)) && !HAS_PROPOSER(terms[T].examined) ->
         proposed[S] = proposed[S] | terms[T].examined;
         terms[T].affected = AFFECTED(T)
@@ -509,7 +522,7 @@ end:
         forget()
     }
 
-    /* follower.c: S applies the next entry of those, and is the first server to do so. */
+    /* follower.c: S commits and applies the next entry early, before any other server. */
     :: d_step { !IS_PREFIX(TO_APPLY, applied) && MAY_RECEIVE ->
         term[S] = T;
         prefix = UP_TO(TO_APPLY, FIRST(TO_APPLY & ~applied));
@@ -528,7 +541,7 @@ end:
         forget()
     }
 
-    /* read_index.c: the leader reads by its lease. */
+    /* read_index.c: the leader reads under its leader lease. */
     :: d_step { LEADS && HAS_LEASE(T) &&
                 (KNOWS_COMMIT(T) || !RULE(NO_LEASE_BEFORE_NOOP)) &&
                 (!terms[T].transferred || !RULE(NO_LEASE_AFTER_TRANSFER)) ->

@@ -1,10 +1,10 @@
-# Completion of lockfs(1) and lockfsd(8) for bash. `lockfs --complete` knows the candidates.
+# Bash completion for lockfs(1) and lockfsd(8). `lockfs --complete` prints the candidates.
 # shellcheck shell=bash
 
 _lockfs()
 {
     local line=${COMP_LINE:0:COMP_POINT} words
-    # COMP_WORDS would have `=` as a word of its own.
+    # Split the line here, because COMP_WORDS treats `=` as a separate word.
     read -ra words <<<"$line"
     [[ $line != *' ' ]] || words+=('')
     mapfile -t COMPREPLY < <(lockfs --complete "${words[@]}" | cut -f 1)

@@ -1,4 +1,4 @@
-# Completion of lockfs(1) and lockfsd(8) for fish. `lockfs --complete` knows the candidates.
+# Fish completion for lockfs(1) and lockfsd(8). `lockfs --complete` prints the candidates.
 
 function __lockfs_complete
     set -l current (commandline -ct)

@@ -1,5 +1,5 @@
 #compdef lockfs lockfsd
-# Completion of lockfs(1) and lockfsd(8) for zsh. `lockfs --complete` knows the candidates.
+# Zsh completion for lockfs(1) and lockfsd(8). `lockfs --complete` prints the candidates.
 
 local -a found complete open
 found=(${(f)"$(lockfs --complete "${(@)words[1,CURRENT-1]}" "$PREFIX")"})
@@ -8,7 +8,7 @@ case $found[1] in
 :commands) _command_names -e ;;
 *)
     found=(${${found%$'\t'}/$'\t'/:})
-    # A value follows `ttl=` without a space.
+    # Add no space after a candidate such as `ttl=`, because its value follows directly.
     open=(${(M)found:#*=:*})
     complete=(${found:#*=:*})
     _describe argument complete -- open -S ''

@@ -1,4 +1,4 @@
-"""Three members of etcd on the first hosts of a slow network, or on loopback, to compare lockfs with."""
+"""Runs a three-member etcd for comparison, on loopback or on the first hosts of a slow network."""
 
 import contextlib
 import json

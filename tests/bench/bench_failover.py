@@ -1,4 +1,4 @@
-"""How long it takes until locks are granted again after a process, a node, the leader is killed."""
+"""Measures how soon locks are granted again after a process, a node or the leader is killed."""
 
 import contextlib
 import fcntl

@@ -1,5 +1,5 @@
-"""
-What the parts of the benchmark share: servers, clients, series of turns, tables, targets.
+"""Shared code of the benchmarks: starting servers and clients, repeating measurements, and printing tables and
+targets.
 
 Servers are started anew, with data in a directory of their own below BENCH_DIR (/var/tmp), which
 must be on a disk. What is compared is measured in turns, several times, and a ratio is the median
@@ -7,7 +7,7 @@ of the ratios of the turns: another load on the machine then falls on both sides
 
 Environment: SECONDS (of each measurement, all turns together; 1.5), TURNS (5), BENCH_DIR, LOCKFSD
 (the daemon) and BUILD (where the programs of tests/bench are built), both as `make bench` sets them. An argument
---smoke does all of it once, as short as can be: shows that it works, and no figures.
+--smoke runs everything once, briefly, only to check that it works.
 """
 
 import contextlib

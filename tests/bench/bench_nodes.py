@@ -1,4 +1,4 @@
-"""Daemons on loopback or on a slow network that are one cluster, and what they count."""
+"""Starts a cluster for a benchmark, on loopback or on a slow network, and reads its counters."""
 
 import contextlib
 import glob

@@ -1,4 +1,4 @@
-"""A cluster on a slow network whose nodes are known by their places, and commands that run there."""
+"""Starts a cluster on a slow network, and runs commands on a node that is chosen by its place, such as "follower"."""
 
 import concurrent.futures
 import contextlib

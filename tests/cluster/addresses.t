@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""A cluster goes on when the addresses of its machines change."""
+"""A cluster keeps working when the addresses of its nodes change."""
 
 import os
 import socket

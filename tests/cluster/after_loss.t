@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What a process can still do after it has lost a lock, or has closed it."""
+"""Tests what a process can still do after it has lost or closed a lock."""
 
 import fcntl
 import os

@@ -1,6 +1,5 @@
 #!/usr/bin/python3 -B
-"""`lockfs backup` on any node saves all locks and the counter of numbers, and never half a file
-(rule C14)."""
+"""`lockfs backup` on any node saves all locks and the token counter, and never leaves a partial file (rule C14)."""
 
 import os
 import stat
@@ -66,7 +65,7 @@ def rest_of(agent, fd):
 
 
 def frozen_copies(node):
-    """The server's children, except the announcer, which a late FORGET of the kernel can start (rule C32)."""
+    """The worker's children, except the announcer, which a late FORGET of the kernel can start (rule C32)."""
     children = node.eye().cat("/proc/{0}/task/{0}/children".format(node.state()["pid"])).split()
     return [pid for pid in children if t.outcome(node.eye().cat, "/proc/%s/comm" % pid) != "lockfs-announce\n"]
 

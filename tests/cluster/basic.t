@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Three nodes and one tree: what is claimed on one node is held on all."""
+"""Three nodes show the same directory tree, and a lock that is acquired on one is held on all."""
 
 import fcntl
 import re

@@ -1,8 +1,7 @@
 #!/usr/bin/python3 -B
-"""
-Clients use locks, files, lockfiles, jobs and backups on real daemons with their supervisors, under random
-faults. All that they are told is linearizable, and what is no longer held comes free.
-blackbox/README.md describes the test, and its environment variables.
+"""Clients use locks, files, lockfiles, jobs and backups on real daemons under random faults. All results must be
+linearizable, and a lock that is no longer held must become free. blackbox/README.md describes the test and its
+environment variables.
 
 With the directory of a round that has failed as its argument, it judges that round again.
 """
@@ -31,7 +30,7 @@ STEADY_CALLS = 20
 STEADY_MAX_S = 90
 TAKEOVERS = 8
 OPTIONS = ("--snapshot-log-bytes", "131072")
-# An idle machine would lose its lockfile after a minute of silence, which no load explains.
+# An idle machine would lose its lockfile after a minute without heartbeats, which no load explains.
 IDLE_TTL_S = 45
 WORK = clients.FILE_WORK + clients.LOCK_WORK + clients.LASTING_WORK
 

@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-The checker of blackbox.t by itself, without daemons. Its search agrees with trying every order, it
-allows what a call without an answer may have done and no more, and it says when it gives up.
+"""Tests the linearizability checker of blackbox.t without daemons. Its search must agree with trying every order,
+allow exactly the effects that an unanswered call may have had, and report when it gives up.
 """
 
 import functools

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""`lockfs break` and rm of a lock whose holder's machine cannot confirm that the holder was told."""
+"""Tests `lockfs break` and rm when the holder's node cannot confirm that it has notified the holder."""
 
 import os
 

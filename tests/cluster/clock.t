@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Nodes whose clocks are wrong: their leases, and the date of the cluster."""
+"""Tests how wrong clocks affect the leases of nodes and the cluster's date."""
 
 import os
 import random

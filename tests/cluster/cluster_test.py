@@ -1,5 +1,4 @@
-"""
-What the tests of clusters share: real daemons, each on what looks like a machine of its own.
+"""Shared code of the cluster tests. It runs real daemons, each on what appears to be a separate machine.
 
 Each node has its own network, pid, host name and mount namespaces. A bridge in a further network
 namespace is the switch between them, and its nftables rules drop packets from one node to another.
@@ -324,7 +323,7 @@ class ClusterNode(t.Node):
         return code, said
 
     def server(self):
-        """The pid of the present or last server, in the node's pid namespace."""
+        """The pid of the present or last worker, in the node's pid namespace."""
         return int(t.cat(self.data + "/lock"))
 
     def server_pid(self):

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A restored backup of a voter's data lacks the votes and acknowledgements that the voter has given since."""
+"""Tests a voter that starts from a copy of its data directory. Such a clone is dangerous, because it lacks the votes
+and acknowledgements that the voter has given since the copy was made."""
 
 import os
 import shutil
@@ -57,7 +58,7 @@ def copy_of_running(cluster, victim):
 
 
 def with_later_entries(cluster, leader, victim):
-    """If a ping has reported the entry, there is a witness, and the copy catches up. Else it is refused."""
+    """If a ping has reported the entry, a peer has recorded it, and the clone catches up. Otherwise it is refused."""
     copy = copy_of_running(cluster, victim)
     leader.eye().mkdir(leader.path("later"))
     t.ok(t.comes_true(lambda: "later" in victim.ls()), "the voter has applied an entry since the copy was made")
@@ -94,15 +95,15 @@ def beside_the_node(cluster, victim):
     """Somebody tries a backup, and it reaches the others."""
     copy = copy_of_running(cluster, victim)
     t.same((start_copy(victim, copy).wait(), "is still running" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
-           "a copy of a node that runs is refused, and stops")
+           "a clone of a node that runs is refused, and stops")
     t.ok(t.comes_true(lambda: any("is still running" in node.log() for node in cluster.others(victim))),
-         "another node logs that it has refused the copy")
-    t.ok(victim.lives(), "a refused copy does not end the original")
+         "another node logs that it has refused the clone")
+    t.ok(victim.lives(), "a refused clone does not end the original")
     remove_copy(victim, copy)
 
 
 def with_a_stale_voter(cluster, victim, away, witness):
-    """The copy and a voter that was away are a majority, and neither has the last grants."""
+    """The clone and a voter that was away are a majority, and neither has the last grants."""
     away.kill()
     cluster.wait_ready(victim, witness)
     copy = copy_of_running(cluster, victim)
@@ -114,7 +115,7 @@ def with_a_stale_voter(cluster, victim, away, witness):
     away.start()
     victim.start()
     t.wait_until(lambda: away.members()[victim.name][2] == "up")
-    t.same(c.tries(away.eye(), away.path("x")), "ETIMEDOUT", "a copy helps nobody to a majority")
+    t.same(c.tries(away.eye(), away.path("x")), "ETIMEDOUT", "a clone helps nobody to a majority")
     witness.start()
     cluster.wait_ready()
     t.ok(c.token_at(victim) > last, "tokens grow when a voter returns that has all grants")
@@ -122,7 +123,7 @@ def with_a_stale_voter(cluster, victim, away, witness):
     cluster.wait_ready(victim, away)
     witness.start()
     cluster.wait_ready()
-    t.ok(True, "a copy counts for a majority once it has caught up")
+    t.ok(True, "a clone counts for a majority once it has caught up")
 
 
 def test():
@@ -131,7 +132,7 @@ def test():
     beside_the_node(cluster, cluster.followers()[0])
     with_a_stale_voter(cluster, *cluster)
     with_a_later_start(cluster, cluster.followers()[0])
-    # Without a witness only the leader knows which entries a node has confirmed, so load must not cause an election.
+    # Until a peer records it, only the leader knows which entries a node has confirmed, so load must not cause an election.
     cluster = c.Cluster("--ttl", "30", "--election-ms", "3000").start()
     leader = cluster.leader()
     with_later_entries(cluster, leader, cluster.others(leader)[0])

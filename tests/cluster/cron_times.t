@@ -1,8 +1,7 @@
 #!/usr/bin/python3 -B
-"""
-The periods of `--once-per EXPRESSION` begin when Debian's cron starts a job with that expression.
-cron lives through some days under a false clock, in a root directory of its own.
-DAYS=n lengthens each stretch to n days, and RANDOM_LINES=n adds n expressions that SEED chooses.
+"""The periods of `--once-per EXPRESSION` begin exactly when Debian's cron starts a job with that expression. cron
+runs through several days on a fake clock, in its own root directory. DAYS=n extends each simulated interval to n
+days, and RANDOM_LINES=n adds n random expressions, chosen by SEED.
 """
 
 import datetime

@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-A week of Debian's cron on three machines in quick time, with the crontab line of README.md.
-`lockfs jobs`, `lockfs log` and the alerts tell it as it was, and examples/monitoring/README.md shows what they print.
+"""Runs the crontab line of README.md under Debian's cron on three machines for a simulated week. `lockfs jobs`,
+`lockfs log` and the alerts must report what happened, and match the output shown in examples/monitoring/README.md.
 """
 
 import glob

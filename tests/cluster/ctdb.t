@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The cluster lock of CTDB: the helper in examples/, and CTDB's own one, end when it is lost."""
+"""Both CTDB's own cluster lock helper and the one in examples/ exit when their lock is lost."""
 
 import os
 import select

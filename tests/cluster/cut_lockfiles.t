@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Real programs remove their lockfiles while their machine has no majority, and the removals
-outlast a restart of its daemon."""
+"""Real programs can remove their lockfiles while their node has no quorum, and the removals survive a restart of its
+daemon."""
 
 import os
 import pathlib
@@ -44,7 +44,7 @@ def run_scripts(cluster, node, signs):
 
 
 def check_comparison(cluster, node, other, signs):
-    """A script removes its unsigned lockfile only if that still has its text."""
+    """A script removes its lockfile without a PID only if that still has its text."""
     script = 'echo me >$F; touch $S/works; until [ -e $S/cut ]; do sleep 0.2; done; ' \
         'exec <$F; touch $S/reads; read -r text; [ $text = me ]; rm $F'
     p.run(node, 'sh -Cec "$SCRIPT" >/dev/null 2>&1 </dev/null &', F=node.path("text.lock"), SCRIPT=script, S=str(signs))
@@ -53,7 +53,7 @@ def check_comparison(cluster, node, other, signs):
     (signs / "cut").touch()
     t.wait_until((signs / "reads").exists, 60)
     t.same(p.run(node, 'timeout 3 cat "$F"', F=node.path("text.lock")).returncode, 124,
-           "a read of an unsigned lockfile waits for a majority, and a signal ends it")
+           "a read of a lockfile without a PID waits for a majority, and a signal ends it")
     cluster.heal()
     t.ok(t.comes_true(lambda: not os.path.exists(other.path("text.lock"))),
          "the script compares and removes its lockfile after the cut")

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Deadlocks over three nodes: each one of fcntl is broken once, and those of flock and `lockfs run` are reported."""
+"""Tests deadlocks across three nodes. An fcntl deadlock is broken by failing one request, while deadlocks of flock
+and `lockfs run` are only reported."""
 
 import fcntl
 import os

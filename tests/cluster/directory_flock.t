@@ -1,9 +1,8 @@
 #!/usr/bin/python3 -B
-"""
-flock of a lock's directory across machines (rule A7): under contention with O_EXCL and with readers of the directory,
-while servers are replaced, after the lock was made again, and with fencing.
+"""Tests flock on a lock directory across nodes (rule A7): in contention with O_EXCL and with readers of the
+directory, during live restarts, after the lock was recreated, and with fencing.
 
-ROUNDS=n kills each server so often.
+ROUNDS=n kills each worker n times.
 """
 
 import os

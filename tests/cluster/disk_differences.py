@@ -1,5 +1,5 @@
-"""
-When lockfs refuses a call that a local disk allows: one predicate for each such difference in lockfs(5).
+"""Predicts when lockfs refuses a call that a local disk allows. There is one predicate for each such difference in
+lockfs(5).
 
 The predicates never ask lockfs. They see the files on the disk, and a model that follows the calls
 that have succeeded, by rules C21 and C22.
@@ -36,7 +36,7 @@ class Process:
 
 @dataclasses.dataclass
 class Holder:
-    """Who has made or signed a name. It is remembered after the name has become ordinary."""
+    """Who created a lockfile or wrote its PID into it. This is remembered after the name has become ordinary."""
     process: Process
     file: "File"
     made_s: float
@@ -157,7 +157,7 @@ class Model:
         return holder.has_signed and (not file.text() or file.begins_with(holder.process))
 
     def lives(self, holder):
-        """Whoever has an unsigned lockfile open on its machine is a holder too."""
+        """Whoever has a lockfile without a PID open on its machine is a holder too."""
         return holder.process.lives or not holder.has_signed and any(
             process.machine == holder.process.machine and file.lock is holder.file.lock
             for (process, _), file in self.descriptors.items())

@@ -1,4 +1,4 @@
-"""What the tests share that make the same system calls on a local disk and on lockfs."""
+"""Shared code of the tests that make the same system calls on a local disk and on lockfs."""
 
 import collections
 import ctypes

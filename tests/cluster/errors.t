@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What is held on one node, and how the others are refused: each error that needs a second node."""
+"""Tests the errors that need a second node, such as those for a lock that is held elsewhere."""
 
 import collections
 import errno

@@ -38,6 +38,6 @@ PREPARE = " && ".join(["mkdir -p $M/{a/b,dir-follower,dir-learner,held,many,ten/
                        "for PLACE in follower learner; do %s || exit; done" % LINES[ONCE_PER]])
 HELD = ["held/x", *("many/%d" % number for number in range(100))]
 
-# The kernel trusts a name for one second, and a lent lease ends sooner. After this pause a command
+# The kernel trusts a name for one second, and a read lease ends sooner. After this pause a command
 # finds nothing cached, as is the case for a job of cron.
 PAUSE_S = 1.2

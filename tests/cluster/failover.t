@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Daemons are killed and stopped, one or all: no holder goes on beside the next one."""
+"""Kills or stops one daemon or all of them, and checks that the old and new holder of a lock never overlap."""
 
 import random
 import time

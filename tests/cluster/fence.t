@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Fencing stops the jobs of lost locks and lockfiles, and `lockfs status` says beforehand which."""
+"""Fencing stops the process trees that have lost a lock or lockfile, and `lockfs status` shows in advance which
+processes that would be."""
 
 import json
 import os
@@ -75,22 +76,22 @@ def stopped(node, other):
     t.wait_until(lambda: "waiters: none" not in tool(node, "status", node.path(job.name)))
     t.ok(re.search(r"fencing would stop python\S* \(%d\)\n" % job.pid, tool(node, "status", node.path(job.name))),
          "status names a detached holder, but neither its script nor a waiter")
-    t.ok(names(job, as_user(NOBODY)), "the holder's user sees the job")
+    t.ok(names(job, as_user(NOBODY)), "the holder's user sees the process tree")
     t.same(forecast(node, job.name, as_user(4001)), {"count": 0, "stops": [], "why": "private"},
-           "another user does not see the job")
+           "another user does not see the holder")
     t.same(forecast(other, job.name)["why"], "elsewhere", "another machine refers to the holder's")
     t.same(forecast(node, job.name, ["unshare", "-mpf", "--mount-proc"])["why"], "container",
            "a container refers to the pid namespace of the daemon")
     for what, name, script in (("fcntl", "files/fcntl", FCNTL), ("the last of many claims", "many", MANY),
-                               ("a signed lockfile", "files/deep/signed.lock", "mkdir ${F%/*}; " + f.LOCKFILE),
+                               ("a lockfile with a PID", "files/deep/signed.lock", "mkdir ${F%/*}; " + f.LOCKFILE),
                                ("O_EXCL in a lock", "lock/mine", "mkdir ${F%/*}; set -C; $WORK 9>$F")):
-        t.ok(names(f.Job(node, name, script)), "status names the job of " + what)
+        t.ok(names(f.Job(node, name, script)), "status names the holder of " + what)
 
 
 def not_stopped(node, other):
     f.Job(node, "files/unsigned.lock", "mkdir $F && $WORK")
     t.same([forecast(asked, "files/unsigned.lock")["why"] for asked in (node, other)], ["unsigned"] * 2,
-           "each machine says that an unsigned lockfile stops nobody")
+           "each machine says that a lockfile without a PID stops nobody")
     f.Job(node, "ctdb", "%s/examples/ctdb-mutex-helper $F | { head -c 1; $WORK; }" % t.REPOSITORY)
     t.same(forecast(node, "ctdb").get("why"), "on_loss", "the helper of CTDB is not paused before it can tell CTDB")
     f.Job(node, "files/data.lock", "echo fence all >${F%/*}/../.lockfs/settings; mkdir $F; seq 0 1 >$F/list; $WORK")
@@ -136,7 +137,7 @@ def check_break(node, other):
     granted = time.monotonic()
     t.ok(re.search(r"broken: killed flock\[\d+\],python\S*\[%d\] on " % job.pid, breaker.finish().stderr),
          "lockfs break names the processes that it has killed")
-    t.ok(f.become("ended", job) and job.worked_at() < granted, "a break kills the job before the waiter gets the lock")
+    t.ok(f.become("ended", job) and job.worked_at() < granted, "a break kills the holder before the waiter gets the lock")
     t.ok(job.is_reported("killed", "broken"), "the journal names the process, the lock and the break")
 
 
@@ -168,15 +169,15 @@ def check_cut(cluster):
     cluster.isolate(node)
     cluster.isolate(learner)
     for job in jobs:
-        t.ok(is_stopped_before(job, other), "%s: the job is paused before another node gets the lock" % job.name)
+        t.ok(is_stopped_before(job, other), "%s: the holder is paused before another node gets the lock" % job.name)
     t.ok(jobs[0].is_reported("paused"), "the journal names the paused process and its lock")
-    t.ok(f.become("ended", traced) and traced.is_reported("killed", "ptrace"), "a job that cannot be paused is killed")
+    t.ok(f.become("ended", traced) and traced.is_reported("killed", "ptrace"), "a holder that cannot be paused is killed")
     t.ok(f.become("paused", heir), "a child that has inherited an OFD lock is paused")
     during = {name: job.state() for name, job in bystanders.items()}
     worked = [job.worked_at() for job in jobs]
     cluster.heal()
-    t.ok(f.become("ended", *jobs), "jobs whose locks are gone are killed after the cut")
-    t.same([job.worked_at() for job in jobs], worked, "no job works between its pause and its end")
+    t.ok(f.become("ended", *jobs), "holders whose locks are gone are killed after the cut")
+    t.same([job.worked_at() for job in jobs], worked, "no holder works between its pause and its end")
     for name, job in bystanders.items():
         t.same((during[name], job.state()), ("runs", "runs"), "%s is neither paused nor killed" % name)
     t.same(f.state(node, shell), "runs", "an interactive shell that has held a lock is left alone")
@@ -196,7 +197,7 @@ def check_expired(cluster):
 
     cluster.isolate(node)
     t.ok(t.comes_true(lambda: "expired, was held by" in line_of("ls"), 60), "lockfs ls marks the claim of a silent node as expired")
-    t.ok(" expired " in line_of("jobs") and "running" not in line_of("jobs"), "lockfs jobs no longer calls its job running")
+    t.ok(" expired " in line_of("jobs") and "running" not in line_of("jobs"), "lockfs holders no longer calls its holder running")
     t.ok('"expired": true' in lockfs("ls", "--json", other.mount).stdout, "the JSON has the mark too")
     t.same(lockfs("wait", "-w", "30", other.path(awaited.name)).returncode, 0, "lockfs wait finds an expired lock free")
     cluster.heal()
@@ -211,7 +212,7 @@ def check_expired(cluster):
 def check_removal(cluster, node):
     jobs = [f.Job(node, "removed"), f.Job(node, "removed.lock", f.LOCKFILE)]
     t.note(cluster.leader().member("remove", "--force", node.name)[1])
-    t.ok(f.become("ended", *jobs), "the jobs of a member that is removed are killed")
+    t.ok(f.become("ended", *jobs), "the holders of a member that is removed are killed")
     node.wait()
 
 
@@ -225,8 +226,8 @@ def check_stop(cluster):
     learner.process.send_signal(signal.SIGTERM)
     other.agent().flock_file(other.path(job.name), t.EXCLUSIVE)
     granted = time.monotonic()
-    t.ok(f.become("ended", job) and job.worked_at() < granted, "a stop kills the job before it frees the lock")
-    t.ok(f.become("ended", hurried) and hurried.is_reported("killed", "stopped"), "a second SIGTERM kills the job")
+    t.ok(f.become("ended", job) and job.worked_at() < granted, "a stop kills the holder before it frees the lock")
+    t.ok(f.become("ended", hurried) and hurried.is_reported("killed", "stopped"), "a second SIGTERM kills the holder")
     t.same([node.wait(), learner.wait()], [0, 0], "both daemons exit with 0")
 
 
@@ -252,8 +253,8 @@ def check_lockfile_break(node, other):
     job = f.Job(node, "files/a.lock", "mkdir $F.lck; set -C; echo $$ >$F.pid; " + f.LOCKFILE, uid=65534)
     t.same((break_lock(other, job.name).returncode, exists(other, job.name)), (0, False),
            "lockfs break returns when the lockfile is gone")
-    t.ok(f.become("ended", job), "a break kills the job of a signed lockfile")
-    t.ok(t.comes_true(lambda: not other.ls("files")), "the other lockfiles of the killed job go too")
+    t.ok(f.become("ended", job), "a break kills the holder of a lockfile with a PID")
+    t.ok(t.comes_true(lambda: not other.ls("files")), "the other lockfiles of the killed holder go too")
     log = other.eye().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout
     t.ok("its processes were killed" in log, "lockfs log says why those have gone")
 
@@ -267,10 +268,10 @@ def check_dispatcher(node, other):
         t.wait_until(lambda: exists(other, main.name) and other.cat(main.name))
         result = break_lock(other, main.name)
         t.same((result.returncode, main.state()), (0, "runs"),
-               "the break of a %s job's lockfile spares the main script" % name)
+               "the break of a %s holder's lockfile spares the main script" % name)
         t.ok(("killed nobody" if name == "stale" else "[%d]" % job) in result.stderr,
-             "lockfs break says what became of the %s job" % name)
-        t.ok(t.comes_true(lambda: f.state(node, job) == "ended"), "the %s job does not outlive the break" % name)
+             "lockfs break says what became of the %s holder" % name)
+        t.ok(t.comes_true(lambda: f.state(node, job) == "ended"), "the %s holder does not outlive the break" % name)
     t.ok(t.comes_true(lambda: "stale.lock: stopped nobody: no process of the holder was found" in node.log()),
          "the log says that no holder was found")
 
@@ -304,14 +305,14 @@ def check_silent(cluster, node, other):
     t.same((break_lock(other, job.name, "--dead").returncode, exists(other, job.name)), (0, False),
            "--dead removes that lockfile")
     cluster.heal()
-    t.ok(f.become("ended", job), "the job is killed when its machine is back")
+    t.ok(f.become("ended", job), "the holder is killed when its machine is back")
 
 
 def check_lockfile_stop(node, other):
     job = f.Job(node, "files/stop.lock", f.LOCKFILE)
     node.process.send_signal(signal.SIGTERM)
     node.wait()
-    t.ok(f.become("ended", job) and not exists(other, job.name), "a stop kills the job, and frees its lockfile")
+    t.ok(f.become("ended", job) and not exists(other, job.name), "a stop kills the holder, and frees its lockfile")
 
 
 def check_stop_without_majority(cluster, stopped, node):
@@ -320,10 +321,10 @@ def check_stop_without_majority(cluster, stopped, node):
     for each in (stopped, node):
         each.process.send_signal(signal.SIGTERM)
         each.wait()
-    t.ok(f.become("ended", *jobs), "a stop without a majority kills the jobs")
+    t.ok(f.become("ended", *jobs), "a stop without a majority kills the holders")
     cluster.start(stopped, node)
     t.ok(t.comes_true(lambda: not exists(node, "files/last.lock") and not exists(node, "files/last.lck")),
-         "the next daemon frees the lockfiles of those jobs")
+         "the next daemon frees the lockfiles of those holders")
 
 
 def of_lockfiles():

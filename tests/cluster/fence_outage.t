@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Outages of all nodes for 12 s and for 70 s end no job. Lockfiles stay fenced when their daemon ends."""
+"""No holder is killed by an outage of all nodes for 12 s or 70 s. Lockfiles stay fenced when their daemon exits."""
 
 import time
 
@@ -45,9 +45,9 @@ def check_outages(cluster):
         agents[1].begin("mkdir", second.path("files", wanted))
         time.sleep(outage_s)
         t.same({job.state() for job in jobs if outage_s > 20 or ".lock" not in job.name}, {"paused"},
-               "%d s: the jobs are paused" % outage_s)
+               "%d s: the holders are paused" % outage_s)
         cluster.heal()
-        t.ok(f.become("runs", *jobs), "%d s: all jobs go on" % outage_s)
+        t.ok(f.become("runs", *jobs), "%d s: all holders go on" % outage_s)
         agents[2].close(fd)
         t.same(t.outcome(agents[0].finish), None, "%d s: a paused waiter gets its second lock" % outage_s)
         t.ok(t.outcome(agents[1].finish) != "EINTR", "%d s: the pause interrupts no call on the mount" % outage_s)
@@ -66,12 +66,12 @@ def check_lockfiles(cluster, restarted, cut, ended):
     cluster.isolate(cut.node)
     f.kill_daemon(cut.node)
     cut.node.start()
-    t.ok(f.become("paused", cut, timeout_s=60), "a daemon that starts during a cut pauses the job of a lockfile")
+    t.ok(f.become("paused", cut, timeout_s=60), "a daemon that starts during a cut pauses the holder of a lockfile")
     worked = cut.worked_at()
     f.give_up_mount(cut.node)
-    t.same((cut.state(), cut.worked_at()), ("paused", worked), "the job of a lockfile stays paused when a server starts over")
-    t.ok(f.become("ended", ended), "the job of a lockfile is killed if no daemon comes back")
-    t.same(restarted.state(), "runs", "the job of a lockfile runs on if the next daemon comes in time")
+    t.same((cut.state(), cut.worked_at()), ("paused", worked), "the holder of a lockfile stays paused when a worker starts over")
+    t.ok(f.become("ended", ended), "the holder of a lockfile is killed if no daemon comes back")
+    t.same(restarted.state(), "runs", "the holder of a lockfile runs on if the next daemon comes in time")
     t.ok(t.comes_true(lambda: not f.fencers(ended.node) + f.fencers(restarted.node)), "no fencer is left behind")
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""No job stays paused, or runs on without its lock, when parts of lockfsd hang, die or are replaced."""
+"""No holder stays paused, or keeps running without its lock, when processes of lockfsd hang, die or are replaced."""
 
 import signal
 import subprocess
@@ -38,7 +38,7 @@ def check_during_pause(cluster):
         cluster.isolate(one)
     s.send(node, node.server(), signal.SIGSTOP)
     deserted.node.stop_clock()
-    t.ok(f.become("paused", *jobs), "jobs are paused, also if their server or their supervisor hangs")
+    t.ok(f.become("paused", *jobs), "holders are paused, also if their worker or their supervisor hangs")
     t.wait_until(lambda: all(job.is_reported("paused") for job in jobs))
     s.send(killed.node, *f.fencers(killed.node), signal.SIGKILL)
     s.send(stopped.node, *f.fencers(stopped.node), signal.SIGSTOP)
@@ -49,14 +49,14 @@ def check_during_pause(cluster):
     t.same(s.reload(node), 0, "a reload during a pause succeeds")
     node.kill()
     node.says("takes its place")
-    t.same(replaced.state(), "paused", "a job stays paused through a crash, a reload and the supervisor's death")
-    t.ok(f.become("ended", killed) and killed.is_reported("killed", "fencer"), "a job dies with its fencer")
+    t.same(replaced.state(), "paused", "a holder stays paused through a crash, a reload and the supervisor's death")
+    t.ok(f.become("ended", killed) and killed.is_reported("killed", "fencer"), "a holder dies with its fencer")
     t.ok(f.become("ended", stopped) and stopped.is_reported("killed", "fencer"), "a stopped fencer is killed")
     t.ok(f.become("ended", deserted) and t.comes_true(lambda: not f.fencers(deserted.node)),
-         "a fencer without a daemon kills the job, and exits")
+         "a fencer without a daemon kills the holder, and exits")
     cluster.heal()
-    t.ok(f.become("runs", replaced), "the job goes on under the new server")
-    t.ok(is_logged(killed), "lockfs log shows the job that has died with its fencer")
+    t.ok(f.become("runs", replaced), "the holder goes on under the new worker")
+    t.ok(is_logged(killed), "lockfs log shows the holder that has died with its fencer")
     deserted.node.start()
     cluster.wait_ready()
 
@@ -69,14 +69,14 @@ def check_next_daemon(cluster):
     f.kill_daemon(node)
     node.start()
     t.ok(f.become("ended", job) and job.is_reported("killed", "ended with lockfsd"),
-         "the next daemon kills the job of one that was killed")
-    t.ok(is_logged(job), "lockfs log shows the job that the next daemon has killed")
+         "the next daemon kills the holder of one that was killed")
+    t.ok(is_logged(job), "lockfs log shows the holder that the next daemon has killed")
     t.same(unlocked.state(), "runs", "the next daemon spares a process that has unlocked")
 
     cluster.wait_ready(node)
     job = f.Job(node, "unmounted")
     node.init.run_program(["umount", "-f", node.mount])
-    t.ok(f.become("ended", job), "a job is killed when its mount is aborted")
+    t.ok(f.become("ended", job), "a holder is killed when its mount is aborted")
     node.wait()
 
 
@@ -96,7 +96,7 @@ def check_full_disk():
     node.kill()
     node.init.run("rm", node.data + "/filler")
     node.start()
-    t.ok(f.become("ended", job, timeout_s=10 * t.SLOW), "the next daemon kills a job although the disk of the last one was full")
+    t.ok(f.become("ended", job, timeout_s=10 * t.SLOW), "the next daemon kills a holder although the disk of the last one was full")
     node.die()
 
 
@@ -108,7 +108,7 @@ def test():
     subprocess.run(["cp", "-a", lone.data, lone.data + ".copy"], check=True)
     said = lone.eye().shell("mkdir {1}.copy; {0} -f --unguarded --data {2}.copy {1}.copy".format(
         t.LOCKFSD, lone.mount, lone.data)).stderr
-    t.ok("is a copy" in said and job.state() == "runs", "a daemon on a copy of the data kills no job of the original")
+    t.ok("is a copy" in said and job.state() == "runs", "a daemon on a copy of the data kills no holder of the original")
     lone.stop_clock()
     s.send(lone, lone.server(), signal.SIGSTOP)
 
@@ -118,10 +118,10 @@ def test():
     lone.go_on()
     check_next_daemon(cluster)
     now = time.monotonic()
-    t.ok(t.comes_true(lambda: job.worked_at() > now), "the only voter's job outlasts a server that has stood still")
+    t.ok(t.comes_true(lambda: job.worked_at() > now), "the only voter's holder outlasts a worker that has stood still")
     s.send(lone, lone.server(), signal.SIGSTOP)
     f.give_up_mount(lone)
-    t.ok(f.become("ended", job), "a job is killed when the supervisor gives the mount up")
+    t.ok(f.become("ended", job), "a holder is killed when the supervisor gives the mount up")
     lone.die()
     cluster.nodes[0].die()
 

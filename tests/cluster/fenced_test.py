@@ -1,6 +1,6 @@
-"""
-Clusters with fencing on, and jobs for them. Each node has a pid namespace of its own, so its fencer sees neither the
-test nor anything else outside. An agent that holds a lock is a job too, and answers no call while it is paused.
+"""Clusters with fencing on, and scripts that hold locks in them. Each node has its own PID namespace, so its fencer
+cannot see the test or any other outside process. An agent that holds a lock is fenced too, and answers no call while
+it is paused.
 """
 
 import itertools
@@ -47,7 +47,7 @@ def fencers(node):
 
 
 def kill_daemon(node):
-    """Kills the server and the supervisor, so that neither replaces the other."""
+    """Kills the worker and the supervisor, so that neither replaces the other."""
     node.stop_clock()
     s.send(node, node.server(), signal.SIGKILL)
     node.kill()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""File directories on several nodes: what lockfs(5) says of them beyond what like_disk.t compares."""
+"""Tests directories for files on several nodes: those statements of lockfs(5) that like_disk.t does not cover."""
 
 import ctypes
 import fcntl

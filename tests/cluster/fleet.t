@@ -1,8 +1,7 @@
 #!/usr/bin/python3 -B
-"""
-A year of a fleet in which nobody removes a member. Ephemeral machines come and go, all with one
-invitation. All servers are replaced, the oldest first, by stopping them. Then a zone is lost.
-A job that runs through all this is never ended, and fencing tokens only grow.
+"""Simulates a year of a fleet in which nobody removes members by hand. Ephemeral nodes come and go, all with one
+join token. The fleet's server machines are stopped and replaced, oldest first, and then a zone is lost. A command
+that holds a lock throughout must never be stopped, and fencing tokens must keep increasing.
 
 Environment: MACHINES, how many ephemeral machines come and go. `make soak-fleet` has 2,000.
 """

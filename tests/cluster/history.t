@@ -87,7 +87,7 @@ def jobs_and_manual_claims(one, two, three):
     sh(two, "lockfs lock %s --reason freeze --holder ops" % two.path("job"))
     sh(one, "lockfs break " + one.path("job"))
     t.ok(has(history(three), event="lost", mode="manual", holder="ops", node="node2", by_node="node1"),
-         "the break of a manual claim is told")
+         "the break of a manual claim is recorded")
     t.ok(three.says("ops loses the manual claim"), "the log has the break of a manual claim")
 
 
@@ -124,7 +124,7 @@ def reading(one, two):
     whole, reader, path = history(two), two.agent(), two.path(".lockfs", "history")
     fd = reader.open(path, os.O_RDONLY)
     first = reader.read(fd, 777).decode()
-    t.ok(s.crash(two), "another server takes over in the middle of a line")
+    t.ok(s.crash(two), "another worker takes over in the middle of a line")
     t.ok(first + reader.rest(fd) == whole, "a reader of the history goes on at its place after a takeover")
     fd = reader.open(path, os.O_RDWR)
     reader.write(fd, b"after %s\n" % parse(whole)[-1]["seq"].encode())

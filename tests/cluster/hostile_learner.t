@@ -1,8 +1,7 @@
 #!/usr/bin/python3
-"""
-A learner is trusted for its own claims only (rule C24). First root there tries what it may not do.
-Then the machine runs a modified daemon, which sends whatever it likes with its real key.
-ENTRIES=n goes on until it has added so many entries to the log, at FORGED_PER_MS=n messages.
+"""A malicious learner can affect only its own claims (rule C24). First, root on the learner tries forbidden
+operations. Then the learner runs a modified daemon, which sends forged messages with its real key. ENTRIES=n
+continues until that has added n log entries, and FORGED_PER_MS=n sets the rate of messages.
 """
 import os
 

@@ -1,5 +1,5 @@
-"""A machine that has an invitation or the key of a learner, and says what no daemon would. It speaks
-TLS through openssl(1), and encodes the messages of fs/wire/lockfs.proto by hand."""
+"""A fake node that has a join token or a learner's key, and sends messages that no real daemon would. It uses
+openssl(1) for TLS, and encodes the messages of fs/wire/lockfs.proto by hand."""
 
 import base64
 import hashlib

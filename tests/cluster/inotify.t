@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-A watch on a file hears when the file loses its name without a call on the watcher's machine, and
-nothing else is disturbed by that (rule C32).
+"""An inotify watch gets an event when its file is removed without a system call on the watcher's machine, and
+producing that event has no side effects (rule C32).
 """
 
 import ctypes
@@ -207,7 +206,7 @@ def takeover(pair):
     pair.other.unlink(pair.there.path("files", "meanwhile"))
     s.crash(pair.here)
     pair.hears(watch, REMOVED, "a removal during a takeover")
-    t.ok(t.comes_true(lambda: first[0] not in announcers(pair.here)), "the last server's announcer has exited")
+    t.ok(t.comes_true(lambda: first[0] not in announcers(pair.here)), "the last worker's announcer has exited")
 
 
 def snapshot(cluster, pair):

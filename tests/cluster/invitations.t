@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""An invitation works while any member that it names lives, also by a name, and with IPv6 alone."""
+"""A join token works as long as any member that it lists is up, including with host names and with IPv6 only."""
 
 import cluster_test as c
 import lockfs_test as t

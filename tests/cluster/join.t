@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""How a cluster begins, grows by invitations, starts again, and moves to other addresses."""
+"""Tests creating a cluster, adding nodes with join tokens, restarting it, and moving it to other addresses."""
 
 import contextlib
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""An ephemeral machine that was removed joins anew without a person. It then forgets its log, but
-neither the files of its operator nor the processes that have lost a lock."""
+"""An ephemeral node that was removed rejoins automatically. It discards its log, but keeps the operator's files and
+remembers which processes have lost a lock."""
 
 import os
 import shutil

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The cluster gets a new key while a lock is held. A node with the old one is kept out and named."""
+"""The cluster's key is rotated while a lock is held. A node with the old key is refused and reported."""
 
 import shutil
 

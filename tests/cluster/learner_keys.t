@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""A learner has a key of its own and never sees that of the cluster. With it, a modified daemon cannot
-pose as anybody, choose or prevent a new key, or wear a voter out (rule C24)."""
+"""A learner has its own key and never sees the cluster's. With that key, a modified daemon cannot impersonate
+another node, choose or block a new key, or exhaust a voter's resources (rule C24)."""
 import os
 import struct
 import threading

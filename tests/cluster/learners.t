@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Many machines that use locks and do not vote: one invitation, and connections to voters only.
-LEARNERS=100 takes a hundred, which needs a machine that is otherwise idle."""
+"""Many learners join with one join token, use locks, and connect only to the voters. LEARNERS=100 starts a hundred,
+which needs an otherwise idle machine."""
 import ctypes
 import os
 import subprocess

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Members leave: by a command on any of them, or by themselves if they are ephemeral. A learner
-whose disk was rolled back catches up."""
+"""Members are removed by a command on any node, or automatically if they are ephemeral. A learner whose disk was
+rolled back catches up."""
 
 import json
 import os

@@ -90,12 +90,12 @@ def stalled_promises(node):
         before = s.starts(node)
         s.send(node, node.server(), signal.SIGKILL)
         t.wait_until(lambda: s.starts(node) > before)
-        t.ok(is_free(node, "free") and not agent.ready(0.5), "the next server tells no lease before it has written the promise")
-    t.ok(agent.finish() > 0, "the next server answers a request that has waited for its promise")
+        t.ok(is_free(node, "free") and not agent.ready(0.5), "the next worker reports no lease before it has written the promise")
+    t.ok(agent.finish() > 0, "the next worker answers a request that has waited for its promise")
 
 
 def reload_beside_stall(node):
-    """A thread that hangs on a real disk would keep the old server from exiting, and the new one from starting."""
+    """A thread that hangs on a real disk would keep the old worker from exiting, and the new one from starting."""
     agent, fd = hold(node, "reloaded")
     before = s.starts(node)
     with stalled(node, "holders"):
@@ -103,7 +103,7 @@ def reload_beside_stall(node):
         agent.ready(0.5)
         s.send(node, node.server(), signal.SIGUSR2)
         t.ok(not agent.ready(1.5) and is_free(node, "free") and s.starts(node) == before,
-             "a server that is told to leave goes on serving while the file of holders hangs")
+             "a worker that is told to leave goes on serving while the file of holders hangs")
     t.ok(t.comes_true(lambda: s.starts(node) > before) and agent.finish() > 0, "the reload completes afterwards")
 
 
@@ -133,7 +133,7 @@ def stalls():
     reload_beside_stall(node)
     run_after_stall(node)
     stalled_cluster_file(node)
-    t.ok("has hung" not in node.log(), "no server has hung")
+    t.ok("has hung" not in node.log(), "no worker has hung")
 
 
 # The system calls of the loop's thread that cannot wait, as strace -y shows them. Before you add a
@@ -165,7 +165,7 @@ REAPING = re.compile(r"^kill\((\d+), SIGKILL\).*\n(--- SIG.*\n)*wait4\(\1, .*\n"
 
 @contextlib.contextmanager
 def traced(nodes, calls):
-    """Appends the calls of each server's first thread, which runs the loop, to `calls`."""
+    """Appends the calls of each worker's first thread, which runs the loop, to `calls`."""
     tracers = []
     for node in nodes:
         pid, path = node.server_pid(), "%s/%s.trace" % (t.base(), node.name)

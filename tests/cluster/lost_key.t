@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""A learner that has missed `lockfs member rekey` joins anew by a good invitation. Without one it
-says what to do, and keeps its data."""
+"""A learner that has missed `lockfs member rekey` rejoins if it has a valid join token. Otherwise it tells the
+operator what to do, and keeps its data."""
 
 import os
 import signal

@@ -136,9 +136,9 @@ def rolled_back(cluster):
     witness.start()
     cluster.mend(victim, witness)
     since = boot(victim, saved)
-    t.ok(says(victim, since, "this disk was rolled back"), "a witness shows a rollback, also after its own restart")
+    t.ok(says(victim, since, "this disk was rolled back"), "a peer reveals a rollback, also after its own restart")
     t.ok(not t.comes_true(lambda: any(node.state()["role"] == "leader" for node in (victim, witness)), 2),
-         "the rolled-back voter and a witness that lacks a grant elect nobody")
+         "the rolled-back voter and a peer that lacks a grant elect nobody")
     cluster.heal()
     t.ok(says(victim, since, HAS_AGAIN), "the rolled-back voter catches up when the third one is reached")
     cluster.wait_ready()
@@ -156,7 +156,7 @@ def rolled_back_without_witness(cluster):
     cluster.isolate(leader)
     cluster.mend(victim, other)
     boot(victim, saved)
-    t.ok(grant(other, "forgotten")[1] > 0, "two voters go on after the boot of one, if no witness knows better")
+    t.ok(grant(other, "forgotten")[1] > 0, "two voters go on after the boot of one, if no peer has recorded a later log position")
     cluster.heal()
     t.ok(leader.wait() and "the voters have lost" in leader.log(),
          "the voter that has applied the forgotten grant stops, and says why")

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""One node grows to three, members hang, die, and are replaced and removed, and a lock is held all
-the while: nobody else gets it, and numbers only grow."""
+"""A cluster grows from one node to three, and members hang, die, and are replaced or removed. A lock is held
+throughout: nobody else may get it, and tokens must keep increasing."""
 
 import http.client
 import json

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""The service of a machine whose configuration gets the line `no-mount` gives its mount point up,
-waits, and joins by `lockfs join`. Two such commands at once both succeed."""
+"""When `no-mount` is added to its configuration, the daemon gives up its mount point and waits for `lockfs join`.
+Two concurrent join commands both succeed."""
 
 import os
 import select

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Jobs that cron starts on the machines of a cluster."""
+"""Tests `lockfs run --once-per` for jobs that start on several nodes, as they would from cron."""
 
 import os
 import re

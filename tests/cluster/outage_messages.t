@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What the tool says while the cluster cannot grant locks."""
+"""Tests the messages of the lockfs tool while the cluster cannot grant locks."""
 
 import os
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The network is cut, or loses large packets."""
+"""Tests network partitions, and a network that drops large packets."""
 
 import os
 import re

@@ -67,7 +67,7 @@ def test():
     s.stall(node)()
     set_rtc(node.number, 3 * TTL_S)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.same(c.held(*holder), "ESTALE", "a pause between two servers is noticed before the first answer")
+    t.same(c.held(*holder), "ESTALE", "a pause between two workers is noticed before the first answer")
 
     holder = hold(leader)
     set_rtc(leader.number, 3 * TTL_S)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""No two commands have one LOCKFS_SLOT at a time (rule C31)."""
+"""No two commands in a pool have the same LOCKFS_SLOT at the same time (rule C31)."""
 
 import os
 

@@ -1,9 +1,7 @@
 #!/usr/bin/python3 -B
-"""
-The table of programs in docs/compatibility.md: each row is read from that page, and tried with the
-real programs on two nodes. They keep a second one out, also under contention, and after the death of
-a process or a machine their locks are as the table says. So is the setting of `fence` that stops them
-when their machine is cut off.
+"""Reads the table of programs in docs/compatibility.md, and checks each row with the real program on two nodes. The
+program must exclude a second instance, even under contention. The table must also be right about what happens to the
+lock when a process or machine dies, and about which setting of `fence` stops the program when its node is cut off.
 
 PLACE=files tries all programs in that directory. PROGRAMS="a b" tries only those.
 """
@@ -169,7 +167,7 @@ def cut_off(cluster, node, rows, runs, setting):
     t.same(sorted(names), sorted({row.way.name for row in rows if row.cut not in ("on", setting)}),
            "with fence %s, a cut stops the programs for which the manual says so" % setting)
     t.same([way.label for way in ways if re.search(r"(echo|ln -s) \$\$", way.take)], [],
-           "with fence %s, no script that signs its lockfile runs on" % setting)
+           "with fence %s, no script that writes its PID into its lockfile runs on" % setting)
     node.die()
 
 

@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-What unmodified programs do on the nodes of a cluster beyond the one exclusive lock of
-program_table.t: shared locks, options, and data that they change under their locks.
+"""Tests unmodified programs in a cluster, beyond the single exclusive lock that program_table.t covers: shared
+locks, options, and the data that they change under their locks.
 
 Debian 12 has no ccache 4.8. It is tried as well if the variable NEW_CCACHE has its path.
 """

@@ -1,4 +1,4 @@
-"""Programs that lock, as the tests of clusters run them: unmodified, on several machines."""
+"""Helpers that run unmodified locking programs on several nodes."""
 
 import os
 import signal

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""One user takes all that he can get of the cluster, and the others work on (rule C17)."""
+"""One user takes as much of the cluster's capacity as possible, and other users can still work (rule C17)."""
 
 import errno
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""fcntl locks across nodes: their bytes, and their end at close(2)."""
+"""Tests fcntl locks across nodes: byte ranges, and their release by close(2)."""
 
 import fcntl
 import subprocess

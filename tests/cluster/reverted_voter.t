@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Of two machines one votes. If its disk is reverted to a time before it handed the vote over, each
-takes itself for the only voter."""
+"""In a cluster of two nodes, only one votes. This tests what happens if a disk is rolled back to before the vote was
+handed over, so that each node believes that it is the only voter."""
 
 import os
 import shutil

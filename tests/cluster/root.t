@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Files in the root, from two nodes: they behave as on a shared disk, a lockfile goes when its
-machine does, and a flock file excludes whoever removes it."""
+"""Tests files in the mount's root from two nodes. They behave as on a shared disk, a lockfile expires when its
+machine dies, and removing a file does not get around a flock on it."""
 
 import os
 import time

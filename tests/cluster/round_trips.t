@@ -1,9 +1,8 @@
 #!/usr/bin/python3 -B
-"""
-Everyday commands wait for the leader as seldom as they should, on a follower and on a learner.
+"""Checks how many round trips to the leader everyday commands need, on a follower and on a learner.
 
 A command waits for reads and for entries of the log. Both are counted. A busy
-machine may add to the counts: a lent lease ends in the middle of a command, or there is an election.
+machine may add to the counts: a read lease ends in the middle of a command, or there is an election.
 The least count of several tries is therefore the one that is judged.
 
 A far learner stays as quick when its commands do not pause, and near machines do not wait for it.
@@ -22,7 +21,7 @@ import lockfs_test as t
 
 # Longer than the kernel may cache the attributes of a lock, as between distant machines.
 ROUND_TRIP_MS = 20
-# A lease is lent for 60 % of this, so no loan outlasts the pause between two commands.
+# A read lease lasts 60 % of this, so none outlasts the pause between two commands.
 ELECTION_MS = 1500
 TRYING_S = 120
 # Where a clock counts the round trips, they are long beside all else that a command does.

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
-"""
-`lockfs run` when the network is cut, or a daemon or keepers stand still: for less than half the TTL no
-command ends by it; for longer, each that has lost its lock has ended before anybody else has it.
+"""Tests `lockfs run` when the network is cut, or when a daemon or the keeper processes are frozen. A fault shorter
+than half the TTL stops no command. After a longer one, each command that has lost its lock must have exited before
+anybody else acquires it.
 """
 
 import os

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""`lockfs run --also` on three nodes: all locks or none, in any order and spelling, and their loss."""
+"""Tests `lockfs run --also` on three nodes. It acquires all locks or none, however their paths are ordered or
+spelled, and handles their loss."""
 
 import os
 import signal
@@ -11,7 +12,7 @@ import lockfs_test as t
 TTL_S = 5
 ALSO_MAX = 16
 ROUNDS = 8
-# It notes its process number in $NOTE, and works until it is ended.
+# It notes its PID in $NOTE, and works until it is ended.
 WORK = "-c 'echo $$ >$NOTE; exec sleep 1000'"
 
 

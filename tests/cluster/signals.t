@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-As on a disk, a signal ends only a wait for another holder, and any call of a process that it kills.
-The kernel reports only the first signal during a request (rule C8).
+"""As on a local disk, a signal interrupts only a wait for another holder, unless it kills the process. The kernel
+reports only the first signal during a request (rule C8).
 """
 
 import collections

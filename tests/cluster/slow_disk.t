@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Disks that hang: what goes on meanwhile, and what the nodes report."""
+"""Tests what keeps working while disks hang, and what the nodes report."""
 
 import os
 import signal
@@ -86,7 +86,7 @@ def hung_holder():
     before = s.starts(node)
     c.touch(hang_flag(node.number))
     s.send(node, node.server(), signal.SIGUSR2)
-    # Longer than a TTL, and than the time in which a server must otherwise leave.
+    # Longer than a TTL, and than the time in which a worker must otherwise leave.
     work_for(other, leader, 1.5 * c.TTL_S)
     t.ok(isinstance(c.held(holder, fd), int), "a follower keeps its lock while its log hangs")
     os.unlink(hang_flag(node.number))
@@ -102,7 +102,7 @@ def work_for(agent, node, seconds):
 
 
 def restart_in_outage():
-    """The server dies while its state is ahead of its log, and its successor finds no leader for a long time."""
+    """The worker dies while its state is ahead of its log, and its successor finds no leader for a long time."""
     cluster = s.cluster(*c.QUICK, *f.ON, environment=lambda number: dict(
         t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=hang_flag(number)))
     leader = cluster.leader().make_unlimited()
@@ -114,7 +114,7 @@ def restart_in_outage():
     cluster.isolate(node)
     s.send(node, node.server(), signal.SIGKILL)
     os.unlink(hang_flag(node.number))
-    t.ok(f.become("paused", job), "a holder is paused while the successor of its server waits for a leader")
+    t.ok(f.become("paused", job), "a holder is paused while the successor of its worker waits for a leader")
     time.sleep(32)  # a successor that makes no progress is given up after 30 s
     t.same((job.state(), s.starts(node)), ("paused", 1), "the paused holder is not killed by a timer")
     cluster.heal()
@@ -122,7 +122,7 @@ def restart_in_outage():
 
 
 def reload_without_syncs():
-    """Every sync of the new server hangs."""
+    """Every sync of the new worker hangs."""
     cluster = s.cluster(*c.QUICK, environment=lambda number: dict(
         t.preload("block_new_syncs"), LOCKFS_TEST_FLAG=hang_flag(number)))
     leader = cluster.leader().make_unlimited()

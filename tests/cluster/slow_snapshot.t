@@ -9,7 +9,7 @@ import cluster_test as c
 import lockfs_test as t
 
 CONTENT = b"c" * 4096
-FILES = 400  # so that the snapshot is read in some 25 pieces
+FILES = 400  # so that the snapshot is read in some 25 chunks
 
 
 def hold(directory, count):

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A node's kernel trusts what another node has just changed. No call succeeds by that."""
+"""A node's kernel may still cache attributes that another node has just changed. No call may succeed because of such
+stale attributes."""
 
 import os
 import time

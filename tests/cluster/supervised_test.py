@@ -1,6 +1,5 @@
-"""
-Daemons with their supervisor. Each has a machine of its own, whose end is that of both processes:
-killed one by one they would replace each other.
+"""Helpers for daemons that run with their supervisor. Each has its own simulated machine, so that the supervisor and
+the worker can be killed together. Killed one at a time, they would restart each other.
 """
 
 import os
@@ -55,7 +54,7 @@ class Lone(c.ClusterNode):
 
 
 def cluster(*options, program=t.LOCKFSD, learners=0, **named):
-    """Three voters that serve, and then the learners. No call times out because a busy machine is slow to start a server."""
+    """Three voters that serve, and then the learners. No call times out because a busy machine is slow to start a worker."""
     made = c.Cluster(*options, count=3 + learners, always=("--op-timeout", "60s"), **named)
     for node in made:
         node.alone = []
@@ -67,7 +66,7 @@ def cluster(*options, program=t.LOCKFSD, learners=0, **named):
 
 
 def starts(node):
-    """How many servers have become ready."""
+    """How many workers have become ready."""
     return node.log().count(" serves ")
 
 
@@ -76,15 +75,15 @@ def send(node, pid, number):
 
 
 def crash(node):
-    """Kills the server, and waits until another one serves."""
+    """Kills the worker, and waits until another one serves."""
     before = starts(node)
     send(node, node.server(), signal.SIGKILL)
     return t.wait_until(lambda: starts(node) > before)
 
 
 def stall(node):
-    """From now on, new servers of this node stop at their first step. Returns a function that kills
-    the present server, and waits until the next one stands there."""
+    """From now on, new workers of this node stop at their first step. Returns a function that kills
+    the present worker, and waits until the next one stands there."""
     flag = node.environment["LOCKFS_TEST_FLAG"]
     t.put(flag, str(node.server()), t.PLAIN)
 
@@ -102,7 +101,7 @@ def stallable(name, *libraries):
 
 
 def reload(node, pid=None):
-    """The exit status of `lockfsd --reload`, which asks the server unless `pid` is given."""
+    """The exit status of `lockfsd --reload`, which asks the worker unless `pid` is given."""
     before = starts(node)
     result = node.eye().shell("%s --reload %d" % (t.LOCKFSD, pid or node.server()))
     t.note(result.stderr)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The two processes of lockfsd replace each other, stop together, and give up when they must."""
+"""The supervisor and the worker of lockfsd restart each other, stop together, and give up when they must."""
 
 import os
 import re
@@ -56,7 +56,7 @@ def reloads():
     t.ok(node.says('"level":"info"'), "a reload reads the options again")
     s.send(node, node.server(), signal.SIGSTOP)
     node.process.send_signal(signal.SIGUSR2)
-    t.ok(holder.holds(), "a server that does not leave is killed, and loses nothing")
+    t.ok(holder.holds(), "a worker that does not leave is killed, and loses nothing")
 
 
 def between_servers():
@@ -75,7 +75,7 @@ def between_servers():
     node.process.terminate()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.ok(node.says("stopping: no new claims") and holder.holds(),
-         "SIGTERM between two servers makes the successor drain")
+         "SIGTERM between two workers makes the successor drain")
     holder.agent.close(holder.fd)
     t.same((node.wait(), holder.agent.signals_seen()), (0, []),
            "the draining successor exits with 0 after the release, and signals no loss")
@@ -87,10 +87,10 @@ def third_death():
     kill = s.stall(node)
     kill()
     kill()
-    t.same((node.lives(), holder.agent.signals_seen()), (True, []), "two deaths of the server in a row end no claim")
+    t.same((node.lives(), holder.agent.signals_seen()), (True, []), "two deaths of the worker in a row end no claim")
     kill()
     t.same((node.wait(), node.is_up()), (t.EXIT_FAILED, False),
-           "the supervisor gives up at the third death of the server in a row")
+           "the supervisor gives up at the third death of the worker in a row")
     holder.check_told()
 
 
@@ -104,7 +104,7 @@ def no_successor():
          "the log says that no worker has taken over within the lease")
     other.agent().flock_file(other.path("job", "c"), t.EXCLUSIVE)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.ok(t.comes_true(node.serves), "the next server starts over")
+    t.ok(t.comes_true(node.serves), "the next worker starts over")
 
 
 def in_container():
@@ -140,29 +140,29 @@ def deaths():
     holder = Holder(node)
     s.install(node, "/bin/false")
     node.configure("nonsense\n")
-    t.ok(s.crash(node) and locks(node), "a dead server is replaced, whatever was installed or edited since")
-    t.ok(node.says("has died (Killed)"), "the log reports the death of the server")
+    t.ok(s.crash(node) and locks(node), "a dead worker is replaced, whatever was installed or edited since")
+    t.ok(node.says("has died (Killed)"), "the log reports the death of the worker")
     node.configure("")
     node.process.kill()
-    t.ok(node.says("the supervisor has died"), "the server replaces a dead supervisor")
-    t.ok(s.crash(node) and locks(node), "the new supervisor replaces a dead server")
-    t.ok(holder.holds(), "a lock outlasts the deaths of server and supervisor")
+    t.ok(node.says("the supervisor has died"), "the worker replaces a dead supervisor")
+    t.ok(s.crash(node) and locks(node), "the new supervisor replaces a dead worker")
+    t.ok(holder.holds(), "a lock outlasts the deaths of worker and supervisor")
     holder.waiter.kill()
     holder.agent.kill()
     s.send(node, node.server(), signal.SIGTERM)
-    t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the server ends both")
+    t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the worker ends both")
 
 
 def death_of_a_supervisor_at_work():
     node = s.Lone(environment=dict(t.preload("die_at"), LOCKFS_TEST_CALLS=t.base())).start()
     holder = Holder(node)
     c.touch(t.base() + "/pidfd_open")
-    t.ok(s.crash(node) and node.says("the supervisor has died"), "a supervisor dies as it starts a server")
+    t.ok(s.crash(node) and node.says("the supervisor has died"), "a supervisor dies as it starts a worker")
     new = int(re.search(r"process (\d+) takes its place", node.log())[1])
     files = "/proc/%d/root/proc/%d/fd/" % (node.init.pid_here, new)
     t.wait_until(lambda: any("signalfd" in t.outcome(os.readlink, files + name) for name in os.listdir(files)))
     t.ok(t.comes_true(lambda: s.reload(node, new) == 0) and holder.holds(),
-         "the next supervisor finds a server that its predecessor was starting")
+         "the next supervisor finds a worker that its predecessor was starting")
 
     def kill_supervisor():
         before = node.log().count("the supervisor has died")
@@ -184,7 +184,7 @@ def death_after_a_failure():
     c.touch(environment["LOCKFS_TEST_FLAG"])
     node.agent().begin("acquire", node.path("other"))
     t.ok(node.wait() == t.EXIT_FAILED and "takes over" not in node.log(),
-         "a server whose disk has failed gets no successor, even if it dies while it stops")
+         "a worker whose disk has failed gets no successor, even if it dies while it stops")
     holder.check_told()
 
 
@@ -205,7 +205,7 @@ def stops():
 
     node = s.Lone().start()
     node.init.run("umount", node.mount)
-    t.same((node.wait(), s.starts(node)), (t.EXIT_FAILED, 1), "umount ends the daemon, and no server follows")
+    t.same((node.wait(), s.starts(node)), (t.EXIT_FAILED, 1), "umount ends the daemon, and no worker follows")
 
 
 def in_background():
@@ -216,7 +216,7 @@ def in_background():
     for pid in node.processes():
         s.send(node, pid, signal.SIGHUP)
     s.send(node, node.server(), signal.SIGKILL)
-    t.ok(t.comes_true(lambda: locks(node)), "SIGHUP does nothing, and a dead server is replaced")
+    t.ok(t.comes_true(lambda: locks(node)), "SIGHUP does nothing, and a dead worker is replaced")
     s.send(node, min(node.processes()), signal.SIGTERM)
     t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the supervisor ends both")
 
@@ -234,7 +234,7 @@ def test():
                  third_death, no_successor, in_background, in_container, without_root):
         t.note(part.__name__)
         part()
-    t.same((hung.wait(), hung.is_up()), (0, False), "SIGTERM also ends a daemon whose servers hang")
+    t.same((hung.wait(), hung.is_up()), (0, False), "SIGTERM also ends a daemon whose workers hang")
     t.ok(deserted.says("no worker has taken over in time"), "a single node, whose lease cannot end, waits 30 seconds")
     holder.check_told()
     deserted.die()

@@ -1,10 +1,9 @@
 #!/usr/bin/python3 -B
-"""
-A server is killed at random moments, reloaded and told to leave, under 1,000 held locks, 200 waiters
-and 50 locks that are contended for: alone, as a follower and as the leader. No claim is lost, no queue
-changes its order, and no call fails. blackbox.t checks the history of such a run.
+"""Tests live restarts under load: 1,000 held locks, 200 waiters and 50 contended locks. The worker is killed at
+random moments, reloaded and asked to exit, on a single node, a follower and the leader. No claim may be lost, no
+queue reordered, and no call may fail. blackbox.t checks the history of such a run.
 
-KILLS=n kills so often in each role, and restarts n/50 times in each of the other ways.
+KILLS=n kills the worker n times in each role, and restarts n/50 times in each of the other ways.
 """
 
 import fcntl
@@ -110,10 +109,10 @@ def restarts(node, agent, role, take_role):
     for name, (restart, count) in ways.items():
         for _ in range(count):
             take_role()
-            node.state()  # this server has answered, so its death is not one of three in a row
+            node.state()  # this worker has answered, so its death is not one of three in a row
             time.sleep(random.random() / 20)  # any moment is a good one
             if not restart(node):
-                raise RuntimeError("no server follows after " + name)
+                raise RuntimeError("no worker follows after " + name)
         t.same(agent.changed(), (0, 0), "%s, %d times %s: no claim is lost and no wait ends" % (role, count, name))
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Whom the supervisor signals, and when it gives the mount up."""
+"""Tests which holders the supervisor signals while no worker is serving, and when it gives up the mount."""
 
 import glob
 import os
@@ -77,11 +77,11 @@ def stopped_server(node):
     (long, long_fd), (short, short_fd) = hold(node, t.UNLIMITED, "long"), hold(node, "short", "a")
     s.stall(node)
     s.send(node, node.server(), signal.SIGSTOP)
-    t.ok(t.comes_true(short.signals_seen), "a holder gets its signal while no server makes a step")
+    t.ok(t.comes_true(short.signals_seen), "a holder gets its signal while no worker makes a step")
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.fails("ESTALE", "the next server's answer to a holder that the supervisor has signalled",
+    t.fails("ESTALE", "the next worker's answer to a holder that the supervisor has signalled",
             short.token_of, short_fd)
-    t.same(len(short.signals_seen()), 1, "the next server does not repeat the supervisor's signal")
+    t.same(len(short.signals_seen()), 1, "the next worker does not repeat the supervisor's signal")
     t.ok(isinstance(c.held(long, long_fd), int) and not long.signals_seen(), "a claim with a longer lease is still held")
 
 
@@ -89,13 +89,13 @@ def death_before_the_signal(node, other):
     agent, fd = hold(node, t.UNLIMITED, "forced")
     flag, server = node.environment["LOCKFS_TEST_FLAG"], str(node.server())
     kill = s.stall(node)
-    agent.poll_loss(fd, 100)  # the server will die as it wakes this poller, which comes before the signal
+    agent.poll_loss(fd, 100)  # the worker will die as it wakes this poller, which comes before the signal
     t.put(node.environment["LOCKFS_TEST_POINTS"], "x", t.PLAIN)
     other.agent().begin("force", other.unlimited("forced"))
     t.wait_until(lambda: t.cat(flag) not in ("", server))
     kill()
     kill()
-    t.ok(t.comes_true(agent.signals_seen), "a signal that the server was about to send comes from the supervisor")
+    t.ok(t.comes_true(agent.signals_seen), "a signal that the worker was about to send comes from the supervisor")
 
 
 def new_key(node, other):
@@ -111,7 +111,7 @@ def new_key(node, other):
 
 
 def successor_without_supervisor(cluster, node):
-    """The log lacks what the last server has applied, as that of a leader may, and no leader comes."""
+    """The log lacks what the last worker has applied, as that of a leader may, and no leader comes."""
     node.put("ttl %d\n" % SHORT_S, ".lockfs", "settings")
     logs = {path: node.data + "." + os.path.basename(path) for path in glob.glob(node.data + "/log-*")}
     for path, copy in logs.items():
@@ -144,7 +144,7 @@ def crash_loop():
         s.send(node, node.server(), signal.SIGALRM)  # like a failed assertion, without a core dump
         t.wait_until(lambda: s.starts(node) > before or not node.lives())
     t.ok(not node.lives() and s.starts(node) >= 20 and t.comes_true(agent.signals_seen),
-         "servers that answer and then crash are not started for ever")
+         "workers that answer and then crash are not started for ever")
     t.ok(t.comes_true(stalled.signals_seen), "a holder whose /proc/PID/stat hangs gets its signal")
 
 
@@ -158,16 +158,16 @@ def wrong_options_and_no_server():
     start = "LISTEN_PID=$$ LISTEN_FDNAMES=record exec %s --nonsense 3<>/proc/%d/fd/%s" % (t.LOCKFSD, supervisor, record)
     node.stop_clock()
     node.eye().shell(start)
-    t.ok(agent.token_of(fd), "a restart with wrong options ends no lock while the server lives")
+    t.ok(agent.token_of(fd), "a restart with wrong options ends no lock while the worker lives")
     s.send(node, node.server(), signal.SIGKILL)
     t.ok(t.comes_true(lambda: node.eye().shell(start) and agent.signals_seen()),
-         "a restart with wrong options and no server signals the holder")
-    t.same(node.is_up(), False, "a restart with wrong options and no server gives the mount up")
+         "a restart with wrong options and no worker signals the holder")
+    t.same(node.is_up(), False, "a restart with wrong options and no worker gives the mount up")
     node.die()
 
 
 def deadlines():
-    """The supervisor signals the holders that no server signals, and gives the mount up only when it must."""
+    """The supervisor signals the holders that no worker signals, and gives the mount up only when it must."""
     wrong_options_and_no_server()
     crash_loop()
     cluster = s.cluster("--ttl", "120s", environment=environment)

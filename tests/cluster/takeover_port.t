@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""No other program can take the port for other nodes while one server follows another (rule C18)."""
+"""No other program can take the daemon's cluster port during a live restart (rule C18)."""
 
 import ctypes
 import os
@@ -29,7 +29,7 @@ t.ACTS.update(listen=lambda host, port: socket.create_server((host, port)).detac
 
 
 def go_on(node):
-    """Lets a stalled server run. Returns whether it serves."""
+    """Lets a stalled worker run. Returns whether it serves."""
     before = s.starts(node)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     return t.comes_true(lambda: s.starts(node) > before)
@@ -55,7 +55,7 @@ def check_port_is_kept(node, holder, when, begin_gap=None, gap_s=0):
     t.wait_until(lambda: t.cat(node.environment["LOCKFS_TEST_FLAG"]) not in ("", server))
     t.fails("EADDRINUSE", "%s, a stranger cannot have the port" % when, stranger.listen, "0.0.0.0", c.PORT)
     time.sleep(gap_s)
-    t.ok(go_on(node) and holder.holds(), "the next server keeps the lock after a stranger has tried its port")
+    t.ok(go_on(node) and holder.holds(), "the next worker keeps the lock after a stranger has tried its port")
     stranger.kill()
 
 
@@ -100,9 +100,9 @@ def name_has_another_address():
         t.put(hosts, host + " moving\n", t.PLAIN | os.O_TRUNC)
         t.ok(s.crash(node) and holder.holds(), "the name in --listen now stands for " + host)
     node.says("on 127.0.0.3:%d" % c.PORT)
-    t.fails("EADDRINUSE", "listening on the server's new address", holder.agent.listen, "127.0.0.3", c.PORT)
+    t.fails("EADDRINUSE", "listening on the worker's new address", holder.agent.listen, "127.0.0.3", c.PORT)
     t.ok(t.comes_true(lambda: isinstance(t.outcome(holder.agent.listen, "127.0.0.2", c.PORT), int)),
-         "the server has freed its first address")
+         "the worker has freed its first address")
     node.die()
 
 
@@ -119,7 +119,7 @@ def ports_in_use():
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     node.says("cannot listen")
     stranger.close(listener)
-    t.ok(holder.holds(), "a server waits for a port that was not kept")
+    t.ok(holder.holds(), "a worker waits for a port that was not kept")
     node.die()
 
 
@@ -128,7 +128,7 @@ def peers_wait():
     cluster = s.cluster("--ttl", "120s", "--election-ms", "200", "--heartbeat-ms", "40", environment=s.stallable)
     node = cluster.followers()[0]
     check_port_is_kept(node, Holder(node), "on a node that has joined", gap_s=3)
-    t.ok(t.comes_true(node.serves), "the other nodes reach the next server after a long gap")
+    t.ok(t.comes_true(node.serves), "the other nodes reach the next worker after a long gap")
     c.check_equal(cluster)
 
 

@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-Each request takes effect once and gets its answer, wherever its server dies. What callers wait for
-still happens under the next server. Where that one cannot take over, it says why (rule C18).
+"""Each request takes effect once and is answered, at whatever point the worker dies. Waiting calls complete under
+the new worker. If the new worker cannot take over, it logs why (rule C18).
 """
 
 import fcntl
@@ -14,7 +13,7 @@ import cluster_test as c
 import supervised_test as s
 from cluster_test import t
 
-# A word of the first image in the shared file that its server never writes.
+# A word of the first image in the shared file that its worker never writes.
 UNUSED_WORD = (1 << 34) + 17300
 
 
@@ -48,15 +47,15 @@ def every_point():
         t.put(points, "x" * (len(results) + 1), t.PLAIN | os.O_TRUNC)
         results.append(t.outcome(agent.work, node.path("lock")))
         if os.path.getsize(points) == 0:
-            agent.write(held, b"x")  # this server is of use, so its death is not one of three in a row
+            agent.write(held, b"x")  # this worker is of use, so its death is not one of three in a row
     os.unlink(points)
-    t.ok(s.starts(node) > 40, "servers have died at %d points" % (len(results) - 1))
-    t.same(set(results), {(b"once", 1)}, "each call takes effect once, wherever its server dies")
+    t.ok(s.starts(node) > 40, "workers have died at %d points" % (len(results) - 1))
+    t.same(set(results), {(b"once", 1)}, "each call takes effect once, wherever its worker dies")
 
     agent.write(held, b"x")
-    t.fails("EIO", "a request of which two servers die fails", agent.stat, node.path("poison"))
-    t.ok(node.says("two workers crashed on the same request"), "the log says that two servers have died of one request")
-    t.same(agent.token_of(held), token, "a claim outlives the deaths of servers at all points")
+    t.fails("EIO", "a request of which two workers die fails", agent.stat, node.path("poison"))
+    t.ok(node.says("two workers crashed on the same request"), "the log says that two workers have died of one request")
+    t.same(agent.token_of(held), token, "a claim outlives the deaths of workers at all points")
 
 
 def is_in(agent, function):
@@ -64,8 +63,8 @@ def is_in(agent, function):
 
 
 def together(node, calls, points=None, count=0):
-    """Makes the calls while the server stands still, so that it reads them as one group. Returns
-    their outcomes. The server dies at the point with the number `count`."""
+    """Makes the calls while the worker stands still, so that it reads them as one group. Returns
+    their outcomes. The worker dies at the point with the number `count`."""
     server = node.server()
     s.send(node, server, signal.SIGSTOP)
     for agent, *call in calls:
@@ -89,16 +88,16 @@ def groups():
     rounds = []
     while not rounds or os.path.getsize(points) == 0:
         if rounds:
-            agents[0].token_of(fds[0])  # the next server has taken over, and is of use
+            agents[0].token_of(fds[0])  # the next worker has taken over, and is of use
         rounds.append(together(node, appends, points, len(rounds) + 1))
     os.unlink(points)
-    t.ok(s.starts(node) > 3 * len(agents), "servers have died at %d points of a group" % (len(rounds) - 1))
+    t.ok(s.starts(node) > 3 * len(agents), "workers have died at %d points of a group" % (len(rounds) - 1))
     t.same({result for results in rounds for result in results}, {1}, "each call of a group gets its answer")
     t.same({len(node.cat(t.UNLIMITED, "held-%d" % i)) for i in range(len(agents))}, {len(rounds)},
            "each call of a group takes effect once")
 
     appends[2] = (agents[2], "write", fds[2], b"poison")
-    t.same(together(node, appends), [1, 1, "EIO", 1], "of a group, only the request that makes servers die fails")
+    t.same(together(node, appends), [1, 1, "EIO", 1], "of a group, only the request that makes workers die fails")
 
 
 def what_callers_wait_for():
@@ -118,7 +117,7 @@ def what_callers_wait_for():
     begun = reader.read(events, 10)
     reader.read(backup, 10)
 
-    t.ok(s.crash(node) and node.state() and s.crash(node), "two servers in a row are killed and replaced")
+    t.ok(s.crash(node) and node.state() and s.crash(node), "two workers in a row are killed and replaced")
     t.ok((begun + reader.read(events, 65536)).decode().startswith(history),
          "a reader of `events` goes on at its place after a takeover")
     t.fails("ESTALE", "a backup that might miss locks fails", reader.read, backup, 10)
@@ -149,9 +148,9 @@ def spoil(node, offset):
 
 
 def starts_over(node, agent, fd, why):
-    t.ok(s.crash(node) and node.says(why), "the next server starts over, and the log says: " + why)
-    t.fails("ENOTCONN", "the holder's call after the next server has started over", agent.token_of, fd)
-    t.ok(agent.acquire(node.unlimited("held")), "the holder can take the lock again after the server has started over")
+    t.ok(s.crash(node) and node.says(why), "the next worker starts over, and the log says: " + why)
+    t.fails("ENOTCONN", "the holder's call after the next worker has started over", agent.token_of, fd)
+    t.ok(agent.acquire(node.unlimited("held")), "the holder can take the lock again after the worker has started over")
 
 
 def cannot_take_over():
@@ -180,10 +179,10 @@ def shared_file_in_use():
         s.stall(node)()
         fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-        t.fails(("ECONNABORTED", "ENOTCONN"), "no server takes over while another process has locked the shared file",
+        t.fails(("ECONNABORTED", "ENOTCONN"), "no worker takes over while another process has locked the shared file",
                 agent.token_of, fd)
     t.ok(node.says("the previous worker is still running") and t.comes_true(lambda: s.starts(node) == 2),
-         "a server starts over if the shared file stays locked")
+         "a worker starts over if the shared file stays locked")
 
 
 def without_majority():
@@ -198,7 +197,7 @@ def without_majority():
     cluster.isolate(node)
     node.state()
     left = agent.lease_of(fd)
-    t.ok(s.crash(node) and node.state(), "a server takes over without a majority, and `.lockfs` can be read")
+    t.ok(s.crash(node) and node.state(), "a worker takes over without a majority, and `.lockfs` can be read")
     t.ok(agent.token_of(fd) == token and agent.lease_of(fd) < left,
          "a claim outlasts a takeover without a majority, and its lease runs on")
     agent.close(fd)
@@ -206,7 +205,7 @@ def without_majority():
     cluster.heal()
     other = cluster.others(node)[0]
     fd, _ = c.acquires_within(other.agent(), other.unlimited("held"), 60)
-    t.ok(isinstance(fd, int), "a release that the last server could not send reaches the cluster")
+    t.ok(isinstance(fd, int), "a release that the last worker could not send reaches the cluster")
 
 
 def test():

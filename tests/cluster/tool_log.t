@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""`lockfs log` on any node: what it tells, how far it reaches, and what --follow outlasts."""
+"""Tests `lockfs log` on each node: what it shows, how far back it goes, and which faults --follow survives."""
 
 import json
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""A machine that is set up by files joins without a person: at its first boot, when the cluster or
-the invitation comes late, and again after it was removed. Invitations are listed and revoked."""
+"""A node that is configured through files joins automatically: at its first boot, when the cluster or the join token
+appears late, and again after it was removed. Also tests listing and revoking join tokens."""
 
 import glob
 import json

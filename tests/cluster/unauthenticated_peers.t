@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Whatever a stranger does on the port of the leader, he is refused and named in the log once a
-minute, the daemon stays small, and locks are granted meanwhile. join.t has the used invitation."""
+"""Whatever an unauthenticated peer sends to the leader's port, it is refused and logged once a minute. Meanwhile the
+daemon uses little memory and keeps granting locks. join.t tests a join token that was already used."""
 
 import collections
 import os

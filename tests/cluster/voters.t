@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Voters: what they have on their disks when they vote, where that is gone, and a full disk."""
+"""Tests what a voter has stored when it votes, and what happens if that data is lost or its disk is full."""
 import os
 import re
 import socket

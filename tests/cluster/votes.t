@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Votes move by themselves: when voters stop or die, and between zones. A lock is held all the
-while, and nobody removes a member."""
+"""Votes move automatically when voters stop or die, and between zones. A lock is held throughout, and nobody removes
+a member."""
 
 import shutil
 import signal
@@ -167,10 +167,10 @@ def third_without_mount(cluster):
     t.same(third.eye().code_and_output([program, "--reload", str(server)])[0], 0,
            "a node without a mount can be reloaded")
     t.ok(third.server() != server and "stopping" not in third.log(),
-         "a reload of a node without a mount replaces the server without a stop")
+         "a reload of a node without a mount replaces the worker without a stop")
     third.eye().code_and_output(["kill", "-%d" % signal.SIGKILL, str(third.server())])
     t.ok(t.comes_true(lambda: "without a mount, data in" in third.log().partition("has died")[2], 30),
-         "the supervisor of a node without a mount replaces a dead server")
+         "the supervisor of a node without a mount replaces a dead worker")
     one.kill()
     t.ok(cluster.wait_ready(two), "one of the two machines fails, and the other grants locks")
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""The page of `lockfs web` in Chromium, against three daemons. WATCH_S=n measures for so long what 10,000 locks cost."""
+"""Tests the page of `lockfs web` in Chromium, against three daemons. WATCH_S=n measures the cost of showing 10,000
+locks for n seconds."""
 
 import os
 import re

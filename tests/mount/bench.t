@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The benchmark runs, and refuses a disk that is none. Its figures are not looked at."""
+"""The benchmark runs, and refuses a data directory that is not on a real disk. Its results are not checked."""
 
 import os
 

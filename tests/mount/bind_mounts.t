@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""For the tool, all mounts of one daemon are one lockfs, and a path may lead through any of them."""
+"""The lockfs tool treats all mounts of one daemon as one filesystem, and accepts a path through any of them."""
 
 import ctypes
 import fcntl

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What becomes of claims and tokens when the daemon stops, crashes or is silent."""
+"""Tests what happens to claims and tokens when the daemon stops, crashes or is unresponsive."""
 
 import os
 import random
@@ -68,7 +68,7 @@ def silence(node):
 
 
 def outages():
-    """What a stop, a crash and a long silence of the daemon do to claims (rules C2, C5)."""
+    """What a stop, a crash and a long pause of the daemon do to claims (rules C2, C5)."""
     node = t.Node("--ttl", str(TTL), "--drain-timeout", "1").start()
     over(node, node.stop, "a stop")
     over(node, node.kill, "kill -9")

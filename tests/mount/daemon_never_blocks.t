@@ -72,7 +72,7 @@ class Log:
 
 
 def in_background(node, **named):
-    """Starts it, and returns the pid of its server."""
+    """Starts it, and returns the pid of its worker."""
     named = {"stderr": subprocess.DEVNULL, **named}
     subprocess.run([word for word in node.argv() if word != "-f"], check=True, timeout=60 * t.SLOW,
                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, **named)
@@ -246,7 +246,7 @@ def journal():
 
 
 def broken_assertion():
-    """A broken assertion is logged and ends the server, even if nobody reads the log."""
+    """A broken assertion is logged and ends the worker, even if nobody reads the log."""
     log = Log()
     for reads in (True, False):
         node = t.Node()
@@ -254,11 +254,11 @@ def broken_assertion():
         if not reads:
             log.fill()
         os.kill(pid, signal.SIGPWR)
-        t.ok(ended(pid), "a broken assertion ends the server, be its log read or not")
+        t.ok(ended(pid), "a broken assertion ends the worker, be its log read or not")
         if reads:
             t.ok(log.has("please report it: tests/mount/preload/break_assertion.c:"), "a broken assertion is logged")
         t.ok(t.comes_true(lambda: node.server_pid() != pid and node.is_up()),
-             "another server takes over after a broken assertion")
+             "another worker takes over after a broken assertion")
         os.kill(node.server_pid(), signal.SIGTERM)
         t.wait_until(lambda: not t.daemon_pids(node.data), 60)
 

@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-The mistakes that lockfs(5) and the guide warn of: what happens then, and that what they advise
-instead works.
+"""Makes the mistakes that lockfs(5) and the guide warn of. The consequences must be as documented, and the
+recommended alternatives must work.
 """
 
 import os

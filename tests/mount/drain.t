@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""SIGTERM drains: new claims are refused, and the daemon waits for the present ones."""
+"""After SIGTERM the daemon drains: it refuses new claims, and waits for the existing ones to end."""
 
 import fcntl
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""examples/: each runs on a real mount, and what it says about locks and fencing is so."""
+"""Runs the programs of examples/ on a real mount, and checks what they say about locks and fencing."""
 
 import http.server
 import json

@@ -33,8 +33,8 @@ def test():
         result = t.run([sys.executable, "-c", PROGRAM, path], user=USER, group=USER, extra_groups=[], cwd="/")
         t.same((result.returncode, result.stdout, result.stderr), (0, "executed\n", ""),
                "a user's program locks %s, and executes another one" % kind)
-        t.same(t.outcome(node.server_pid), server, "the same server goes on")
-        t.ok("has hung" not in node.log(), "the supervisor has found no server hung")
+        t.same(t.outcome(node.server_pid), server, "the same worker goes on")
+        t.ok("has hung" not in node.log(), "the supervisor has found no worker hung")
 
     t.same(bystander.poll(), None, "another user's holder lives")
     t.same(t.run(["flock", "-n", node.path("other"), "true"]).returncode, 1, "another user's holder still has its lock")

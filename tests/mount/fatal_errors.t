@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Errors that end the daemon: it says why, and loses nothing that it has granted."""
+"""After a fatal error the daemon logs the reason, and loses nothing that it has granted."""
 
 import os
 import resource

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""fcntl locks: POSIX and OFD, their bytes, owners and ends, beside flock and O_EXCL."""
+"""Tests POSIX and OFD fcntl locks: byte ranges, ownership, release, and their interaction with flock and O_EXCL."""
 
 import ctypes
 import fcntl

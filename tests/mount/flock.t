@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""flock(2): queues, sharing, conversion, inheritance, and its relation to claims by creating."""
+"""Tests flock(2): queues, shared locks, conversion, inheritance, and its interaction with O_EXCL."""
 
 import json
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The daemon is small, sleeps while it is idle, and does not grow by its work."""
+"""The daemon uses little memory, sleeps while it is idle, and does not grow under load."""
 
 import os
 import time
@@ -27,7 +27,7 @@ PROCESSES_KNOWN = 128  # fs/base/limits.h
 
 
 def wakeups(node):
-    """How often the server has gone to sleep. Preemptions do not count."""
+    """How often the worker has gone to sleep. Preemptions do not count."""
     return sum(int(node.status("voluntary_ctxt_switches", task))
                for task in os.listdir("/proc/%d/task" % node.server_pid()))
 

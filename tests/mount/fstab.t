@@ -35,7 +35,7 @@ def mount(*arguments):
 def use_and_unmount(node):
     pid = int(t.cat(node.data + "/lock"))
     daemon = os.pidfd_open(pid)
-    # A server that is killed would be replaced.
+    # A worker that is killed would be replaced.
     t.at_end(lambda: t.outcome(signal.pidfd_send_signal, daemon, signal.SIGTERM))
     t.same(t.mounts(node.mount), [t.GUARD, "fuse.lockfs"], "one lockfs lies on the guard")
     t.ok("ttl 20" in t.cat(node.path(".lockfs", "settings")), "the daemon has got the options")

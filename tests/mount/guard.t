@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Without the daemon nothing below the mount point can be created; and starts that are refused."""
+"""Nothing can be created below the mount point while the daemon is not running. Also tests when the daemon refuses
+to start."""
 
 import os
 import signal
@@ -177,9 +178,9 @@ def background():
     t.same(code, 0, "in the background: the command returns 0")
     t.ok(node.is_up(), "lockfs is mounted when a start without -f returns")
     os.close(t.acquire(node.make_unlimited().unlimited("x")))
-    t.ok(t.comes_true(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one server run")
+    t.ok(t.comes_true(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one worker run")
     os.kill(node.server_pid(), signal.SIGTERM)
-    t.ok(t.comes_true(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends supervisor and server")
+    t.ok(t.comes_true(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends supervisor and worker")
     t.same(t.mounts(node.mount), [t.GUARD], "SIGTERM unmounts a daemon in the background")
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Neither the tool nor the daemon takes a process for ended because /proc does not show it."""
+"""Neither the tool nor the daemon assumes that a process has exited just because /proc hides it."""
 
 import ctypes
 import os
@@ -146,7 +146,7 @@ def the_daemon():
     t.ok("busy" in t.run([*visible, "flock", "-n", node.path("job"), "true"]).stderr and node.says("cannot inspect"),
          "flock of a lock directory is refused, since a hidden process may have a mount on it")
     path = node.path("signed.lock")
-    # It signs while the daemon sees it, and then executes a program that hides it.
+    # The holder writes its PID while the daemon sees it, and then executes a program that hides it.
     holder = start(["setpriv", "--bounding-set", "-sys_ptrace", "sh", "-c",
                     'set -C; echo $$ >"$0"; exec %s cat' % AS_NOBODY, path])
     t.wait_until(lambda: echoes(holder))
@@ -156,9 +156,9 @@ def the_daemon():
 
     def has_ended():
         return "has exited" in t.run([t.BUILD + "/lockfs", "status", path]).stdout
-    t.ok(not t.comes_true(has_ended, 0.5), "a new server does not take the hidden holder of a lockfile for ended")
+    t.ok(not t.comes_true(has_ended, 0.5), "a new worker does not take the hidden holder of a lockfile for ended")
     holder.stdin.close()
-    t.ok(t.comes_true(has_ended), "the server notices when the hidden holder does end")
+    t.ok(t.comes_true(has_ended), "the worker notices when the hidden holder does end")
 
     holder = start(["setpriv", "--bounding-set", "-sys_ptrace", "flock", "-F", node.path("fenced.lock"), *AS_NOBODY.split(), "cat"])
     t.wait_until(lambda: echoes(holder))
@@ -172,7 +172,7 @@ def the_daemon():
     device = os.stat(node.mount).st_dev
     node.kill()
     t.ok(not t.comes_true(lambda: t.outcome(lister.flock, fd, t.EXCLUSIVE | t.NONBLOCK) != "EAGAIN", 1.5),
-         "the gate of a directory that a hidden process has open outlasts the daemon")
+         "the blocking flock of a directory that a hidden process has open outlasts the daemon")
     lister.kill()
     end_gatekeepers(device)
 

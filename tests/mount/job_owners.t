@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Root's try does not block a user's job, root freezes any lock, and a group shares one."""
+"""A trial run by root does not block a user's job, root can freeze any lock, and a group can share a lock."""
 
 import grp
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What the kernel offers a mount, and what it may do to it."""
+"""Tests which FUSE features the kernel offers, and how the daemon handles what the kernel may do to its mount."""
 
 import os
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What programs are told at the limits, and that it goes on when there is room again."""
+"""Tests the errors that programs get at each limit, and that calls succeed again once there is room."""
 
 import errno
 import os

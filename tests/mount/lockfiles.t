@@ -323,7 +323,7 @@ def try_all(node, place, prefix, rows, meanwhile=lambda: None):
 
 
 def holders_of_lockfiles():
-    """Which real process holds a lockfile (rule C21): its signer, its script, or only its maker."""
+    """Which real process holds a lockfile (rule C21): the one whose PID it contains, its script, or only its maker."""
     node = t.Node().start()
     try_all(node, "as root", "", SIGNATURES + OTHERS)
     try_all(node, "as a user", AS_USER, SIGNATURES)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The files of `.lockfs`, by the programs that read such files."""
+"""Reads the files in `.lockfs` with ordinary programs, and checks their contents."""
 
 import json
 import os

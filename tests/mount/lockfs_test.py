@@ -1,5 +1,4 @@
-"""
-What the tests of a mounted lockfs share: TAP lines, nodes, and agents.
+"""Shared code of the tests on a real mount: TAP output, nodes and agents.
 
 A node is a lockfsd with a mount point and a data directory of its own. An agent is a process that
 makes system calls on the test's orders, so that one test can act as several programs and users. The
@@ -525,7 +524,7 @@ class Node:
         return int(cat(os.path.join(self.data, "lock")))
 
     def pause(self):
-        """Stops the whole daemon until resume(). The supervisor would replace a stopped server."""
+        """Stops the whole daemon until resume(). The supervisor would replace a stopped worker."""
         suspend(self.process.pid)
         suspend(self.server_pid())
 
@@ -534,7 +533,7 @@ class Node:
         os.kill(self.process.pid, signal.SIGCONT)
 
     def kill(self):
-        """Kills the whole daemon, so that no server takes over."""
+        """Kills the whole daemon, so that no worker takes over."""
         if self.process.poll() is None:
             suspend(self.process.pid)
             for pid in cat("/proc/%d/task/%d/children" % ((self.process.pid,) * 2)).split():
@@ -553,7 +552,7 @@ class Node:
         return int(self.status("VmRSS").split()[0])
 
     def status(self, field, task=None):
-        """A field of the server's status in /proc."""
+        """A field of the worker's status in /proc."""
         where = "/proc/%d" % self.server_pid()
         with open(where + ("/task/%s" % task if task else "") + "/status") as file:
             for line in file:
@@ -570,7 +569,7 @@ def suspend(pid):
 
 
 def daemon_pids(directory):
-    """The pids of the supervisors and servers that have this directory or a path in it as an argument."""
+    """The pids of the supervisors and workers that have this directory or a path in it as an argument."""
     found = []
     for name in filter(str.isdigit, os.listdir("/proc")):
         program, *words = outcome(cat, "/proc/%s/cmdline" % name).split("\0")
@@ -954,7 +953,7 @@ def _lives(pid, started):
 def _end_daemons():
     """
     Kills the test's daemons, and returns whether there was none. All processes are stopped first,
-    since supervisor and server replace each other.
+    since supervisor and worker replace each other.
     """
     pids = daemon_pids(_base)
     for number in (signal.SIGSTOP, signal.SIGKILL):

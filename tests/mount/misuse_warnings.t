@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The daemon warns of programs that take a lock for a folder."""
+"""The daemon warns about programs that use a lock directory as an ordinary directory."""
 
 import os
 

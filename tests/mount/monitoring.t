@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What the daemon gives to monitoring: metrics over HTTP, and messages in JSON or for the journal."""
+"""Tests metrics over HTTP, and log messages in JSON or for the systemd journal."""
 
 import datetime
 import http.client

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""The data of releases before 0.11.0 stop the installers and the daemon, which change nothing.
-tests/cluster/last_release.t does the same with the real programs of the last release."""
+"""The installers and the daemon refuse data from releases before 0.11.0, and leave it unchanged.
+tests/cluster/last_release.t checks the same with the real programs of the last release."""
 
 import os
 import shutil

@@ -146,7 +146,7 @@ def names(node):
            "--label makes one job of commands with different arguments")
 
     os.link(node.path("rotate"), node.path("alias"))
-    says(machine.run(*DAY, node.path("alias"), "true"), 66, "hard link", "a hard link does not borrow another job's success")
+    says(machine.run(*DAY, node.path("alias"), "true"), 66, "hard link", "a hard link does not inherit another job's success")
 
     if os.geteuid() == 0:
         os.mkdir(t.base() + "/volume")

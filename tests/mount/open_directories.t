@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-Directories can be opened, but the kernel, which would grant flock of one for this machine alone,
-never does. That holds whichever process of lockfs dies.
+"""Directories can be opened, but flock on one is never granted by the kernel, where it would hold on this machine
+only. This stays true whichever process of lockfs dies.
 """
 
 import contextlib
@@ -103,9 +102,9 @@ def refusals(node):
                 sys.exit(fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB) or 1)
             except BlockingIOError:
                 os.close(fd)""", node.path("job")]) for _ in range(3)]
-    t.same([racer.wait() for racer in racers], [0] * 3, "nobody slips through while a gate comes and goes")
+    t.same([racer.wait() for racer in racers], [0] * 3, "nobody slips through while a blocking flock comes and goes")
     device = os.stat(node.mount).st_dev
-    t.ok(t.comes_true(lambda: not kernel_locks(device)), "no gate stays when all directories are closed")
+    t.ok(t.comes_true(lambda: not kernel_locks(device)), "no blocking flock stays when all directories are closed")
 
 
 def deaths(node):
@@ -116,7 +115,7 @@ def deaths(node):
 
     def survives(what):
         t.same((try_flock(node.path("files")), try_flock(node.path("job")), waits(waiter)),
-               ("EAGAIN", "EAGAIN", True), "old and new gates are shut after " + what)
+               ("EAGAIN", "EAGAIN", True), "old and new blocking flocks are in place after " + what)
 
     for which, name in ((0, "the gatekeeper"), (0, "its successor"), (1, "the twin"), (0, "the third one")):
         victim = both_keepers(node)[which]
@@ -128,15 +127,15 @@ def deaths(node):
         os.kill(pid, signal.SIGTERM)
     with stopped_keeper(node):
         opener = t.Agent().begin("open", node.path("files", "a"), DIRECTORY)
-        t.ok(not opener.ready(0.2), "a directory does not open before its gate is shut")
+        t.ok(not opener.ready(0.2), "a directory does not open before its blocking flock is in place")
         os.kill(node.server_pid(), signal.SIGKILL)
         t.wait_until(lambda: node.log().count(" serves ") == 2)
     t.fails("EAGAIN", "flock after an open that a takeover has interrupted", opener.flock, opener.finish(),
             t.EXCLUSIVE | fcntl.LOCK_NB)
-    survives("the death of the server")
-    t.same(keepers(node), before, "the gatekeeper outlives the server, and SIGTERM")
+    survives("the death of the worker")
+    t.same(keepers(node), before, "the gatekeeper outlives the worker, and SIGTERM")
     opener.kill()
-    t.ok(t.comes_true(lambda: len(kernel_locks(waiter.device)) == 2), "the next server drops an old gate")
+    t.ok(t.comes_true(lambda: len(kernel_locks(waiter.device)) == 2), "the next worker drops an old blocking flock")
     node.process.kill()
     t.wait_until(lambda: node.log().count("takes its place"))
     survives("the death of the supervisor")
@@ -171,7 +170,7 @@ def ends():
     t.fails("EAGAIN", "flock of a directory that was open at that loss", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
     with stopped_keeper(node):
         os.close(fd)
-        t.same(t.run(["umount", node.mount]).returncode, 0, "a gate does not make the mount busy")
+        t.same(t.run(["umount", node.mount]).returncode, 0, "a blocking flock does not make the mount busy")
     t.ok(node.wait() is not None and t.comes_true(lambda: not keepers(node)), "all processes end after umount")
 
 
@@ -189,9 +188,9 @@ def without_gates():
     t.fails("EACCES", "without the capability, an open that may be meant for flock", os.open, node.mount, 0)
     t.ok("files" in os.listdir(node.mount), "without the capability, directories can be listed")
     t.ok(node.says("cannot block it: lockfsd lacks CAP_DAC_READ_SEARCH"), "the log says what is missing")
-    t.ok("flock of a directory is granted locally" in doctor(node), "the doctor warns that there are no gates")
+    t.ok("flock of a directory is granted locally" in doctor(node), "the doctor warns that there are no blocking flocks")
     t.same(t.shell('cd "$M"/files && mkdir -p a/b c/d && test -d c/d', M=node.mount).returncode, 0,
-           "without gates, mkdir -p finds its way back")
+           "without blocking flocks, mkdir -p finds its way back")
 
     node = Restricted(t.BUILD + "/tests/mount/helpers/refuse", "open_by_handle_at", "1").start()
     said = doctor(node)
@@ -204,12 +203,12 @@ def without_gates():
     for number in range(limit):
         os.mkdir(node.path("files", str(number)))
         fds.append(t.outcome(os.open, node.path("files", str(number)), DIRECTORY))
-    t.same(fds[-1], "ENOLCK", "without descriptors for its gate, no directory opens")
+    t.same(fds[-1], "ENOLCK", "without descriptors for its blocking flock, no directory opens")
     fds = [fd for fd in fds if fd != "ENOLCK"]
     t.ok(node.says("cannot block flock on them: Too many open files"), "the log says that descriptors are short")
     for fd in fds:
         os.close(fd)
-    t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "gates return with the descriptors")
+    t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "blocking flocks return with the descriptors")
 
 
 def many_locks():

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What the daemon does when processes end, and when they live on after closing their claim."""
+"""Tests what the daemon does when a process exits, or keeps running after it has closed its claim."""
 
 import os
 import resource

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""One user takes as much as possible, and the others work on."""
+"""One user takes as much of a node's capacity as possible, and other users can still work."""
 
 import errno
 import os
@@ -59,7 +59,7 @@ def files(node, root, other):
     greedy = [t.Agent(uid=GREEDY) for _ in range(2)]
     mine = share(HANDLES)
     first, error = greedy[0].begin("open_many", path, mine // 2, t.PLAIN).finish(200)
-    t.same(error, None, "a user can open half of their share of files")
+    t.same(error, None, "a user can open half of their quota of files")
     second, error = greedy[1].begin("open_many", path, HANDLES, t.PLAIN).finish(200)
     t.same((len(first) + len(second), error), (mine, "ENOLCK"),
            "a user gets %d open files of %d, then ENOLCK" % (mine, HANDLES))
@@ -84,10 +84,10 @@ def control_files(node, root, other):
     greedy = t.Agent(uid=GREEDY)
     fds, error = greedy.open_many(path, CONTROL_READERS, os.O_RDONLY)
     t.same((len(fds), error), (share(CONTROL_READERS), "ENOLCK"),
-           "a user gets a share of the control files, then ENOLCK")
+           "a user gets a quota of the control files, then ENOLCK")
     works(node, root, "root")
     works(node, other, "another user")
-    t.fails("ENOLCK", "another read of a control file beyond the user's share", greedy.cat, path)
+    t.fails("ENOLCK", "another read of a control file beyond the user's quota", greedy.cat, path)
     said = greedy.shell("'%s' status '%s'" % (t.for_all_users(t.BUILD + "/lockfs"), node.mount))
     t.same((said.returncode, "quota" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
            "lockfs status names the user's quota, and does not refer to itself")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Random calls of several processes against a model that knows nothing of how lockfs works."""
+"""Compares random calls by several processes with a model that is independent of the implementation."""
 
 import collections
 import os

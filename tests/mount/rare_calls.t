@@ -37,7 +37,7 @@ EDITS = (
 
 
 def reading(node):
-    """Control files in pieces, and by programs that trust the size."""
+    """Control files in chunks, and by programs that trust the size."""
     os.mkdir(node.path("read"))
     node.make_unlimited()
     a = t.Agent()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Records of jobs (rule C25): how they are made, and how `lockfs jobs` shows them."""
+"""Tests how the runs of jobs are recorded, and how `lockfs jobs` shows them (rule C25)."""
 
 import concurrent.futures
 import fcntl

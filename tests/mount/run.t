@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-`lockfs run`: the command's status, signals and input are its own; without the lock it
-does not go on, however the lock is lost; and nothing hangs when the daemon does.
+"""`lockfs run` passes the command's exit status, signals and input through. It stops the command however the lock is
+lost, and does not hang when the daemon does.
 """
 
 import os

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""The runner repeats only what bad timing explains, hides no failure, and waits cannot fail silently."""
+"""Tests the test runner: it retries only failures that bad timing can explain and hides none, and no wait can time
+out unnoticed."""
 
 import os
 import shutil

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""`.limit` N: as many holders at once as it says, by O_EXCL, flock and fcntl, in any file."""
+"""A lock with `.limit` N admits N holders at once, whether they use O_EXCL, flock or fcntl, on any of its files."""
 
 import fcntl
 import os

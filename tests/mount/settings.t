@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""`.limit`, `.ttl`, `.release`, `.delay`: what they say, who may set them, and to what."""
+"""Tests `.limit`, `.ttl`, `.release` and `.delay`: their contents, who may change them, and which values are valid."""
 
 import os
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Snapshots: the log is cut off, and nothing that was in it is forgotten."""
+"""A snapshot lets the daemon truncate its log without losing any state."""
 
 import os
 import random

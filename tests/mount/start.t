@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""How daemons start: two at once, without standard files, on the wrong directory; and SIGHUP."""
+"""Tests unusual starts of the daemon (two at once, with closed standard descriptors, on the wrong directory), and
+SIGHUP."""
 import os
 import shutil
 import signal
@@ -216,7 +217,7 @@ def served():
     node = t.Node().start()
     refused(t.Node(mount=node.mount), "a mount point that is served", "the file 'lock'", "stop", "--drain-timeout")
     t.ok(t.comes_true(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.server_pid()}),
-         "the file 'lock' has the pid of the server")
+         "the file 'lock' has the pid of the worker")
     node.stop()
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Many processes at once: they exclude each other, and nothing is left of them."""
+"""Many concurrent processes exclude each other, and leave no state behind when they exit."""
 
 import collections
 import os

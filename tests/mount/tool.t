@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The subcommands of `lockfs` but `run`: what they show, change, and refuse."""
+"""Tests what the subcommands of `lockfs`, other than `run`, print, change and refuse."""
 
 import glob
 import json
@@ -618,7 +618,7 @@ def ended_lockfiles(node):
            "doctor names three lockfiles, and counts all")
     for command in ("status", "break", "log"):
         result = lockfs(command, node.path("left6.lock"))
-        t.ok("an ordinary file" in result.stdout + result.stderr, command + " says what an unsigned lockfile has become")
+        t.ok("an ordinary file" in result.stdout + result.stderr, command + " says what a lockfile without a PID has become")
     t.shell("rm '%s'/left?.lock" % node.mount)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""What `lockfs` asks of the daemon. Far from the voters, many a request costs a round trip."""
+"""Counts the requests that `lockfs` makes of the daemon. On a node far from the voters, many of them cost a round
+trip."""
 
 import fcntl
 import itertools

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Locks and claims as files and directories: make, list, look, write, and what is refused."""
+"""Tests locks and claims as directories and files: creating, listing, inspecting and writing them, and which calls
+are refused."""
 
 import fcntl
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The server of `lockfs web`, without a browser: whom it admits, what it costs, and what it withstands."""
+"""Tests the HTTP server of `lockfs web` without a browser: access control, resource use, and misbehaving clients."""
 
 import gzip
 import http.client
@@ -179,7 +179,7 @@ def limits():
     t.ok(t.comes_true(lambda: web.state()["locks"]["has_failed"]) and web.ask("locks").status == 503, "the output of a failed ls is not served")
     t.wait_until(lambda: web.state()["history"]["bytes"] > 2 << 20)
     piece = web.ask("history?version=1&from=0").body
-    t.ok(1000000 < len(piece) <= 1 << 20 and piece.endswith(b"\n"), "a long history comes in pieces of whole lines")
+    t.ok(1000000 < len(piece) <= 1 << 20 and piece.endswith(b"\n"), "a long history comes in chunks of whole lines")
     t.shell("touch {0}.flood {0}.grow".format(tool))
     t.ok(t.comes_true(lambda: "too much" in web.state()["jobs"]["messages"]), "an endless output is refused")
     t.ok(t.comes_true(lambda: web.state()["history"]["version"] == 2), "a history that has grown too large is read anew")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Who holds what, as the root's `holders`, `lockfs top` and `lockfs status` show it."""
+"""Tests how the root's file `holders`, `lockfs top` and `lockfs status` show who holds each lock."""
 
 import os
 import signal

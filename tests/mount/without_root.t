@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""An ordinary user runs `lockfsd ~/locks`, and no lock is ever a local one."""
+"""An ordinary user can run `lockfsd ~/locks`, and no lock there is ever granted by the local kernel alone."""
 
 import fcntl
 import glob
@@ -231,8 +231,8 @@ def daily_use():
     job = user.begin("exec flock locks/job sh -c 'echo; exec sleep 600'")
     server = user.server()
     os.kill(server, signal.SIGKILL)
-    t.ok(user.server() != server and user.run("flock -n locks/job true")[0] == 1, "a lock outlasts a crash of the server")
-    t.same(t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB), "EAGAIN", "a gate outlasts it, too")
+    t.ok(user.server() != server and user.run("flock -n locks/job true")[0] == 1, "a lock outlasts a crash of the worker")
+    t.same(t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB), "EAGAIN", "a blocking flock outlasts it, too")
     who.close(fd)
     user.does("lockfs break locks/job")
     t.same(job.wait(30 * t.SLOW), -signal.SIGKILL, "the holder of a broken lock is killed")
@@ -257,7 +257,7 @@ def daily_use():
         t.list_process(pid)
         t.suspend(pid)
     who.close(fd)
-    t.ok(keepers and t.comes_true(lambda: user.run("fusermount3 -u second")[0] == 0), "a gate does not keep the mount busy")
+    t.ok(keepers and t.comes_true(lambda: user.run("fusermount3 -u second")[0] == 0), "a blocking flock does not keep the mount busy")
 
 
 def after_the_daemon():
@@ -271,7 +271,7 @@ def after_the_daemon():
         keepers = gatekeepers(user.mount)
         user.signal_all(signal.SIGTERM)
         t.ok(not t.comes_true(lambda: t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB) != "EAGAIN", 0.7),
-             "under hidepid=%s, the gate of a process that is not dumpable outlasts the daemon" % hidepid)
+             "under hidepid=%s, the blocking flock of a process that is not dumpable outlasts the daemon" % hidepid)
         t.same("/proc hides" in user.does("lockfsd ~/locks; lockfs doctor locks || true"), hidepid == "2",
                "under hidepid=%s, the doctor knows whether fencing misses such a process" % hidepid)
         user.stop()

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Extended attributes: what a claim tells about itself, and what programs make of it."""
+"""Tests the extended attributes of a claim, and how ordinary programs handle them."""
 
 import ctypes
 import errno

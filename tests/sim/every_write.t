@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
-"""A server dies after every single write to its mirror, and each time the run goes on without a loss.
+"""Kills a simulated worker after each single write to its checkpoint, and checks that no claim is lost.
 
-EVENTS=n makes the run longer, SERVERS=n its cluster larger, and SEED=n makes it another one."""
+EVENTS=n makes the run longer, SERVERS=n its cluster larger, and SEED=n selects another run."""
 
 import os
 import re
@@ -13,7 +13,7 @@ RUN = ["--kind", "node", "--every-write", "--profile", "calm", "--seed", os.envi
 
 result = run(SIM, *RUN)
 branches = int(re.search(r"branches +(\d+)", result.stdout)[1])
-ok(result.returncode == 0 and branches > 100, "no claim is lost when the server dies at each of %d writes" % branches,
+ok(result.returncode == 0 and branches > 100, "no claim is lost when the worker dies at each of %d writes" % branches,
    result.stdout)
 result = run(SIM + "-mutants", *RUN, "--mutant", "WRITE_BEFORE_UNDO")
 ok(result.returncode == 4, "two writes in the wrong order are found", result.stdout)

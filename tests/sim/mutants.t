@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""The simulator finds each deliberate bug, of the core, the node and the daemon, in a run that passes without it.
+"""The simulator must detect each mutant (a deliberate bug in the Raft core, the node or the daemon), in a run that
+passes without the mutant.
 
 The search begins at the seed in known_seeds. After a change of the node or the simulator a seed stands
 for another run, and the search then takes longer, until search_mutants --write has renewed that file."""

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Simulated clusters: 10^6 events without a violation, some of whole nodes with callers.
+"""Simulates 10^6 events in clusters, some of them with complete nodes and callers, and expects no violation.
 
 SEED=n is the first seed; without it, one from the clock. Each is printed. OLD=n is how old clusters are
 when they begin; without it, some are young, and some are old."""
@@ -115,7 +115,7 @@ def test_holders():
                          counters=counters + more)
         tried = has_reached(result, counters + more)
         ok(result.returncode == 0 and tried,
-           " ".join(["holders are watched, and only signed bytes go with a machine", *takeovers]), result.stdout)
+           " ".join(["holders are watched, and only lockfiles with a PID go with a machine", *takeovers]), result.stdout)
 
 
 def test_fences():
@@ -169,7 +169,7 @@ def test_votes():
     counters = ("stops_completed", "votes_handed_over", "votes_of_absent", "votes_spread", "dead_for_good")
     result = explore("--kind", "node", "--profile", "votes", events=300000, counters=counters)
     ok(result.returncode == 0 and has_reached(result, counters),
-       "votes move when servers stop, die or are away, and between zones", result.stdout)
+       "votes move when nodes stop, die or are away, and between zones", result.stdout)
 
 
 def test_busy():
@@ -219,7 +219,7 @@ def test_takeovers():
     for profile in ([], ["--profile", "calm"]):
         result = explore("--kind", "node", "--takeovers", *profile, events=100000, counters=["deaths_in_request"])
         ok(result.returncode == 0 and re.search(r"deaths_in_request +[1-9]", result.stdout),
-           " ".join(["servers die in their commits, and others take over", *profile]), result.stdout)
+           " ".join(["workers die in their commits, and others take over", *profile]), result.stdout)
 
 
 test_usage()

@@ -1,4 +1,4 @@
-"""What the tests of the simulator share: where it is, and TAP."""
+"""Shared code of the simulator's tests: the path of the program, and TAP output."""
 
 import os
 import subprocess

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""The archive for arm64, emulated, leads two nodes of that for amd64, and all three have equal digests."""
+"""An emulated node from the arm64 archive leads two nodes from the amd64 archive, and all three reach the same state
+digest."""
 
 import glob
 import os

@@ -1,5 +1,4 @@
-"""
-What the tests of the container image share: the image, and machines that can run containers.
+"""Shared code of the container tests: building the image, and machines that can run containers.
 
 The image is built as `make image` does it, on a Debian from debootstrap, so no registry is needed.
 Its layers stay in build/system for the next run. Podman's own configuration and images are not used.

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Plays the procedures of docs/operations.md under systemd, with the commands that are printed there.
-It fails if the page has a section or a command that no test plays. Arguments name the parts to run."""
+"""Runs the procedures of docs/operations.md under systemd, with the commands exactly as printed. It fails if the
+page has a section or command that no test covers. Arguments select the parts to run."""
 
 import itertools
 import os

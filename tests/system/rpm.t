@@ -55,7 +55,7 @@ def test():
     before = box.output(SERVER)
     box.check("rpm --reinstall --nodeps lockfs.rpm")
     box.soon("readlink /proc/$(%s)/exe | grep -x /usr/sbin/lockfsd" % SERVER, "an upgrade runs the new program")
-    t.ok(box.output(SERVER) != before, "another server has taken over")
+    t.ok(box.output(SERVER) != before, "another worker has taken over")
     box.check("grep mine /etc/lockfs/lockfsd.conf; " + held, "an upgrade keeps the lock and the options")
     said = box.check("echo no-such-option >/etc/lockfs/conf.d/bad.conf; rpm --reinstall --nodeps lockfs.rpm; " + held,
                      "an upgrade that cannot take over keeps the lock")

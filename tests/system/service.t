@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-Under systemd a holder and a waiter survive restarts, reloads, crashes and an upgrade of the package, and fencing
-reaches the jobs of other users and units.
+"""Under systemd, a holder and a waiter survive restarts, reloads, crashes and a package upgrade. Fencing also
+reaches the processes of other users and units.
 """
 
 import json
@@ -41,11 +40,11 @@ def state(box):
 
 
 def survives(box, before, script, name=None):
-    """The script leads to another server, and to no other change."""
+    """The script leads to another worker, and to no other change."""
     server = box.output("echo " + SERVER)
     box.check(script, name)
     box.soon("systemctl is-active lockfsd; [ %s != %s ]; [ $(pgrep -c lockfsd) = 2 ]" % (SERVER, server),
-             "another server runs")
+             "another worker runs")
     t.same(state(box), before, "the holder and the waiter are the same")
 
 
@@ -66,7 +65,7 @@ def restarts(box):
     box.check("echo nonsense >>%s; ! systemctl reload lockfsd" % CONF, "a reload with a wrong option fails")
     box.soon("journalctl -p err -u lockfsd | grep nonsense", "the journal has the reason, as an error")
     box.check("! systemctl restart lockfsd", "a restart with a wrong option fails")
-    t.same(state(box), before, "the old server goes on after a failed restart")
+    t.same(state(box), before, "the old worker goes on after a failed restart")
     survives(box, before, "sed -i 's/nonsense/drain-timeout 1s/' " + CONF, "the option is corrected")
 
     said = box.check(REPACK + """cp /usr/sbin/lockfsd good

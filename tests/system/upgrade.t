@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Three machines with the package of the last release get this one, one after another, under systemd and at the
-default TTL. tests/cluster/last_release.t looks closer at what the daemons do meanwhile."""
+"""Upgrades three machines from the package of the last release to this one, one at a time, under systemd and at the
+default TTL. tests/cluster/last_release.t checks in more detail what the daemons do meanwhile."""
 
 import glob
 import shutil
@@ -99,7 +99,7 @@ def test():
 
     for box in boxes:
         box.check("apt install ./build/*.deb")
-        box.soon(s.RUNS_INSTALLED_PROGRAM, "the supervisor and the server run the new program")
+        box.soon(s.RUNS_INSTALLED_PROGRAM, "the supervisor and the worker run the new program")
         t.same([state(each) for each in boxes], before, "after that upgrade, the same programs have the same locks")
     first.soon("echo fence on >/locks/.lockfs/settings", "fencing can be turned on")
     for box in boxes:

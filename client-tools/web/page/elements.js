@@ -1,4 +1,4 @@
-// Makes elements, and puts them on the page. A string always becomes text, never markup.
+// Creates DOM elements and updates the page with them. Strings are always inserted as text, never as markup.
 
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
@@ -8,13 +8,13 @@ function fill(element, attributes, children) {
   return element;
 }
 
-// Control characters, and those that reverse the direction of writing, could disguise a name.
+// Replaces control characters and those that change the text direction, because they could disguise a name.
 export function visible(text) {
   return String(text).replace(/[\p{Cc}\p{Bidi_Control}]/gu,
     (character) => "\\u" + character.charCodeAt(0).toString(16).padStart(4, "0"));
 }
 
-// Children may be nested in arrays. What is false, empty or missing is left out.
+// Converts children, which may be nested in arrays, to DOM nodes. False, empty and missing values are skipped.
 function nodesOf(children) {
   return children.flat(Infinity).filter((child) => child || child === 0)
     .map((child) => (child instanceof Node ? child : new Text(visible(child))));
@@ -28,8 +28,8 @@ export function svg(tag, attributes, ...children) {
   return fill(document.createElementNS("http://www.w3.org/2000/svg", tag), attributes, children);
 }
 
-// Changes only what differs, so that the focus, a selection and a tooltip outlast an update. An element with
-// data-key stays the same element when it moves.
+// Updates only the children that differ, so that focus, text selection and tooltips survive an update. An element with
+// a data-key attribute is reused when its position changes.
 function patchChildren(parent, wanted) {
   const keyOf = (node) => node.dataset?.key ?? node.nodeName;
   const unused = new Map();
@@ -66,11 +66,11 @@ export function show(id, ...children) {
   if (focused !== document.activeElement) focused.focus({ preventScroll: true });
 }
 
-// Words
+// Text formatting
 
 const twoDigits = (number) => String(number).padStart(2, "0");
 
-// A duration in its two largest units, as the tool writes it.
+// Formats a duration in its two largest units, as the `lockfs` command does.
 export function duration(ms) {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   const [minutes, hours, days] = [60, 3600, 86400].map((unit) => Math.floor(seconds / unit));
@@ -95,7 +95,7 @@ export const moment = (ms) => `${day(ms)} ${clock(ms)}`;
 export const number = new Intl.NumberFormat("en").format;
 export const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 
-// Parts that several sections have
+// Components shared by several sections
 
 export const quiet = (...children) => html("span", { class: "quiet" }, children);
 export const tag = (text, tone = "") => html("span", { class: `tag ${tone}` }, text);
@@ -113,7 +113,8 @@ export function nodeName(model, name) {
   return html("span", { class: `node ${model.colourOf(name)}` }, name);
 }
 
-// A section draws only its first rows, so that its cost does not grow with the cluster.
+// The button that shows more rows. A section starts with only its first rows, so that the cost of drawing it does not
+// grow with the cluster.
 export function moreButton(section, shown, total) {
   return total > shown && html("p", { class: "note", "data-key": "more" }, `${number(shown)} of ${number(total)} shown `,
     html("button", { "data-more": section }, "Show more"));

@@ -1,4 +1,5 @@
-// Keeps a copy of what the server has. client-tools/web/http.h lists the addresses.
+// Polls the web server and keeps a local copy of each data source: status, members, locks, jobs and history.
+// client-tools/web/http.h lists the URLs.
 
 const POLL_MS = 500;
 const FIRST_POLL_MS = 100;
@@ -7,9 +8,9 @@ const DOWNLOAD_MS = 60000;
 
 export const feed = {
   server: "connecting", // or "up", "gone", "replaced"
-  state: null, // the last answer to "state"
-  stateAt: 0, // when that came, by the clock of the browser
-  // Each of these is null, or has the `version`, the `time` and the `value` of its last output.
+  state: null, // the latest response from the URL "state"
+  stateAt: 0, // when that response arrived, by the browser's clock
+  // The latest output of each source as { version, time, value }, or null until it has been fetched.
   status: null,
   members: null,
   locks: null,
@@ -17,7 +18,7 @@ export const feed = {
   history: { version: 0, bytes: 0, events: [] },
 };
 
-// The present by the clock of the server, since that of the browser may be wrong.
+// The current time by the web server's clock, because the browser's clock may be wrong.
 export const serverTime = () => (feed.state?.time ?? 0) + Date.now() - feed.stateAt;
 
 async function get(address, timeoutMs) {
@@ -26,7 +27,7 @@ async function get(address, timeoutMs) {
   return response;
 }
 
-// These two return whether they have got something.
+// fetchOutput() and fetchHistory() return whether they received new data.
 async function fetchOutput(name, { version }) {
   if (version === (feed[name]?.version ?? 0)) return false;
   const response = await get(name, DOWNLOAD_MS);
@@ -35,7 +36,7 @@ async function fetchOutput(name, { version }) {
 }
 
 async function fetchHistory(name, { version, bytes }) {
-  // The old events stay on the page until all new ones are there.
+  // If the history has a new version, keep showing the old events until all new ones have arrived.
   const history = version === feed.history.version ? feed.history : { version, bytes: 0, events: [] };
   const before = history.bytes;
   while (history.bytes < bytes) {
@@ -54,22 +55,22 @@ async function fetchHistory(name, { version, bytes }) {
 }
 
 const fetchers = { status: fetchOutput, members: fetchOutput, locks: fetchOutput, jobs: fetchOutput, history: fetchHistory };
-const underWay = new Set();
+const inFlight = new Set();
 const rightAt = {};
 
-// When the page's copy of a source was last known to be right, by serverTime(). It is undefined if it never was.
+// When the local copy of a source was last known to be up to date, by serverTime(), or undefined if it never was.
 export const lastRight = (name) => rightAt[name];
 
 async function update(name, state, onChange) {
-  if (underWay.has(name)) return;
-  underWay.add(name);
+  if (inFlight.has(name)) return;
+  inFlight.add(name);
   try {
     if (await fetchers[name](name, state[name])) onChange();
     if (state[name].age_ms !== undefined) rightAt[name] = state.time - state[name].age_ms;
   } catch {
-    // The copy grows older, which the page shows, and the next poll tries again.
+    // Keep the old copy. The page shows its age, and the next poll retries.
   }
-  underWay.delete(name);
+  inFlight.delete(name);
 }
 
 async function poll(onChange) {
@@ -83,7 +84,7 @@ async function poll(onChange) {
   }
 }
 
-// A hidden tab asks nothing, so the server stops reading.
+// The polling loop. A hidden tab sends no requests, so that the web server can stop reading from lockfs.
 export async function follow(onChange) {
   while (feed.server !== "replaced") {
     if (!document.hidden) await poll(onChange);

@@ -1,17 +1,18 @@
-// The line at the top of the page. It says that all is well only if every source is current and shows no problem.
+// The health summary at the top of the page. It reports that all is well only if every data source is up to date and
+// shows no problem.
 
 import { duration, html, lockLink, number, quiet } from "./elements.js";
 import { feed, lastRight, serverTime } from "./feed.js";
 import { isDown, isWell } from "./model.js";
 
-// A reading that is late by so much counts as missing.
+// Data that is overdue by this much counts as missing.
 export const LATE_MS = 4000;
 const NAMES_IN_A_LIST = 3;
 
-// The sources that the verdict depends on, and what the line calls them.
+// The data sources that the summary depends on, and their display names.
 const SOURCES = { status: "status", members: "nodes", locks: "locks", jobs: "jobs" };
 
-// The values of `state` in .lockfs/status, other than "serving" and "stalled".
+// Messages for the values of `state` in .lockfs/status, other than "serving" and "stalled".
 const NODE_STATES = {
   disk_full: "The disk of this node is full, so it grants no locks.",
   full: "The disk of the leader is full, so no locks are granted.",
@@ -21,7 +22,7 @@ const NODE_STATES = {
   failed: "lockfsd has failed. Its log says why.",
 };
 
-// The states in .lockfs/members, other than "down". The names of the nodes follow each text.
+// Messages for the states in .lockfs/members, other than "down". The names of the affected nodes are appended.
 const MEMBER_STATES = {
   "disk-full": "The disk is full on",
   "disk-hangs": "The disk hangs on",
@@ -56,15 +57,15 @@ export function whyStale({ status }) {
   return ageOf("locks") !== undefined && !isCurrent("locks") ? "Waiting for the locks." : undefined;
 }
 
-// "a", "a and b", "a, b and c", "a, b, c and 2 more"
+// Formats names as "a", "a and b", "a, b and c" or "a, b, c and 2 more".
 function list(names) {
   const rest = names.length - NAMES_IN_A_LIST;
   const parts = [...names.slice(0, NAMES_IN_A_LIST), ...(rest > 0 ? [`${number(rest)} more`] : [])];
   return parts.map((part, index) => [index > 0 && (index < parts.length - 1 ? ", " : " and "), part]);
 }
 
-// A sentence about some names, or false if there are none. `one` and `many` are the singular and the plural, with
-// a * in the place of the names.
+// Builds a sentence about `names`, or returns false if there are none. `one` and `many` are the singular and plural
+// templates, in which * stands for the names.
 function about(names, one, many = one, draw = (name) => html("bdi", {}, name)) {
   const [before, after] = (names.length === 1 ? one : many).split("*");
   return names.length > 0 && [before, list(names.map((name, index) => index < NAMES_IN_A_LIST && draw(name))), after];
@@ -131,7 +132,8 @@ function currentNote({ status, members }, isAllWell) {
   return hasQuorum && voters.some(isDown) && "The cluster still has a quorum.";
 }
 
-// `stale` is the result of whyStale(). It also explains why other sources fail, so these are not listed beside it.
+// Builds the summary. `stale` is the result of whyStale(). If set, it also explains why other sources fail, so their
+// failures are not listed separately.
 export function healthLine(model, stale) {
   const sources = Object.keys(SOURCES);
   const problems = [
@@ -144,7 +146,7 @@ export function healthLine(model, stale) {
   const [tone, sign, words] = problems.length > 0 ? ["bad", "✕", [...problems, waiting]]
     : waiting ? ["", "…", [waiting]] : ["good", "✓", ["All is well."]];
   const remark = stale ? staleNote() : !waiting && currentNote(model, problems.length === 0);
-  // The remark is outside the live region, or a screen reader would read out the age each second.
+  // Keep the remark outside the ARIA live region, or a screen reader would announce the data's age every second.
   return html("div", { class: tone }, html("p", {}, html("b", { "aria-hidden": "true" }, sign),
     html("span", { role: "status" }, words.filter(Boolean).map((text) => [html("span", {}, text), " "])), quiet(remark)));
 }

@@ -1,5 +1,5 @@
-// Draws the page whenever the feed or the visitor changes something. What the visitor has chosen stands in the address,
-// behind the #, so that it can be passed on as a link.
+// Redraws the page whenever new data arrives or the user changes something. The user's choices are stored in the URL
+// fragment (after the #), so that they can be shared as a link.
 
 import { html, show, tag, visible } from "./elements.js";
 import { feed, follow, serverTime } from "./feed.js";
@@ -18,11 +18,11 @@ let rows = { ...FIRST_ROWS };
 let chosen = new URLSearchParams();
 let model = modelOf(feed);
 
-// Returns why a section has nothing to show yet, or undefined if it has.
+// Returns why a section has no data yet, or undefined if its data has been read.
 function whyUnread(name) {
   if (feed[name]?.version > 0) return undefined;
   if (hasFailed(name)) return `This cannot be read: ${messagesOf(name).at(-1) ?? "the tool has failed"}`;
-  // A history in which the user may see nothing has no first line.
+  // If the user may not see any event, the history never produces output, so stop showing "Reading…" after a while.
   return name === "history" && feed.locks !== null && feed.state.history.waited_ms > LATE_MS ? undefined : "Reading…";
 }
 
@@ -49,7 +49,7 @@ function draw() {
     model,
     rows,
     now,
-    // Nothing is said to be held for longer than that is known.
+    // If the data is stale, show claims as of the last read, because they may have ended since.
     pictureTime: stale ? now - (ageMs ?? 0) : now,
     range: Object.hasOwn(RANGES, chosen.get("range")) ? chosen.get("range") : DEFAULT_RANGE,
     selection: selectionOf(chosen.get("lock"), filterInput.value),
@@ -85,7 +85,7 @@ function choose(key, value) {
   drawSoon();
 }
 
-// A link names only its lock, so the range stays as it was.
+// Loads the user's choices from the URL fragment. A link to a lock has no time range, so the current one is kept.
 function readAddress() {
   const range = chosen.get("range");
   chosen = new URLSearchParams(location.hash.slice(1));
@@ -121,5 +121,5 @@ addEventListener("keydown", (event) => {
 
 readAddress();
 follow(drawSoon);
-// Ages go on, also while nothing changes or the server does not answer.
+// Redraw every second, so that ages keep advancing even if nothing changes or the web server does not respond.
 setInterval(drawSoon, 1000);

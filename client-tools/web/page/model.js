@@ -1,5 +1,5 @@
-// Joins the outputs of the tool to what the sections draw. A lock is named by its path in the mount, and all
-// times are Unix milliseconds by the date of the cluster.
+// Combines the output of the `lockfs` commands into the model that the page draws. A lock is identified by its path
+// within the mount. All times are Unix milliseconds by the cluster's clock.
 
 const COLOURS = 8;
 const ENDS_OF_CLAIMS = new Set(["released", "lost", "lockfile_removed"]);
@@ -22,9 +22,10 @@ function markOf(event) {
   }
 }
 
-// The longest wait comes first. Locks with no waiters, or only standbys, follow by name, and the free ones come last.
+// Returns the locks in display order: those with waiters first, by longest wait, then the other held locks by name,
+// then the free ones. Standbys do not count as waiters.
 function locksOf(output, mount, aheadMs, grants) {
-  // The tool tells whole seconds. The history is exact, if it has the grant.
+  // `lockfs ls` reports ages in whole seconds, so prefer the exact time of the grant if the history has it.
   const withSince = (claim) => ({ since: grants.get(claim.token) ?? output.time - aheadMs - 1000 * (claim.seconds ?? 0), ...claim });
   const longest = (claims) => claims.reduce((most, claim) => (claim.standby ? most : Math.max(most, claim.seconds ?? 0)), -1);
   const locks = (output?.value ?? []).map(({ lock, holders, waiters }) => ({
@@ -37,7 +38,8 @@ function locksOf(output, mount, aheadMs, grants) {
   return locks.sort((a, b) => order(a) - order(b) || b.waited - a.waited || byName(a, b));
 }
 
-// A file belongs to its directory if that is one lock, which `lockfs ls` then lists.
+// Returns the name of the lock that an event concerns. An event on a file is attributed to its directory if the whole
+// directory is one lock, in which case `lockfs ls` lists the directory.
 function lockNameOf(event, listed) {
   if (event.file === undefined || (event.path !== "/" && listed.has(event.path))) return event.path;
   return `${event.path === "/" ? "" : event.path}/${event.file}`;
@@ -54,7 +56,7 @@ function tracksOf(locks, events) {
       trackOf(name).claims.push({ begin: event.since, end: event.time, who: event });
       if (event.token !== undefined) ended.add(event.token);
     }
-    // A node reports a pause when it reaches a leader again, and `since` is when the pause ended.
+    // A node can report a pause only once it reaches a leader again, so use `since`, which is when the pause ended.
     const isOfFencing = mark === "pause" || mark === "kill";
     const time = isOfFencing ? event.since ?? event.time : event.time;
     if (mark) trackOf(name).marks.push({ mark, time, pausedMs: isOfFencing ? Number(event.value ?? 0) : 0, event });
@@ -95,7 +97,8 @@ function claimsOf(feed, aheadMs) {
   return { locks, events, tracks: tracksOf(locks, events) };
 }
 
-// `before` is the last model, if there is one. Its large parts are kept unless their sources have changed.
+// Builds the model. The locks, events and tracks of the previous model, `before`, are reused if their sources have not
+// changed.
 export function modelOf(feed, before) {
   const status = feed.status?.value ?? {};
   const aheadMs = Number(status.date_ahead_ms ?? 0);
@@ -117,11 +120,12 @@ export function modelOf(feed, before) {
   };
 }
 
-// What the visitor has chosen: one lock, or all that has each word of the filter.
+// Returns predicates for the rows that the user has selected. A row must belong to `lock`, unless that is null, and
+// contain every word of the filter.
 export function selectionOf(lock, filter) {
   const words = filter.toLowerCase().split(/\s+/).filter(Boolean);
   const fits = (text) => words.every((word) => text.includes(word));
-  // The text of each row is made once, and only if there is a filter.
+  // A row's search text is built only if there is a filter, and is then cached.
   const has = (name, row, textOf) => (lock === null || name === lock) && (words.length === 0 || fits(row.text ??= searchText(name, textOf(row))));
   return {
     isAll: lock === null && words.length === 0,

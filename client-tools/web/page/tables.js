@@ -103,7 +103,7 @@ export function locksSection(view) {
 
 // Jobs
 
-// The sign and the words of each mark in a strip.
+// The symbol and label for each outcome in a job's timeline.
 const OUTCOMES = {
   success: ["", "ok"],
   later_success: ["+", "ok at a later attempt"],
@@ -154,7 +154,8 @@ export function jobsSection(view) {
 
 // Events
 
-// The words of `lockfs log` begin with a verb, and mostly go on with the lock.
+// Draws one event. Its text from `lockfs log` starts with a verb, usually followed by the lock's path, which becomes a
+// link.
 function eventRow({ name, mark, event }) {
   const [, verb, sentence] = /^(\S*)\s*(.*)$/s.exec(event.words ?? event.event);
   const path = event.path?.slice(1);

@@ -8,7 +8,7 @@ const MINUTE = 60000;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
 
-// How far each range reaches back, and the distance of its ticks.
+// The selectable time ranges: how far back each one goes, and the interval between its axis ticks.
 export const RANGES = {
   "1m": { ms: MINUTE, tickMs: MINUTE / 4 },
   "10m": { ms: 10 * MINUTE, tickMs: 2 * MINUTE },
@@ -26,21 +26,21 @@ export const MARKS = {
   failure: { sign: "!", words: "job failed" },
 };
 
-// These five are in pixels.
+// The heights and widths are in pixels.
 const ROW_HEIGHT = 18;
 const STRIP_HEIGHT = 16;
 const LANE_HEIGHT_MIN = 4;
 const LETTER_WIDTH = 7;
 const MARK_WIDTH = 10;
 const LANES_MAX = 16;
-// These two are in percent of the range, as all positions are.
+// BAR_MIN and MARK_DISTANCE_MIN are percentages of the time range, like all horizontal positions.
 const BAR_MIN = 0.25;
 const MARK_DISTANCE_MIN = 0.7;
 
 const percent = (value) => `${value.toFixed(2)}%`;
 
-// Claims that overlap get lanes of their own. A claim that would not show beside its neighbours gets no bar, so a
-// busy lock costs no more than a few hundred.
+// Lays out the bars of one lock. Overlapping claims go into separate lanes. A claim that its neighbours would hide gets
+// no bar, so even a busy lock needs only a few hundred bars.
 function barsOf(claims, scale) {
   const lanes = [];
   const bars = [];
@@ -73,7 +73,8 @@ function drawBars(model, { bars, laneCount }, scale, rowHeight) {
 function drawMarks(marks, scale) {
   const lastAt = {};
   const signAt = {};
-  // Signs of different kinds at one place, such as a loss and the failure that it caused, move apart towards the middle.
+  // If symbols of different kinds coincide, such as a lost lock and the job failure that it caused, shift the later
+  // ones towards the middle of the timeline.
   const sign = (kind, x) => {
     const others = Object.keys(signAt).filter((other) => other !== kind && Math.abs(signAt[other] - x) * scale.pixelsPerPercent < MARK_WIDTH);
     signAt[kind] = x;
@@ -93,7 +94,7 @@ function drawMarks(marks, scale) {
   });
 }
 
-// Ticks stand at round times of the browser's time zone.
+// Places the axis ticks at round times in the browser's time zone.
 function ticksOf(range, now) {
   const offset = new Date(now).getTimezoneOffset() * MINUTE;
   const ticks = [];
@@ -119,7 +120,7 @@ function drawRow(model, track, scale, ticks) {
       svg("g", {}, drawMarks(track.marks, scale))));
 }
 
-// If not all tracks fit, those with marks are preferred, and then those that have changed last.
+// If not all tracks fit, prefer those with marks, and then the most recently changed ones.
 function tracksInRange({ model, selection }, from) {
   const tracks = [];
   for (const { name, claims: allClaims, marks: allMarks } of model.tracks) {

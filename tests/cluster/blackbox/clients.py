@@ -46,7 +46,7 @@ BACKUP_MAX_BYTES = 4 << 20
 FILE_WORK = ("register", "log", "names")
 LOCK_WORK = ("short_lock", "root_lock", "claim", "directory_lock", "byte_range", "counter", "long_lock")
 LASTING_WORK = ("lockfiles", "by_hand", "job", "backup")
-# A client that goes from node to node has neither a process number nor a machine, which these need.
+# A client that goes from node to node has neither a PID nor a machine, which these need.
 RESIDENT_WORK = ("claim", "long_lock", "lockfiles", "by_hand")
 ROAMING_WORK = ("backup",)
 
@@ -448,7 +448,7 @@ class Client:
         return self.choose_node() and self.call("lockfile", key, op, action, holder=self.number)["result"] == "ok"
 
     def remove_lockfile(self, key):
-        """It is signed or has a name of its own, so this removes none of another machine."""
+        """The lockfile has a PID or a unique name, so this never removes that of another node."""
         self.on_lockfile(key, "release", lambda: os.unlink(key, dir_fd=self.mount.fd))
 
     def keep_lockfile(self, in_root=False):

@@ -1,4 +1,5 @@
-"""The faults. Those of the network, of processes and disks, and of members have a thread each."""
+"""Injects random faults from three threads: one for the network, one for processes and disks, and one for
+membership."""
 
 import collections
 import glob
@@ -223,7 +224,7 @@ class Faults:
         else:
             machine.signal(signal.SIGKILL, machine.server())
         if not patiently(lambda: supervised_test.starts(machine.node) > before and machine.serves(), 60):
-            raise RuntimeError("%s: no server takes over" % machine)
+            raise RuntimeError("%s: no worker takes over" % machine)
 
     def freeze_disk(self):
         self.victim().while_frozen("sleep", "%.2f" % self.duration_s())

@@ -1,4 +1,4 @@
-"""Judges the history of one round. It knows nothing but what the clients have written down."""
+"""Checks the history of one round, using only what the clients have recorded."""
 
 import collections
 import glob

@@ -1,5 +1,4 @@
-"""
-Judges what outlasts a descriptor: lockfiles, manual claims, the records of jobs, and backups.
+"""Checks the state that outlives a file descriptor: lockfiles, manual claims, job records and backups.
 
 No verdict assumes that anything is fast. Under faults, a node counts as alive only for as long as its
 answered calls prove it, so on a busy machine less is judged, and nothing is judged wrongly.

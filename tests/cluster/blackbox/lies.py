@@ -1,5 +1,4 @@
-"""
-Ways to falsify the history of a round without faults, each of which the judge must notice.
+"""Tests the checker by falsifying the history of a round without faults. It must detect each such "lie".
 
 A lie gets the records of one key. It yields lists of records, each a history that cannot have
 happened whatever the timing was, or nothing if this key offers no place for it. A lie whose model is

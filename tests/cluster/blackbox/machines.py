@@ -1,6 +1,5 @@
-"""
-The nodes of cluster_test.py as an operator has them: with a supervisor, with an ext4 disk that can
-lose power, and as members that come and go. Several threads may use a machine at once.
+"""Extends the nodes of cluster_test.py to resemble production: each has a supervisor and an ext4 disk that can lose
+power, and can join or leave the cluster. Several threads may use a machine at once.
 """
 
 import fcntl
@@ -113,7 +112,7 @@ class Machine:
     # ---- the daemon
 
     def pids(self):
-        """The supervisor, the server and a writer of snapshots, by their numbers on this machine."""
+        """The supervisor, the worker and a writer of snapshots, by their PIDs on this machine."""
         with self.init_lock:
             return self.node.init.daemon_pids(self.node.program)
 

@@ -38,7 +38,7 @@ static void test_greedy(void)
     void *memory = begin(CAPACITY);
     tap_equal(take_all(7), OPEN / 2, "one greedy user gets half");
     tap_equal(take_all(8), OPEN / 4, "a second greedy user gets half of the rest");
-    tap_ok(quota_allows(&quota, 9, OPEN / 8), "a third user still gets a share");
+    tap_ok(quota_allows(&quota, 9, OPEN / 8), "a third user still gets a quota");
     tap_equal(quota_used_by(&quota, 7), OPEN / 2, "each user has a separate count");
     quota_give(&quota, 7, OPEN / 2);
     quota_give(&quota, 8, OPEN / 4);

@@ -168,7 +168,7 @@ static void test_own_ranges(void)
     tap_ok(lock_table_next_range(world.table, first, 0, &range) && range.end == 2 &&
                lock_table_next_range(world.table, first, 3, &range) && range.start == 6 &&
                range.end == 9,
-           "the rest is two pieces under the old token");
+           "the rest is two byte ranges under the old token");
     unlock(&world, 1, 4, 7);
     tap_bytes(&world, "RRRW----RR", "an unlock cuts a hole");
     struct claim_view view;
@@ -384,29 +384,31 @@ static void test_full(void)
         at++;
     struct lock_table_counts counts = lock_table_get_counts(world.table);
     tap_equal(at, (3 * (limits.claims + limits.waiters) - 2) / 2,
-              "unlocks cut holes until the pieces are used up");
+              "unlocks cut holes until the byte ranges are used up");
     tap_equal(unlock(&world, 1, at * 2 + 1, at * 2 + 1), -ENOLCK, "one hole too many: ENOLCK");
     tap_equal(counts.pieces, at + 1, "the refused unlock changes nothing");
     tap_equal(lock(&world, 2, CLAIM_EXCLUSIVE, 1, 1).error, -ENOLCK,
-              "a grant is refused without room for pieces");
+              "a grant is refused without room for byte ranges");
     tap_equal(wait_for(&world, 2, CLAIM_EXCLUSIVE, 0, 0).error, -ENOLCK,
-              "a wait is refused without room for pieces");
+              "a wait is refused without room for byte ranges");
     tap_equal(unlock(&world, 1, 0, 1), 0, "an unlock that needs no room succeeds");
     tap_equal(unlock(&world, 1, 0, END), 0, "an unlock of the whole file succeeds");
     counts = lock_table_get_counts(world.table);
-    tap_ok(counts.pieces == 0 && counts.claims == 0, "the unlocks leave no piece and no claim");
+    tap_ok(counts.pieces == 0 && counts.claims == 0,
+           "the unlocks leave no byte range and no claim");
 
     /* A waiter that gets between many ranges of its own fills the gaps. */
     for (uint64_t i = 0; i < 8; i++)
         lock(&world, 1, CLAIM_SHARED, i * 4, i * 4);
     lock(&world, 2, CLAIM_SHARED, 40, 40);
-    tap_ok(wait_for(&world, 1, CLAIM_EXCLUSIVE, 0, 100).queued, "a request over many pieces waits");
+    tap_ok(wait_for(&world, 1, CLAIM_EXCLUSIVE, 0, 100).queued,
+           "a request over many byte ranges waits");
     at = 0;
     while (!lock(&world, 100 + at, CLAIM_SHARED, 200 + at * 2, 200 + at * 2).error)
         at++;
     tap_ok(at > 10, "%" PRIu64 " more ranges are granted until there is no room", at);
     unlock(&world, 2, 0, END);
-    tap_ok(has_granted(&world, 1), "the waiter is granted although the pieces are used up");
+    tap_ok(has_granted(&world, 1), "the waiter is granted although the byte ranges are used up");
     free(world.memory);
 }
 

@@ -69,9 +69,9 @@ static void test_redial(void)
     tap_ok(!redials(m[1], m[3]), "a hello does not end a connection to the original");
     m[3]->file.is_copy = true;
     machine_hear_welcome(m[1], &m[3]->file, of_three);
-    tap_ok(!redials(m[1], m[3]), "a copy's hello does not end a connection to that copy");
+    tap_ok(!redials(m[1], m[3]), "a clone's hello does not end a connection to that clone");
     m[3]->file.is_copy = false;
-    tap_ok(redials(m[1], m[3]), "a copy that has become the original is dialled anew");
+    tap_ok(redials(m[1], m[3]), "a clone that has become the original is dialled anew");
     strcpy(m[3]->file.address, "10.0.0.50:0");
     tap_ok(!redials(m[1], m[3]), "an original without a valid address is not dialled anew");
     site_close(site);
@@ -87,7 +87,7 @@ static void test_later_copy(void)
     m[3]->file.is_copy = true;
     machine_hear_welcome(m[1], &m[3]->file, of_three);
     strcpy(m[3]->file.address, "10.0.0.50:1");
-    tap_ok(!redials(m[1], m[3]), "a second copy does not end the connection to the first");
+    tap_ok(!redials(m[1], m[3]), "a second clone does not end the connection to the first");
     machine_stored(m[3], 3)->generation++;
     tap_ok(redials(m[1], m[3]), "a later generation ends the connection to an earlier one");
     site_close(site);

@@ -44,26 +44,26 @@ static void test_consent(void)
     tap_equal(state_of(copy), PARTICIPATION_COPY_ASKS, "the hellos of voters are no consent");
     machine_act(copy, (struct node_action){.type = NODE_ACTION_READY});
     tap_ok(copy->data.is_copy && state_of(copy) == PARTICIPATION_COPY_ASKS,
-           "a session does not make an original of a copy without consent");
+           "a session does not make an original of a clone without consent");
     machine_hear_welcome(copy, &m[1]->file, of_three);
     machine_hear_welcome(copy, &m[2]->file, of_three);
     machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY);
     machine_hear_welcome(copy, &m[1]->file, of_three);
     machine_hear_welcome(copy, &m[2]->file, of_three);
     tap_equal(state_of(copy), PARTICIPATION_COPY_ANNOUNCES,
-              "a welcome that lacks a copy's new generation does not count as knowing it");
+              "a welcome that lacks a clone's new generation does not count as knowing it");
     const unsigned announced = copy->run.peers.reconnects;
     membership_timer(copy->run.membership);
-    tap_equal(copy->run.peers.reconnects, announced, "a copy gives the voters time to answer");
+    tap_equal(copy->run.peers.reconnects, announced, "a clone gives the voters time to answer");
     nodes_pass(site->nodes, 4 * LIMIT_SILENT_MS);
     membership_timer(copy->run.membership);
     tap_equal(copy->run.peers.reconnects, announced + 1,
-              "a copy whose generation too few voters know connects anew");
+              "a clone whose generation too few voters know connects anew");
     machine_hear_welcome(copy, &m[1]->file, of_three);
     *machine_stored(m[1], 3) = *machine_stored(m[2], 3) = *machine_stored(copy, 3);
     memset(copy->run.peers.is_connected, true, sizeof copy->run.peers.is_connected);
     tap_ok(!resends(copy, m[1]) && resends(copy, m[2]) && !resends(copy, m[1]),
-           "a copy repeats the messages of its session at the moment when it may send them");
+           "a clone repeats the messages of its session at the moment when it may send them");
     const unsigned reconnects = copy->run.peers.reconnects;
     machine_act(copy, (struct node_action){.type = NODE_ACTION_READY});
     tap_equal(copy->run.peers.reconnects, reconnects,
@@ -82,7 +82,7 @@ static void test_generation_that_is_not_stored(void)
     copy->random_error = -EIO;
     machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY);
     tap_ok(copy->run.exit_code == EXIT_FAILED && !machine_stored(copy, 3)->generation,
-           "a copy that cannot make its new generation stops");
+           "a clone that cannot make its new generation stops");
     machine_start(m[1]);
     machine_sends(m[1], 2, RAFT_MESSAGE_VOTE);
     tap_equal(machine_stored(m[1], 1)->generation, 0, "an original keeps its generation");
@@ -103,17 +103,18 @@ static bool copy_of_learner_rolls_back(uint64_t speaker, struct cluster_view vie
 static void test_learner(void)
 {
     tap_ok(!copy_of_learner_rolls_back(1, of_three),
-           "the copy of a learner keeps its log if a voter agrees with it");
+           "the clone of a learner keeps its log if a voter agrees with it");
     tap_ok(!copy_of_learner_rolls_back(4, of_nonvoter),
-           "the copy of a learner keeps its log if a spare is still a spare");
+           "the clone of a learner keeps its log if a spare is still a spare");
     tap_ok(copy_of_learner_rolls_back(4, of_three),
-           "the copy of a learner drops its log if a spare has got a vote since");
+           "the clone of a learner drops its log if a spare has got a vote since");
 
     struct site *site = site_open(3, 0, 1);
     struct machine *learner = site->machines[4];
     machine_start(learner);
     membership_refused(learner->run.membership, 1, PEER_REFUSED_COPY, "late");
-    tap_ok(!learner->run.has_stopped, "a learner that is the original ignores a refusal of a copy");
+    tap_ok(!learner->run.has_stopped,
+           "a learner that is the original ignores a refusal of a clone");
     membership_refused(learner->run.membership, PEER_ANYONE, PEER_REFUSED_OUTDATED, "says someone");
     tap_ok(!learner->run.has_stopped, "a learner does not roll back for a member without an id");
     membership_refused(learner->run.membership, 1, PEER_REFUSED_OUTDATED, "older");
@@ -293,7 +294,7 @@ static void test_failures(void)
     m[4]->config.takes_over = true;
     machine_start(m[4]);
     tap_equal(membership_open_delay_ms(m[4]->run.membership), 0,
-              "a server that takes over from a rolled-back one connects at once");
+              "a worker that takes over from a rolled-back one connects at once");
 
     struct node_config config = {.file_inode = 5};
     machine_begin(m[2], MEMBERSHIP_SERVE);

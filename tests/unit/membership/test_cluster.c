@@ -201,15 +201,15 @@ static void test_copies(void)
            "an original may connect a second time");
     two.is_copy = true;
     tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_copy,
-           "a node that was moved is accepted as a copy");
+           "a node that was moved is accepted as a clone");
     tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_COPY,
-              "a copy beside its original is refused");
+              "a clone beside its original is refused");
     two.members[1].starts--;
     tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_OUTDATED,
               "an older copy is refused as outdated");
     two.members[1].starts++;
     one.is_copy = true;
-    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "a copy refuses another copy");
+    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "a clone refuses another clone");
 }
 
 static void test_generations(void)
@@ -220,10 +220,10 @@ static void test_generations(void)
     copy.members[1].generation = 5;
     tap_ok(hear(&copy, &one) == CLUSTER_FINE && !heard.knows_generation && heard.view.term == 7 &&
                heard.view.voters == 3,
-           "a copy sees that a member has not stored its generation");
+           "a clone sees that a member has not stored its generation");
     one.members[1].generation = 5;
     tap_ok(hear(&copy, &one) == CLUSTER_FINE && heard.knows_generation,
-           "a copy sees that a member has stored its generation");
+           "a clone sees that a member has stored its generation");
     original.members[1].starts += 100;
     tap_equal(hear(&one, &original), CLUSTER_REFUSED_OUTDATED,
               "a replaced original is refused, however often it has started");

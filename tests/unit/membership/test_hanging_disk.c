@@ -52,16 +52,16 @@ static void test_generation(void)
     machine_dial(copy, m[1]);
     machine_dial(copy, m[2]);
     tap_equal(membership_participation(copy->run.membership), PARTICIPATION_COPY_ANNOUNCES,
-              "voters that know the old generation of a copy do not count for its new one");
+              "voters that know the old generation of a clone do not count for its new one");
     let_disk_go(copy);
     m[1]->disk_hangs = true;
     tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_CLUSTER &&
                machine_dial(m[3], m[1]) == PEER_REFUSED_CLUSTER,
-           "a voter that is storing a generation accepts neither the copy nor its original");
+           "a voter that is storing a generation accepts neither the clone nor its original");
     let_disk_go(m[1]);
     tap_ok(machine_dial(copy, m[1]) == PEER_WELCOME &&
                machine_dial(m[3], m[1]) == PEER_REFUSED_OUTDATED,
-           "a voter that has stored the generation accepts the copy");
+           "a voter that has stored the generation accepts the clone");
     site_close(site);
 }
 

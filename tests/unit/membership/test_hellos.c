@@ -164,16 +164,16 @@ static void test_copy_replaces_original(void)
     tap_ok(!machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY) &&
                !machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY) &&
                !copy->run.peers.session_messages && machine_stored(copy, 3)->starts == 1,
-           "a copy that only one of the other voters knows sends nothing, and counts no start");
+           "a clone that only one of the other voters knows sends nothing, and counts no start");
     tap_equal(machine_dial(m[3], m[1]), PEER_WELCOME,
-              "the original comes back after a copy that was not accepted");
+              "the original comes back after a clone that was not accepted");
     machine_dial(copy, m[2]);
     tap_ok(!machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY) &&
                machine_stored(copy, 3)->generation,
-           "a copy that both have accepted stores a new generation when a leader calls");
+           "a clone that both have accepted stores a new generation when a leader calls");
     m[1]->store_error = -EIO;
     tap_equal(machine_dial(copy, m[1]), PEER_REFUSED_CLUSTER,
-              "a voter that cannot store the generation refuses the copy");
+              "a voter that cannot store the generation refuses the clone");
     m[1]->store_error = 0;
     machine_dial(copy, m[1]);
     tap_ok(!machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY),
@@ -181,12 +181,12 @@ static void test_copy_replaces_original(void)
     machine_dial(copy, m[2]);
     tap_ok(machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY) &&
                !machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY),
-           "a copy that both know follows the leader, and does not vote");
+           "a clone that both know follows the leader, and does not vote");
     membership_message(m[1]->run.membership, 3, (struct span){"x", 1});
-    tap_ok(machine_stepped(m[1], NODE_EVENT_COPIED), "the leader's node learns of the copy");
+    tap_ok(machine_stepped(m[1], NODE_EVENT_COPIED), "the leader's node learns of the clone");
     machine_act(copy, (struct node_action){.type = NODE_ACTION_READY});
     tap_ok(!copy->data.is_copy && machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY),
-           "a copy with a session is the original");
+           "a clone with a session is the original");
     tap_equal(machine_dial(m[3], m[1]), PEER_REFUSED_OUTDATED, "the former original is refused");
     site_close(site);
 }
@@ -201,10 +201,10 @@ static void test_copy_beside_original(uint64_t id, const char *what)
     site_connect(site);
     tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_COPY &&
                machine_said(m[1], "is still running") && is_refused_for_good(copy),
-           "a copy of %s that runs is refused, and stops for good", what);
+           "a clone of %s that runs is refused, and stops for good", what);
     tap_ok(!m[id]->run.has_stopped && machine_start(m[id]) == 0 &&
                machine_dial(m[id], m[1]) == PEER_WELCOME,
-           "the refused copy of %s leaves the original unharmed", what);
+           "the refused clone of %s leaves the original unharmed", what);
     site_close(site);
 }
 
@@ -219,10 +219,10 @@ static void test_copy_after_votes_have_moved(void)
     machine_hear_welcome(copy, &m[1]->file, of_nonvoter);
     machine_hear_welcome(copy, &m[2]->file, of_three);
     tap_equal(membership_participation(copy->run.membership), PARTICIPATION_COPY_ASKS,
-              "a former voter does not count for a copy");
+              "a former voter does not count for a clone");
     machine_hear_welcome(copy, &m[4]->file, of_three);
     tap_equal(membership_participation(copy->run.membership), PARTICIPATION_COPY_ACCEPTED,
-              "the voters of today accept a copy that knows only those of its time");
+              "the voters of today accept a clone that knows only those of its time");
     site_close(site);
 }
 
@@ -323,11 +323,11 @@ static void test_original_behind_copy(void)
     machine_ping(copy, m[1]);
     machine_dial(m[1], copy);
     tap_ok(strcmp(machine_stored(m[1], 3)->address, "10.0.0.50:7101") == 0,
-           "a copy is looked for at its own address while its original is away");
+           "a clone is looked for at its own address while its original is away");
     machine_dial(m[3], m[1]);
     machine_ping(m[3], m[1]);
     tap_ok(strcmp(machine_stored(m[1], 3)->address, "10.0.0.3:7101") == 0,
-           "an original that comes back is dialled in place of a copy that still waits");
+           "an original that comes back is dialled in place of a clone that still waits");
     site_close(site);
 }
 
@@ -362,7 +362,7 @@ static void test_copy_asks_again(void)
     machine_start(copy);
     site_run(site, 4 * LIMIT_SILENT_MS);
     tap_ok(copy->run.peers.reconnects == 1 && site->machines[1]->run.peers.reconnects == 0,
-           "a copy that waits for consent connects anew, to learn who votes now");
+           "a clone that waits for consent connects anew, to learn who votes now");
     site_close(site);
 }
 

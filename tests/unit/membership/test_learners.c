@@ -118,7 +118,7 @@ static void test_member_with_old_key(bool is_copy)
     const bool has_moved =
         strcmp(cluster_member(machine_cluster(learner), 3)->address, "10.0.0.9:7101") == 0;
     if (is_copy)
-        tap_ok(seeks && has_moved, "a learner leaves a copy that has missed a new key");
+        tap_ok(seeks && has_moved, "a learner leaves a clone that has missed a new key");
     else
         tap_ok(!seeks && !has_moved, "a learner stays with an original that has an old key");
     site_close(site);
@@ -196,7 +196,7 @@ static void test_rollback(void)
     machine_start(copy);
     machine_hear_welcome(copy, &m[1]->file, (struct cluster_view){.term = 9, .voters = 1});
     tap_ok(membership_starts_over(copy->run.membership),
-           "the copy of a learner drops its log if the voters of that log are gone");
+           "the clone of a learner drops its log if the voters of that log are gone");
     site_close(site);
 }
 

@@ -48,9 +48,9 @@ static void test_copy_needs_a_voter_of_each_majority(void)
                 PARTICIPATION_COPY_ANNOUNCES;
         }
     }
-    tap_equal(wrong_asks, 0, "a copy is accepted when a voter of each majority accepts it");
+    tap_equal(wrong_asks, 0, "a clone is accepted when a voter of each majority accepts it");
     tap_equal(wrong_announces, 0,
-              "a copy takes part when a voter of each majority has stored its generation");
+              "a clone takes part when a voter of each majority has stored its generation");
     tap_equal(without_generation, 0, "voters that have not stored its generation do not count");
 
     const struct assessment grown[3] = {
@@ -58,7 +58,7 @@ static void test_copy_needs_a_voter_of_each_majority(void)
     struct participation participation = {.state = PARTICIPATION_COPY_ANNOUNCES};
     participation_update(&participation, grown, 3);
     tap_equal(participation.state, PARTICIPATION_COPY_ANNOUNCES,
-              "two voters are too few for a copy from before the cluster grew to five");
+              "two voters are too few for a clone from before the cluster grew to five");
 }
 
 static void test_what_a_copy_sends(void)
@@ -66,22 +66,22 @@ static void test_what_a_copy_sends(void)
     const struct raft_message stale = {.type = RAFT_MESSAGE_APPEND_REPLY, .term = 1};
     struct participation participation = after(PARTICIPATION_COPY_ASKS, 3, 2, ASSESSMENT_KNOWS);
     tap_ok(!participation_begin_announcing(&participation, &ack),
-           "a copy that too few voters accept announces nothing");
+           "a clone that too few voters accept announces nothing");
     participation = after(PARTICIPATION_COPY_ASKS, 3, 6, ASSESSMENT_KNOWS);
     tap_ok(!participation_begin_announcing(&participation, &vote) &&
                participation_begin_announcing(&participation, &ack),
-           "an accepted copy announces itself when it would answer a leader");
+           "an accepted clone announces itself when it would answer a leader");
     participation = after(PARTICIPATION_COPY_ANNOUNCES, 3, 2, ASSESSMENT_KNOWS);
     tap_ok(!participation_is_allowed(&participation) &&
                !participation_may_send(&participation, &ack, 0),
-           "a copy that too few voters know acknowledges nothing");
+           "a clone that too few voters know acknowledges nothing");
     participation = after(PARTICIPATION_COPY_ANNOUNCES, 3, 6, ASSESSMENT_KNOWS);
     tap_ok(participation_is_allowed(&participation) &&
                participation_may_send(&participation, &ack, 0),
-           "a copy that enough voters know acknowledges entries");
-    tap_ok(!participation_may_send(&participation, &vote, 0), "a copy does not vote");
+           "a clone that enough voters know acknowledges entries");
+    tap_ok(!participation_may_send(&participation, &vote, 0), "a clone does not vote");
     tap_ok(!participation_may_send(&participation, &stale, 0),
-           "a copy does not answer a leader whose term one of those voters has left");
+           "a clone does not answer a leader whose term one of those voters has left");
 }
 
 static void test_refusals(void)
@@ -97,12 +97,12 @@ static void test_refusals(void)
     tap_equal(after(PARTICIPATION_ORIGINAL, 3, 6, ASSESSMENT_OUTDATED).state, PARTICIPATION_REFUSED,
               "refusals by two voters stop an original");
     tap_equal(after(PARTICIPATION_COPY_ASKS, 3, 2, ASSESSMENT_OUTDATED).state,
-              PARTICIPATION_REFUSED, "a refusal by one voter stops a copy");
+              PARTICIPATION_REFUSED, "a refusal by one voter stops a clone");
     tap_equal(after(PARTICIPATION_COPY_ASKS, 3, 2, ASSESSMENT_ORIGINAL_RUNS).state,
-              PARTICIPATION_REFUSED, "a copy stops when a voter is connected to its original");
+              PARTICIPATION_REFUSED, "a clone stops when a voter is connected to its original");
     tap_equal(after(PARTICIPATION_ORIGINAL, 3, 6, ASSESSMENT_ORIGINAL_RUNS).state,
               PARTICIPATION_ORIGINAL,
-              "a node that has become the original ignores a late refusal of the copy");
+              "a node that has become the original ignores a late refusal of the clone");
 
     const struct assessment apart[3] = {[1] = {ASSESSMENT_OUTDATED, {0, 0}, 1},
                                         [2] = {ASSESSMENT_OUTDATED, {0, 0}, 1 + LIMIT_ABSTAIN_MS}};
@@ -120,12 +120,12 @@ static void test_mixed_assessments(void)
                                         [4] = {ASSESSMENT_ACCEPTS, {9, 5}, 1}};
     struct participation participation = {.state = PARTICIPATION_COPY_ANNOUNCES};
     participation_update(&participation, mixed, 5);
-    tap_equal(participation.term_min, 8, "a copy keeps to the highest term of those that know it");
+    tap_equal(participation.term_min, 8, "a clone keeps to the highest term of those that know it");
     tap_ok(!participation_may_send(&participation,
                                    &(struct raft_message){.type = RAFT_MESSAGE_VOTE, .term = 9}, 0),
-           "a copy asks for no votes");
+           "a clone asks for no votes");
     tap_equal(after(PARTICIPATION_COPY_ASKS, 3, 6, ASSESSMENT_ACCEPTS).state,
-              PARTICIPATION_COPY_ACCEPTED, "voters can accept a copy without its generation");
+              PARTICIPATION_COPY_ACCEPTED, "voters can accept a clone without its generation");
 
     const struct assessment apart[3] = {[1] = {ASSESSMENT_OUTDATED, {0, 0}, 1 + LIMIT_ABSTAIN_MS},
                                         [2] = {ASSESSMENT_OUTDATED, {0, 0}, 1}};
@@ -137,7 +137,7 @@ static void test_mixed_assessments(void)
     tap_ok(participation_may_send(&participation, &vote, 0), "an original without accusers votes");
     participation = (struct participation){.state = PARTICIPATION_COPY_ASKS};
     participation_update(&participation, apart, 0);
-    tap_equal(participation.state, PARTICIPATION_COPY_ASKS, "a copy that knows no voter waits");
+    tap_equal(participation.state, PARTICIPATION_COPY_ASKS, "a clone that knows no voter waits");
 }
 
 static void test_only_voter(void)
@@ -159,14 +159,14 @@ static void test_who_counts(void)
     const struct assessment voter = {.kind = ASSESSMENT_KNOWS, .view.voters = 3};
     const struct assessment refusal = {.kind = ASSESSMENT_ORIGINAL_RUNS};
     tap_ok(!participation_counts_as_voter(&copy, &spare, true),
-           "a former voter cannot accept a copy");
+           "a former voter cannot accept a clone");
     tap_ok(participation_counts_as_voter(&copy, &voter, false),
-           "a voter that the copy's log does not name can accept it");
+           "a voter that the clone's log does not name can accept it");
     tap_ok(participation_counts_as_voter(&copy, &refusal, false),
-           "a voter that the copy's log does not name can refuse it");
+           "a voter that the clone's log does not name can refuse it");
     tap_ok(participation_counts_as_voter(&copy, &silent, true) &&
                !participation_counts_as_voter(&copy, &silent, false),
-           "for a member that has not answered, a copy goes by its log");
+           "for a member that has not answered, a clone goes by its log");
     tap_ok(participation_counts_as_voter(&original, &spare, true) &&
                !participation_counts_as_voter(&original, &voter, false),
            "an original always goes by its log");

@@ -255,9 +255,9 @@ static void test_silence(void)
     site_run(site, 2 * LIMIT_PING_MS);
     tap_ok(since_ms && machine_peer(m[1], 5)->heard_ms == since_ms &&
                machine_peer(m[4], 1)->heard_ms,
-           "the silence of a member counts from the start of a node that expects it");
+           "the heartbeat age of a member counts from the start of a node that expects it");
     tap_ok(!machine_peer(m[4], 5)->heard_ms && !machine_peer(m[5], 4)->heard_ms,
-           "a spare and a learner do not count each other's silence");
+           "a spare and a learner do not track each other's heartbeat age");
     machine_dial(m[5], m[4]);
     m[5]->is_mute = true;
     site_run(site, LIMIT_PING_MS);

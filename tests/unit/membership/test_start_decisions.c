@@ -300,7 +300,7 @@ static void test_first_starts(void)
     site_close(machine->site);
     machine = machine_with(LEARNER | ROLLED_BACK);
     tap_ok(machine_start(machine) == 0 && !machine_said(machine, "is a copy"),
-           "a learner that is rolled back is not reported as a copy");
+           "a learner that is rolled back is not reported as a clone");
     site_close(machine->site);
     struct site *site = site_open(1, 0, 0);
     machine = site_add(site);

@@ -130,7 +130,7 @@ static const struct {
     {"an ephemeral member that has not heard why it was removed joins anew",
      {.ephemeral = true},
      true},
-    {"an ephemeral member that was removed for its silence joins anew",
+    {"an ephemeral member that was removed for being down joins anew",
      {.ephemeral = true, .leaves = true, .expired = true},
      true},
     {"an ephemeral member that the operator has removed stays away",

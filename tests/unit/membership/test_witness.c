@@ -63,7 +63,7 @@ static void test_copy(void)
     site_run(site, 2 * LIMIT_PING_MS);
     tap_ok(is_welcome && copy->run.peers.pings[1].applied &&
                !copy->run.peers.pings[1].progress.index,
-           "a copy reports no progress, which its original would be thought to have lost");
+           "a clone reports no progress, which its original would be thought to have lost");
     site_close(site);
 }
 

@@ -270,13 +270,13 @@ static void fill_share(const struct world *world)
 static void test_share(struct world *world)
 {
     struct shared *shared = world->shared;
-    tap_ok(in_child(world, fill_share), "a user fills the share of slots");
+    tap_ok(in_child(world, fill_share), "a user fills the quota of slots");
     tap_equal(shared->waiting, OF_USER, "one user gets %d of %d slots", OF_USER, SLOTS);
-    tap_equal(shared->error_of_wait, ENOLCK, "a wait beyond the user's share: ENOLCK");
-    tap_equal(shared->error_of_stat, ENOLCK, "a read request beyond the user's share: ENOLCK");
+    tap_equal(shared->error_of_wait, ENOLCK, "a wait beyond the user's quota: ENOLCK");
+    tap_equal(shared->error_of_stat, ENOLCK, "a read request beyond the user's quota: ENOLCK");
     tap_equal(world->refused, 2, "the node is notified of both refusals");
-    tap_equal(shared->error_of_unlock, 0, "a user at the share can unlock");
-    tap_ok(shared->error_afterwards <= 0, "root has room beside a user at the share");
+    tap_equal(shared->error_of_unlock, 0, "a user at the quota can unlock");
+    tap_ok(shared->error_afterwards <= 0, "root has room beside a user at the quota");
 }
 
 static void make_directory(const struct world *world)
@@ -342,7 +342,7 @@ static void test_held_replies(struct fuse_edge *edge, const struct shared_file *
         fuse_edge_commit(edge);
         tap_equal(signals, 2, "each held signal is sent once after the commit");
         tap_equal(error_of_successor(file), EBUSY,
-                  "only the lock keeps a second server out after the commit");
+                  "only the lock keeps a second worker out after the commit");
     }
 }
 

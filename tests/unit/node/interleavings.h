@@ -35,7 +35,7 @@ static inline void rows_claim(struct nodes *nodes, uint32_t at, const char *name
                               struct nodes_file *ret_file)
 {
     *ret_file = (struct nodes_file){at, 0, 0};
-    tap_equal(nodes_claim(nodes, at, "l", name, pid, ret_file), 0, "server %u claims %s",
+    tap_equal(nodes_claim(nodes, at, "l", name, pid, ret_file), 0, "node %u claims %s",
               (unsigned)at, name);
     nodes_watch(nodes, ret_file);
 }
@@ -63,7 +63,7 @@ static inline void rows_hold(struct nodes *nodes, uint32_t at, const char *name,
 {
     const uint32_t slot = rows_ask_claim(nodes, at, name, kind, false, pid, ret_file);
     if (nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS))
-        tap_ok(false, "server %u gets a claim of kind %d on %s", (unsigned)at, (int)kind, name);
+        tap_ok(false, "node %u gets a claim of kind %d on %s", (unsigned)at, (int)kind, name);
     else if (kind == CLAIM_CREATE)
         nodes_file_of(nodes, at, slot, ret_file);
 }

@@ -57,7 +57,7 @@ static void row_01_woken_leader_logs_expiry(void)
         renewed = renewed && rows_token(nodes, &file) == 0;
     }
     nodes_free(answer);
-    tap_ok(second != 0, "server %u is the second leader", (unsigned)second);
+    tap_ok(second != 0, "node %u is the second leader", (unsigned)second);
     tap_ok(renewed, "the second leader renews the lease");
     tap_note("A logs %u expiries", (unsigned)nodes_logged(nodes, A, COMMAND_EXPIRE_CLAIM, N));
 
@@ -65,7 +65,7 @@ static void row_01_woken_leader_logs_expiry(void)
     nodes_heal(nodes, A);
     nodes_crash(nodes, second, false);
     uint32_t third = nodes_elect(nodes, 0);
-    tap_ok(third && third != second, "server %u is the third leader", (unsigned)third);
+    tap_ok(third && third != second, "node %u is the third leader", (unsigned)third);
     nodes_run(nodes, 2 * NODES_TTL_MS);
     tap_equal(rows_token(nodes, &file), 0, "the claim was not touched by the old expiry");
     tap_equal(nodes_claims(nodes, third, "l", N), 1,

@@ -228,7 +228,7 @@ static void row_29_restarted_with_another_ttl(void)
         struct claim_view claim = {.token = 0};
         const struct lock_table *table = node_table(nodes_at(nodes, at)->node);
         settings = lock_table_get_settings(table);
-        tap_equal(settings.ttl_ms, NODES_TTL_MS, "server %u: the settings are the cluster's",
+        tap_equal(settings.ttl_ms, NODES_TTL_MS, "node %u: the settings are the cluster's",
                   (unsigned)at);
         if (lock_table_find_token(table, 1, &claim))
             tap_equal(claim.ttl_ms, NODES_TTL_MS, "the claim has the TTL of its grant");

@@ -32,8 +32,8 @@ int main(void)
     request.op = NODE_OP_READ;
     request.read.size = 100;
 
-    tap_equal(answer(begin_read(), 0), 0, "a read gets the text of the edge");
-    tap_equal(answer(begin_read(), -EIO), -EIO, "a read gets the error of the edge");
+    tap_equal(answer(begin_read(), 0), 0, "a read gets the text of the I/O layer");
+    tap_equal(answer(begin_read(), -EIO), -EIO, "a read gets the error of the I/O layer");
 
     struct node_backup_ticket ticket = begin_read();
     tap_equal(answer((struct node_backup_ticket){ticket.number - 1, ticket.slot}, 0), -EINPROGRESS,
@@ -42,7 +42,7 @@ int main(void)
     tap_equal(answer(ticket, 0), -EINTR, "a reader can be killed");
 
     tap_equal(nodes_wait(nodes, N, begin_read().slot, 2 * NODES_OP_TIMEOUT_MS), -ETIMEDOUT,
-              "a read times out if the edge does not answer");
+              "a read times out if the I/O layer does not answer");
     tap_ok(!nodes_noticed(nodes, N, NODE_NOTICE_STALLED),
            "the timeout of a backup does not stall the node");
 

@@ -338,7 +338,7 @@ static void restart(struct nodes *nodes, uint32_t at, bool boots)
     nodes_crash(nodes, at, boots);
     nodes_start(nodes, at);
     if (!nodes_run_until(nodes, is_ready, &at, 5000))
-        tap_ok(false, "server %u begins again", (unsigned)at);
+        tap_ok(false, "node %u begins again", (unsigned)at);
 }
 
 /* One leader sees daemons start more often than there can be sessions; what two machines held that

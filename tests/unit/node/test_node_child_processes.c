@@ -113,7 +113,7 @@ static void test_told_elsewhere(void)
         nodes_run(nodes, 300);
         for (uint32_t at = A; at <= N; at++)
             tap_equal((long long)nodes_at(nodes, at)->node->requests->counts.lost_unlinked,
-                      pid - SHELL, "server %u counts the same losses", (unsigned)at);
+                      pid - SHELL, "node %u counts the same losses", (unsigned)at);
     }
     nodes_close(nodes);
 }

@@ -128,10 +128,9 @@ static void test_cut(uint32_t at, uint64_t before_ms, bool looks_up)
         tap_ok(!in(at, NODE_OP_LOOKUP, NODE_ROOT_INODE, "l") &&
                    !named(at, NODE_OP_LOOKUP, "j.lock") && shows_identity(at, inode) &&
                    !read_file(at, inode),
-               "server %u finds and reads its lockfile", (unsigned)at);
+               "node %u finds and reads its lockfile", (unsigned)at);
     tap_equal(named(at, NODE_OP_UNLINK, "j.lock"), 0,
-              "server %u removes its lockfile %u ms after a cut", (unsigned)at,
-              (unsigned)before_ms);
+              "node %u removes its lockfile %u ms after a cut", (unsigned)at, (unsigned)before_ms);
     tap_equal(named(at, NODE_OP_LOOKUP, "j.lock"), -ETIMEDOUT, "the name is not found again");
     tap_ok(!exists_after_healing("j.lock"), "the lockfile is gone after the cut");
     tap_equal(nodes_at(nodes, at)->removals_count, 0, "no note of the removal is left");
@@ -256,7 +255,7 @@ static void test_full_disks(uint32_t at, uint64_t before_ms, bool is_cut)
         cut(at, 0);
     set_log_room(LIMIT_LOG_RESERVE_BYTES);
     nodes_run(nodes, before_ms);
-    tap_equal(named(at, NODE_OP_UNLINK, "j.lock"), 0, "server %u removes a lockfile on full disks",
+    tap_equal(named(at, NODE_OP_UNLINK, "j.lock"), 0, "node %u removes a lockfile on full disks",
               (unsigned)at);
     tap_ok(exists_after_healing("j.lock"), "the removal waits for room");
     set_log_room(UINT64_MAX / 2);
@@ -441,7 +440,7 @@ static void test_share(void)
     cut(B, 0);
     for (int i = 0; i < ROOM; i++)
         removed += !named(B, NODE_OP_UNLINK, names[i]);
-    tap_equal(removed, (ROOM - ROOM / 16) / 2, "a user has a share of the deferred removals");
+    tap_equal(removed, (ROOM - ROOM / 16) / 2, "a user has a quota of the deferred removals");
     user = 0;
     tap_equal(named(B, NODE_OP_UNLINK, "j.lock"), 0, "another user still removes a lockfile");
 }

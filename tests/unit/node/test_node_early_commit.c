@@ -99,7 +99,7 @@ static void test_round_trips(uint32_t at, uint64_t wanted)
     nodes->latency_ms = LATENCY_MS;
     const uint64_t begin_ms = nodes->true_ms;
     tap_equal(nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, 7), 0,
-              "server %u gets the flock", (unsigned)at);
+              "node %u gets the flock", (unsigned)at);
     tap_equal(nodes->true_ms - begin_ms, wanted * 2 * LATENCY_MS, "the flock takes %u round trips",
               (unsigned)wanted);
     nodes_close(nodes);

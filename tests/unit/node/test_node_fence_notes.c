@@ -105,7 +105,7 @@ static void test_spared(void)
               1, "the history says once that no holder was found");
     tap_ok(count_in(nodes, C, "history", "\"event\":\"killed\"") == 1 &&
                count_in(nodes, C, "metrics", "kills_total{cause=\"lost\"} 1\n"),
-           "only the job with processes counts as killed");
+           "only the holder with processes counts as killed");
     nodes_close(nodes);
 }
 
@@ -138,7 +138,7 @@ static void test_pauses(void)
         nodes_run(nodes, 2000);
         tell(nodes, &report, FENCE_PAUSED);
         tap_equal(count_in(nodes, B, "metrics", "\nlockfs_fence_paused 1\n"), 1,
-                  "a gauge counts a paused job once");
+                  "a gauge counts a paused holder once");
         tell(nodes, &report, FENCE_RESUMED);
         tell(nodes, &report, FENCE_RESUMED);
     }
@@ -166,7 +166,7 @@ static void test_greedy_user(void)
     nodes_heal(nodes, B);
     nodes_run(nodes, 5000);
     tap_equal(count_in(nodes, B, "metrics", "unrecorded_total 0\n"), 0,
-              "reports beyond a share are counted");
+              "reports beyond a quota are counted");
     tap_equal(count_in(nodes, C, "metrics", "kills_total{cause=\"untraceable\"} 1\n"), 1,
               "a greedy user does not displace another's kill");
     tap_equal(count_in(nodes, C, "metrics", "kill_time_seconds{"), LIMIT_METRICS_KILLS,

@@ -100,10 +100,10 @@ static void test_outage(enum claim_kind kind, uint64_t outage_ms)
     pause_job(nodes, true);
     nodes_run(nodes, end_ms - nodes->true_ms);
     nodes_take_over(nodes, N, 0);
-    tap_equal(verdict(nodes), FENCE_PAUSE, "%s: the job is paused during an outage and a takeover",
-              kinds[kind]);
+    tap_equal(verdict(nodes), FENCE_PAUSE,
+              "%s: the holder is paused during an outage and a takeover", kinds[kind]);
     tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &after) && after == token,
-           "%s: the job goes on with its token after %llu ms", kinds[kind],
+           "%s: the holder goes on with its token after %llu ms", kinds[kind],
            (unsigned long long)outage_ms);
     nodes_cut(nodes, N);
     nodes_run(nodes, NODES_TTL_MS + LIMIT_FENCE_REPORT_MS);
@@ -123,11 +123,11 @@ static void test_long_outage(void)
     cut_from(nodes, A);
     pause_job(nodes, true);
     nodes_run(nodes, 2 * (uint64_t)NODE_AWAY_MS_DEFAULT);
-    tap_equal(verdict(nodes), FENCE_PAUSE, "a job stays paused during an outage of ten minutes");
+    tap_equal(verdict(nodes), FENCE_PAUSE, "a holder stays paused during an outage of ten minutes");
     nodes_read(nodes, N, ".lockfs", "metrics", OPERATOR, 0, text, sizeof text);
     tap_ok(strstr(text, "\nlockfs_fence_paused 1\n") != NULL, "the metrics still count its pause");
     tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &token),
-           "the job goes on with its lock afterwards");
+           "the holder goes on with its lock afterwards");
     nodes_close(nodes);
 }
 
@@ -143,7 +143,7 @@ static void test_next_holder(enum claim_kind kind, bool by_snapshot)
            "%s: a waiter gets the lock after the pause, and within the TTL", kinds[kind]);
     for (uint32_t at = A; by_snapshot && at <= C; at++)
         nodes_make_snapshot(nodes, at);
-    tap_equal(heal(nodes), FENCE_KILL, "%s: the old job is killed without being resumed",
+    tap_equal(heal(nodes), FENCE_KILL, "%s: the old holder is killed without being resumed",
               kinds[kind]);
     nodes_report(nodes, N, HOLDER, FENCE_KILLED, true);
     tap_equal(nodes_fence(nodes, N, HOLDER)->id, 0, "%s: the fence ends with the report",
@@ -310,7 +310,7 @@ static void test_calls_in_doubt(enum claim_kind kind)
                   kinds[kind]);
     }
     tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &after) && after == token,
-           "%s: the job goes on with its token after all these calls", kinds[kind]);
+           "%s: the holder goes on with its token after all these calls", kinds[kind]);
     nodes_close(nodes);
 }
 
@@ -339,8 +339,9 @@ static void test_stall_before_report(void)
     nodes_continue(nodes, N);
     nodes_run(nodes, 100);
     nodes_report(nodes, N, HOLDER, FENCE_PAUSED, true);
-    tap_equal(heal(nodes), FENCE_RUN,
-              "a job goes on although its node has stalled before reading the report of the pause");
+    tap_equal(
+        heal(nodes), FENCE_RUN,
+        "a holder goes on although its node has stalled before reading the report of the pause");
     nodes_close(nodes);
 }
 
@@ -358,7 +359,7 @@ static void test_many_fences(void)
     cut_from(nodes, N);
     nodes_run_until(nodes, must_stop, NULL, NODES_TTL_MS);
     nodes_run(nodes, NODES_TTL_MS / 7 + LIMIT_FENCE_REPORT_MS + 500);
-    tap_equal(nodes_at(nodes, N)->losses, 0, "the fencer gets more time to pause many jobs");
+    tap_equal(nodes_at(nodes, N)->losses, 0, "the fencer gets more time to pause many holders");
     nodes_run(nodes, 1000);
     tap_ok(nodes_at(nodes, N)->losses > 0, "many claims are lost if the fencer never reports");
     nodes_close(nodes);
@@ -450,7 +451,7 @@ static void test_kill_first(enum claim_kind kind, enum fence_cause cause)
     take_away(nodes, cause);
     tap_ok(is_held_after(nodes, 2000) && nodes_fence(nodes, N, HOLDER)->cause == cause &&
                !nodes_at(nodes, N)->drained,
-           "%s, %s: the claim stays while its job is being killed", kinds[kind],
+           "%s, %s: the claim stays while its holder is being killed", kinds[kind],
            fence_cause_name(cause));
     nodes_report(nodes, N, HOLDER, FENCE_KILLED, true);
     tap_ok(!is_held_after(nodes, 100), "%s, %s: the claim ends with the report", kinds[kind],

@@ -92,13 +92,13 @@ static void test_upgrade(void)
     nodes_lead(nodes, A);
     tap_equal(format_at(nodes, A), 0, "the format is 0 while no daemon announces one");
     for (uint32_t at = A; at <= C; at++) {
-        tap_equal(format_at(nodes, A), 0, "the format stays 0 until server %u is upgraded",
+        tap_equal(format_at(nodes, A), 0, "the format stays 0 until node %u is upgraded",
                   (unsigned)at);
         replace_daemon(nodes, at, 7);
     }
     for (uint32_t at = A; at <= C; at++)
         tap_ok(nodes_run_until(nodes, has_format, &(struct expected){at, 7}, 5000),
-               "server %u uses format 7 when all are upgraded", (unsigned)at);
+               "node %u uses format 7 when all are upgraded", (unsigned)at);
     nodes_make_snapshot(nodes, last);
     replace_daemon(nodes, last, 8);
     tap_equal(format_at(nodes, last), 7, "a newer daemon uses the format of the others");
@@ -128,12 +128,12 @@ static void test_takeover(uint32_t last)
     nodes_run(nodes, 3000);
     for (uint32_t i = 0; i < N; i++) {
         const uint32_t at = (last + i) % N + 1;
-        tap_equal(format_at(nodes, A), 7, "the format stays while server %u is old", (unsigned)at);
+        tap_equal(format_at(nodes, A), 7, "the format stays while node %u is old", (unsigned)at);
         nodes_at(nodes, at)->format = 8;
         nodes_take_over(nodes, at, 0);
         nodes_run(nodes, 5000);
     }
-    tap_equal(format_at(nodes, A), 8, "the format is raised when new servers have taken over");
+    tap_equal(format_at(nodes, A), 8, "the format is raised when new workers have taken over");
     nodes_close(nodes);
 }
 

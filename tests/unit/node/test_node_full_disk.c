@@ -241,7 +241,7 @@ static void test_followers_full_keep_leader_and_claims(void)
     for (uint32_t at = A; at <= N; at++) {
         const char name[] = {(char)('a' + at), 0};
         nodes_mkdir(nodes, at, name);
-        tap_equal(nodes_claim(nodes, at, name, "kept", 7, &files[at]), 0, "server %u gets a claim",
+        tap_equal(nodes_claim(nodes, at, name, "kept", 7, &files[at]), 0, "node %u gets a claim",
                   (unsigned)at);
     }
     nodes_run(nodes, NODES_ELECTION_MS);

@@ -204,7 +204,7 @@ static void test_next_container(void)
     call_in_container(NODE_OP_WRITE, 2, 2, &file);
     end_if_watched(2);
     tap_equal(call_in_container(NODE_OP_WRITE, 3, 3, &file), 0,
-              "a container signs the lockfile of one that has ended");
+              "a container writes its PID into the lockfile of one that has ended");
     tap_equal(call_in_container(NODE_OP_UNLINK, 4, 3, &file), -EBUSY,
               "the lockfile is then protected from a third container");
     nodes_close(nodes);
@@ -254,7 +254,7 @@ static void test_loser_by_descriptor(void)
     miss_entries(SILENCE_MS);
     end_if_watched(2);
     tap_ok(!lock_table_held_by(table(), N).lockfiles && lock_table_used(table(), POOL_HOLDERS),
-           "the heir of a descriptor is a loser when the lockfile has expired");
+           "a process that has inherited the descriptor loses an expired lockfile too");
     nodes_release(nodes, &file);
     nodes_run(nodes, SETTLE_MS);
     tap_equal(lock_table_used(table(), POOL_HOLDERS), 0,

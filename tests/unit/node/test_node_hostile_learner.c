@@ -467,7 +467,7 @@ static void test_filling(void)
     tap_ok(errors[0] == -ENOLCK && errors[1] == -EDQUOT && errors[2] == -EDQUOT &&
                lock_table_held_by(scene.forger.table, SCENE_LEARNER).claims <
                    scene.nodes->limits.table.claims / 2,
-           "root on a learner has a share of claims, locks and files");
+           "root on a learner has a quota of claims, locks and files");
     end("filled tables");
 
     begin("");

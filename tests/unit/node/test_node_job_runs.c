@@ -170,7 +170,7 @@ static void test_takeover(void)
     nodes_take_over(nodes, N, 100);
     tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0, "a beginning outlasts a takeover");
     nodes_take_over(nodes, N, 100);
-    tap_equal(succeed(nodes, &file), 0, "the next server knows the run");
+    tap_equal(succeed(nodes, &file), 0, "the next worker knows the run");
     nodes_take_over(nodes, N, 100);
     heal(nodes);
     tap_ok(shows(nodes, "\"done\":1"), "the end of a run outlasts a takeover");

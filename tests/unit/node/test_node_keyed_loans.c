@@ -146,11 +146,11 @@ static void test_same_name(uint32_t at)
 {
     begin(at);
     nodes_lookup(nodes, far, NODE_ROOT_INODE, "y");
-    tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "y"), -ENOENT, "%u: a free name is borrowed",
+    tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "y"), -ENOENT, "%u: a free name is leased",
               (unsigned)at);
     tap_equal(make_near(NODE_ROOT_INODE, "y"), RTT_MS,
-              "the creation of that name waits for the borrower");
-    tap_ok(inode_of(far, NODE_ROOT_INODE, "y"), "the borrower finds the new file");
+              "the creation of that name waits for the leaseholder");
+    tap_ok(inode_of(far, NODE_ROOT_INODE, "y"), "the leaseholder finds the new file");
     uint64_t near_ms = 0;
     bool is_missed = false;
     nodes_end_loans(nodes);
@@ -164,7 +164,7 @@ static void test_same_name(uint32_t at)
     nodes_run(nodes, BUSY_MS);
     inode_of(far, NODE_ROOT_INODE, "y");
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "y"), 0,
-              "the name is lent again in the end");
+              "the name is leased again in the end");
     nodes_close(nodes);
 }
 
@@ -176,7 +176,7 @@ static void test_forgotten_name(void)
         nodes_end_loans(nodes);
         inode_of(far, NODE_ROOT_INODE, "x");
     }
-    tap_equal(make_near(NODE_ROOT_INODE, "y"), 0, "a name that is no longer read is not borrowed");
+    tap_equal(make_near(NODE_ROOT_INODE, "y"), 0, "a name that is no longer read is not leased");
     nodes_close(nodes);
 }
 
@@ -190,9 +190,9 @@ static void test_many_names(void)
     }
     nodes_run(nodes, 2 * RTT_MS + 1);
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, name), -ENOENT,
-              "of too many names the last ones are borrowed");
+              "of too many names the last ones are leased");
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "n1"), -EINPROGRESS,
-              "the first of too many names is not borrowed");
+              "the first of too many names is not leased");
     nodes_close(nodes);
 }
 
@@ -295,7 +295,7 @@ static void commit_without_far_node(void)
     const uint64_t applied = nodes_applied(nodes, A);
     nodes_hold(nodes, A, far, NODES_ALL);
     nodes_run(nodes, RTT_MS / 2 + 1);
-    tap_ok(nodes_applied(nodes, A) > applied, "a borrower's own command does not wait for it");
+    tap_ok(nodes_applied(nodes, A) > applied, "a leaseholder's own command does not wait for it");
 }
 
 static void test_own_file(bool is_taken_over)
@@ -313,8 +313,8 @@ static void test_own_file(bool is_taken_over)
         commit_without_far_node();
     }
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "y"), -EINPROGRESS,
-              "a borrower does not call a name free that %s is making",
-              is_taken_over ? "its last server" : "it");
+              "a leaseholder does not call a name free that %s is making",
+              is_taken_over ? "its last worker" : "it");
     nodes_close(nodes);
 }
 
@@ -327,9 +327,9 @@ static void test_own_claim(void)
     nodes_ask_create(nodes, far, lock, "f", true, HOLDER);
     commit_without_far_node();
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "x"), 0,
-              "a borrower that is claiming a name finds an ordinary file at once");
+              "a leaseholder that is claiming a name finds an ordinary file at once");
     tap_equal(at_once(NODE_OP_LOOKUP, lock, "f"), -EINPROGRESS,
-              "a borrower does not call a name free that it is claiming");
+              "a leaseholder does not call a name free that it is claiming");
     nodes_close(nodes);
 }
 
@@ -381,7 +381,7 @@ static void test_times(void)
            "a lock that was just used shows the present");
     nodes_run(nodes, BUSY_MS);
     attr_of(far, lock);
-    tap_equal(at_once(NODE_OP_GETATTR, lock, ""), 0, "an idle lock is borrowed, too");
+    tap_equal(at_once(NODE_OP_GETATTR, lock, ""), 0, "an idle lock is leased, too");
     tap_equal(attr_of(far, lock).mtime_ms, attr_of(A, near_lock).mtime_ms,
               "an idle lock shows its age");
     nodes_close(nodes);
@@ -404,7 +404,7 @@ static void test_cut_off(void)
     inode_of(far, NODE_ROOT_INODE, "x");
     nodes_cut(nodes, far);
     tap_equal(make_near(NODE_ROOT_INODE, "y"), 0, "a far node is cut off: other names do not wait");
-    tap_ok(remove_near("x") <= 300, "a borrowed name waits for one loan at most");
+    tap_ok(remove_near("x") <= 300, "a leased name waits for one loan at most");
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "x"), -EINPROGRESS,
               "after its loan the far node must ask the leader");
     nodes_close(nodes);

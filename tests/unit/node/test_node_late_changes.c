@@ -90,7 +90,7 @@ static void test_long_write(void)
                nodes_reply(nodes, N, slot)->number == LIMIT_WRITE_BATCH_BYTES,
            "a long write is a short one if its lock is lost after the first batch");
     tap_equal(attr_at(nodes, A, file.inode).size, LIMIT_WRITE_BATCH_BYTES,
-              "no piece is written after the loss");
+              "no chunk is written after the loss");
     nodes_close(nodes);
 }
 

@@ -68,7 +68,7 @@ static void test_cut_off(uint32_t at)
               (unsigned)at);
     tap_equal(nodes->true_ms - begin_ms, 300, "the claim waits for the end of the loan");
     tap_equal(lookup_at_once(nodes, at, lock, "f"), -EINPROGRESS,
-              "a borrower whose loan has ended must ask the leader");
+              "a leaseholder whose loan has ended must ask the leader");
     nodes_close(nodes);
 }
 
@@ -97,7 +97,7 @@ static void test_takeover(void)
     nodes_run(nodes, 10);
     nodes_give(nodes, answer);
     tap_ok(answer && lookup_at_once(nodes, N, lock, "f") == -EINPROGRESS,
-           "the next server takes no loan that the last one has asked for");
+           "the next worker takes no loan that the last one has asked for");
     nodes_free(answer);
     nodes_close(nodes);
 }
@@ -114,7 +114,7 @@ static void test_copy(void)
     nodes_event(nodes, A, &(struct node_event){.type = NODE_EVENT_COPIED, .copied = {N}});
     struct nodes_file file;
     tap_equal(nodes_claim(nodes, A, "l", "f", HOLDER, &file), 0,
-              "a copy takes the place of a borrower, and A claims");
+              "a clone takes the place of a leaseholder, and A claims");
     tap_equal(lookup_at_once(nodes, N, lock, "f"), -EINPROGRESS,
               "the original does not call the name free");
     nodes_close(nodes);
@@ -142,13 +142,13 @@ static void test_voters_stall(void)
     rows_hold_disks(nodes);
     leave_uncommitted(nodes);
     tap_equal(lookup_uncommitted(nodes, N, NODES_ELECTION_MS), -ENOENT,
-              "a borrower that has the entry asks the leader in the end");
+              "a leaseholder that has the entry asks the leader in the end");
     tap_equal(lookup_uncommitted(nodes, N, 1), -ENOENT,
-              "the borrower asks the leader at once the next time");
+              "the leaseholder asks the leader at once the next time");
     rows_let_disks_go(nodes);
     nodes_run(nodes, 10);
     tap_equal(lookup_at_once(nodes, N, NODE_ROOT_INODE, "f"), 0,
-              "the borrower uses its loan again after the commit");
+              "the leaseholder uses its loan again after the commit");
     nodes_close(nodes);
 }
 
@@ -206,7 +206,7 @@ static void is_complete_elsewhere(struct scene *scene, const char *what)
 {
     nodes_run(scene->nodes, 5);
     tap_equal(nodes_applied(scene->nodes, A) - nodes_applied(scene->nodes, N), 1,
-              "%s is complete, and not applied on the borrower", what);
+              "%s is complete, and not applied on the leaseholder", what);
 }
 
 static uint32_t ask_stat(const struct scene *scene, uint64_t inode)
@@ -361,7 +361,7 @@ static void test_both_under_way(void)
     nodes_let_go(nodes, A, N, NODES_HEARTBEAT | NODES_READ_INDEX);
     nodes_settle(nodes);
     tap_equal(nodes_claims(nodes, N, "l", A), 2,
-              "the borrower applies a grant, and not its release");
+              "the leaseholder applies a grant, and not its release");
     keep_commits_from_borrower(&scene);
     nodes_let_go(nodes, C, A, NODES_APPEND_REPLY);
     nodes_settle(nodes);

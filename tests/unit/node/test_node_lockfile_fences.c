@@ -182,7 +182,8 @@ static void test_directory(const char *maker)
     write_text("a\nb\n");
     tap_ok(!fence()->id, "a directory with data has no fence");
     write_text("7\n");
-    tap_ok(fence()->id && !nodes_fence(nodes, N, SCRIPT)->id, "a signature fences only the signer");
+    tap_ok(fence()->id && !nodes_fence(nodes, N, SCRIPT)->id,
+           "a PID in a lockfile fences only that process");
 }
 
 static void test_copy(const char *deed, struct node_request request, bool is_copy)
@@ -268,14 +269,14 @@ static void test_cut(void (*event)(void), const char *what)
     const uint64_t id = fence()->id;
     cut_for(12000);
     event();
-    tap_equal(verdict(), FENCE_RUN, "with %s, a cut of 12 s pauses no job", what);
+    tap_equal(verdict(), FENCE_RUN, "with %s, a cut of 12 s pauses no holder", what);
     heal();
     settle();
     tap_ok(fence()->id == id && verdict() == FENCE_RUN, "the fence outlasts %s", what);
     nodes_cut(nodes, N);
     tap_ok(nodes_run_until(nodes, is_gone, NULL, 4 * (uint64_t)LIFETIME_MS) &&
                verdict() == FENCE_PAUSE,
-           "after %s, the job is paused before its lockfile expires", what);
+           "after %s, the holder is paused before its lockfile expires", what);
     event();
     tap_equal(heal(), FENCE_KILL, "with %s, the loser is killed and never resumed", what);
     nodes_report(nodes, N, HOLDER, FENCE_KILLED, false);
@@ -290,10 +291,10 @@ static void test_outage(void)
     for (uint32_t at = A; at < N; at++)
         nodes_cut(nodes, at);
     cut_for(40000);
-    tap_equal(verdict(), FENCE_PAUSE, "a long outage pauses the job");
+    tap_equal(verdict(), FENCE_PAUSE, "a long outage pauses the holder");
     for (uint32_t at = A; at < N; at++)
         nodes_heal(nodes, at);
-    tap_ok(heal() == FENCE_RUN && exists() && fence()->id, "the job goes on with its lockfile");
+    tap_ok(heal() == FENCE_RUN && exists() && fence()->id, "the holder goes on with its lockfile");
 }
 
 /* A script that fails at its touch would end, and leave its children working. */
@@ -367,10 +368,10 @@ static void test_untold_signature(void)
     begin_with("fence on", 6 * NODES_TTL_MS);
     create_in(directory, "j.lock");
     nodes_hold(nodes, A, N, NODES_ALL);
-    tap_equal(write_text("7"), -ETIMEDOUT, "a signature times out");
+    tap_equal(write_text("7"), -ETIMEDOUT, "the write of a PID times out");
     nodes_let_go_all(nodes);
     settle();
-    tap_ok(!fence()->id, "a signature that has timed out makes no fence");
+    tap_ok(!fence()->id, "a PID whose write has timed out creates no fence");
 }
 
 static void test_old_lease(void)
@@ -463,7 +464,7 @@ static void test_break_of_silent(bool is_dead)
         tap_ok(!break_by(NODE_OP_IOC_DEAD) && !exists(), "--dead removes the lockfile at once");
     else
         tap_ok(nodes_run_until(nodes, is_gone, NULL, LIFETIME_MS) && verdict() == FENCE_PAUSE,
-               "a revoked lockfile expires after the pause of its job");
+               "a revoked lockfile expires after the pause of its holder");
     miss_entries();
     heal();
     settle();
@@ -511,7 +512,7 @@ static void test_quit(void)
 {
     begin_signed();
     send_event(NODE_EVENT_QUIT);
-    tap_equal(verdict(), FENCE_KILL, "a daemon that ends without a drain has the job killed");
+    tap_equal(verdict(), FENCE_KILL, "a daemon that ends without a drain has the holder killed");
 }
 
 /* The fencer kills the job for a claim by itself, and the node sees its end before the report. */
@@ -532,7 +533,7 @@ static void test_killed_job(const char *text, bool stays)
     nodes_let_go_all(nodes);
     settle();
     tap_equal(nodes_lookup(nodes, N, directory, "j.lock"), stays ? 0 : -ENOENT,
-              "a killed job's file of %zu bytes %s its name", strlen(text),
+              "a killed holder's file of %zu bytes %s its name", strlen(text),
               stays ? "keeps" : "loses");
 }
 

@@ -41,14 +41,14 @@ static uint64_t make(struct nodes *nodes, uint32_t at, const char *name, uint32_
     const struct node_reply *reply;
     struct node_request create = named(nodes, at, NODE_OP_CREATE, name);
     create.open.exclusive = create.open.write = true;
-    if (!tap_ok(!ask(nodes, at, create, pid, &reply), "server %u makes %s", (unsigned)at, name))
+    if (!tap_ok(!ask(nodes, at, create, pid, &reply), "node %u makes %s", (unsigned)at, name))
         return 0;
     const struct nodes_file file = {at, reply->inode, reply->handle};
     const struct node_request write = {.op = NODE_OP_WRITE,
                                        .inode = file.inode,
                                        .handle = file.handle,
                                        .write.data = span_of("7\n")};
-    tap_equal(ask(nodes, at, write, pid, NULL), 0, "a process number is written into the new file");
+    tap_equal(ask(nodes, at, write, pid, NULL), 0, "a PID is written into the new file");
     nodes_release(nodes, &file);
     return file.inode;
 }
@@ -124,7 +124,7 @@ static void test_new_leader(void)
     nodes_crash(nodes, N, true);
     nodes_run(nodes, SILENCE_MS - 2000);
     nodes_crash(nodes, A, true);
-    tap_ok(nodes_elect(nodes, A) != 0, "another server leads");
+    tap_ok(nodes_elect(nodes, A) != 0, "another node leads");
     check_goes(nodes, LIMIT_RESPITE_MS, "under a new leader");
 }
 
@@ -138,7 +138,7 @@ static void test_paused_leader(uint32_t voters)
     nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
     for (uint32_t at = A; at <= voters; at++)
         nodes_continue(nodes, at);
-    tap_ok(nodes_elect(nodes, 0) != 0, "a server leads after the pause");
+    tap_ok(nodes_elect(nodes, 0) != 0, "a node leads after the pause");
     check_goes(nodes, SILENCE_MS,
                voters == 1 ? "after a pause of the only voter" : "after a pause of all voters");
 }
@@ -229,7 +229,7 @@ static void test_removal_waits(void)
     nodes_cut(nodes, N);
     nodes_at(nodes, A)->peers[N - 1].heard_ms = nodes_at(nodes, A)->now_ms;
     tap_ok(!nodes_run_until(nodes, has_left, NULL, 2 * LIMIT_SILENT_MS),
-           "a short silence does not end the wait for a lockfile");
+           "a short absence does not end the wait for a lockfile");
     nodes_heal(nodes, N);
     nodes_at(nodes, A)->peers[N - 1].heard_ms = 0;
     tap_equal(remove_name(nodes, N, "j.lock", MAKER), 0, "a leaving member removes its lockfile");
@@ -288,7 +288,7 @@ static void test_liblockfile(uint32_t at)
     const struct node_reply *reply;
     make(nodes, at, ".lk000080vm", OTHER);
     tap_equal(remove_name(nodes, at, "j.lock", OTHER), -ENOENT,
-              "server %u: liblockfile does not find a lockfile that it has never opened",
+              "node %u: liblockfile does not find a lockfile that it has never opened",
               (unsigned)at);
     tap_equal(lookup(nodes, "j.lock"), 0, "the lockfile survives the unlink by liblockfile");
     ask(nodes, at, named(nodes, at, NODE_OP_LOOKUP, "j.lock"), OTHER, &reply);

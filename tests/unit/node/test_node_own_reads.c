@@ -91,7 +91,7 @@ static void end_claim(struct nodes *nodes, const struct way *way, const struct n
 /* N's commands are committed, but N receives neither their results nor the next grant. */
 static void test_ended(const struct way *way, bool with_takeover)
 {
-    const char *const where = with_takeover ? "the next server" : "the node";
+    const char *const where = with_takeover ? "the next worker" : "the node";
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file file, next;
     struct node_request requests[CALLS];

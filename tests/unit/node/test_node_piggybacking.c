@@ -9,7 +9,7 @@
 static struct nodes_file open_there(struct nodes *nodes, uint32_t at, const char *name)
 {
     struct nodes_file file = {0};
-    tap_equal(nodes_open_file(nodes, at, "l", name, 7 + at, &file), 0, "server %u opens %s",
+    tap_equal(nodes_open_file(nodes, at, "l", name, 7 + at, &file), 0, "node %u opens %s",
               (unsigned)at, name);
     return file;
 }

@@ -85,10 +85,10 @@ static void test_witness(void)
     const uint64_t last = lose_grants();
     witness(2, seen);
     tap_ok(nodes_noticed(nodes, 2, NODE_NOTICE_ROLLED_BACK),
-           "a voter with less than a witness knows says so");
+           "a voter with less than a peer has recorded says so");
     nodes_run(nodes, 5000);
     tap_ok(!node_is_leader(nodes_at(nodes, 2)->node) && !node_is_leader(nodes_at(nodes, 3)->node),
-           "the rolled-back voter elects nobody with one that has only what the witness knows");
+           "the rolled-back voter elects nobody with one that has only what the peer has recorded");
 
     nodes_heal(nodes, 1);
     nodes_run(nodes, 5000);
@@ -129,7 +129,7 @@ static void test_no_witness(void)
     nodes_run(nodes, 5000);
     const uint64_t lost_term = term_of(1);
     lose_grants();
-    tap_ok(nodes_elect(nodes, 1), "without a witness a leader is elected");
+    tap_ok(nodes_elect(nodes, 1), "without a recorded log position a leader is elected");
     tap_ok(term_of(nodes_leader(nodes)) > lost_term, "the lost term is not used again");
     grant_some(3);
     grant_some(3);
@@ -215,7 +215,7 @@ static void test_memory_rolled_back(void)
     begin(3);
     struct log_position position = node_get_progress(nodes_at(nodes, 2)->node);
     witness(2, position);
-    tap_ok(!nodes_at(nodes, 2)->failed, "a witness of what a voter has changes nothing");
+    tap_ok(!nodes_at(nodes, 2)->failed, "a recorded position within a voter's log changes nothing");
     position.index += 100;
     witness(2, position);
     tap_ok(nodes_at(nodes, 2)->failed, "a voter that loses entries while it runs stops");

@@ -8,7 +8,7 @@ static void expect_text(struct nodes *nodes, uint32_t at, const char *file, cons
 {
     char text[4096];
     nodes_read(nodes, at, ".lockfs", file, 7, 0, text, sizeof text);
-    if (!tap_ok(strcmp(text, expected) == 0, "server %u: `.lockfs/%s` has the expected text",
+    if (!tap_ok(strcmp(text, expected) == 0, "node %u: `.lockfs/%s` has the expected text",
                 (unsigned)at, file))
         tap_note("it is: %s", text);
 }
@@ -109,7 +109,7 @@ static bool is_granted(struct nodes *nodes, const void *file)
 /* Opens a file of lock `l` there, and waits for it. */
 static void wait_in_queue(struct nodes *nodes, uint32_t at, struct nodes_file *ret_file)
 {
-    tap_equal(nodes_open_file(nodes, at, "l", "x", 8, ret_file), 0, "server %u opens a file",
+    tap_equal(nodes_open_file(nodes, at, "l", "x", 8, ret_file), 0, "node %u opens a file",
               (unsigned)at);
     nodes_ask_flock(nodes, ret_file, NODE_FLOCK_EXCLUSIVE, true, 8);
     nodes_run(nodes, 100);
@@ -138,7 +138,7 @@ static void test_lengthened_and_shortened(void)
               "no session expires by the changes of the TTL");
     for (uint32_t at = A; at <= N; at++)
         tap_ok(!nodes_noticed(nodes, at, NODE_NOTICE_SESSION_LAPSED),
-               "the session of server %u has not lapsed", (unsigned)at);
+               "the session of node %u has not lapsed", (unsigned)at);
     nodes_close(nodes);
 }
 

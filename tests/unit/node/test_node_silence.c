@@ -75,7 +75,8 @@ static void test_healthy(void)
         move_lead(nodes);
         nodes_run(nodes, 15000);
     }
-    tap_equal(nodes_logged(nodes, A, COMMAND_SILENCE, 0), 0, "a healthy cluster logs no silence");
+    tap_equal(nodes_logged(nodes, A, COMMAND_SILENCE, 0), 0,
+              "a healthy cluster logs no heartbeat age");
     nodes_cut(nodes, N);
     nodes_run(nodes, 3 * (uint64_t)LONG_TTL_MS);
     const uint32_t count = nodes_logged(nodes, A, COMMAND_SILENCE, 0);
@@ -90,12 +91,12 @@ static void test_snapshot(void)
     const uint64_t digest = lock_table_digest(node_table(nodes_at(nodes, A)->node));
     nodes_run(nodes, 15000);
     tap_ok(digest != lock_table_digest(node_table(nodes_at(nodes, A)->node)),
-           "the digest covers a silence");
+           "the digest covers a heartbeat age");
     const uint32_t before_ms = silence(nodes, B);
     nodes_make_snapshot(nodes, B);
     nodes_crash(nodes, B, true);
     nodes_start(nodes, B);
-    tap_ok(before_ms && silence(nodes, B) == before_ms, "a snapshot has the silence");
+    tap_ok(before_ms && silence(nodes, B) == before_ms, "a snapshot has the heartbeat age");
     nodes_close(nodes);
 }
 
@@ -113,13 +114,13 @@ static void test_return(bool disks_are_full)
     rows_renew(nodes, N, A);
     nodes_run(nodes, 2000);
     tap_ok(!nodes_lease(nodes, &held, &left_ms) && left_ms < 15000,
-           "no renewal is confirmed while %s disks keep a silence in force",
+           "no renewal is confirmed while %s disks keep a heartbeat age in force",
            disks_are_full ? "full" : "slow");
     nodes_at(nodes, B)->log_room = nodes_at(nodes, C)->log_room = room;
     rows_let_disks_go(nodes);
     nodes_run(nodes, 2000);
     tap_ok(!nodes_lease(nodes, &held, &left_ms) && left_ms > 15000,
-           "the lease is renewed when the silence is void");
+           "the lease is renewed when the heartbeat age is reset");
     nodes_cut(nodes, N);
     move_lead(nodes);
     tap_ok(!nodes_run_until(nodes, has_expired, NULL, LONG_TTL_MS),
@@ -138,7 +139,7 @@ static void test_return_to_next_leader(void)
     rows_renew(nodes, N, B);
     nodes_cut(nodes, N);
     tap_ok(!nodes_run_until(nodes, has_expired, NULL, LONG_TTL_MS - SLACK_MS),
-           "a renewal ends the silence that a leader has inherited");
+           "a renewal resets the heartbeat age that a leader has inherited");
     nodes_close(nodes);
 }
 
@@ -154,9 +155,10 @@ static void test_outage(uint32_t voters, bool leader_freezes, uint32_t ttl_ms, u
         nodes_continue(nodes, at);
     nodes_elect(nodes, 0);
     tap_ok(!nodes_run_until(nodes, has_expired, NULL, LIMIT_RESPITE_MS - SLACK_MS),
-           "a claim has a respite after %u ms in which the leader of %u was %s", outage_ms, voters,
-           leader_freezes ? "frozen" : "cut off");
-    tap_ok(nodes_run_until(nodes, has_expired, NULL, 2000), "the claim expires after the respite");
+           "a claim has a grace period after %u ms in which the leader of %u was %s", outage_ms,
+           voters, leader_freezes ? "frozen" : "cut off");
+    tap_ok(nodes_run_until(nodes, has_expired, NULL, 2000),
+           "the claim expires after the grace period");
     nodes_close(nodes);
 }
 
@@ -250,12 +252,12 @@ static void test_first_try(uint32_t at, enum claim_kind kind, bool waits)
     tap_equal(nodes_wait(nodes, at, slot, SLACK_MS), -EWOULDBLOCK, "a try before the TTL fails");
     nodes_run(nodes, 1000 + SLACK_MS);
     tap_ok(!nodes_flock(nodes, &file, NODE_FLOCK_SHARED, false, OTHER) && claims(nodes),
-           "a compatible request leaves an overdue claim");
+           "a compatible request leaves an expired claim");
     nodes_release(nodes, &file);
     nodes_run(nodes, SLACK_MS);
     slot = rows_ask_claim(nodes, at, "f", kind, waits, OTHER, &file);
     tap_equal(nodes_wait(nodes, at, slot, 50), 0,
-              "the first %s of kind %d on server %u gets an overdue lock", waits ? "wait" : "try",
+              "the first %s of kind %d on node %u gets an expired lock", waits ? "wait" : "try",
               (int)kind, at);
     nodes_close(nodes);
 }
@@ -282,9 +284,9 @@ static void test_getlk(void)
     nodes_run(nodes, 10000);
     move_lead(nodes);
     nodes_run(nodes, SLACK_MS);
-    tap_equal(claims(nodes), 1, "an overdue claim outlasts its leader");
+    tap_equal(claims(nodes), 1, "an expired claim outlasts its leader");
     tap_equal(test_lock(nodes, &file), NODE_FLOCK_UNLOCK,
-              "the first F_GETLK ends an overdue claim");
+              "the first F_GETLK ends an expired claim");
     nodes_close(nodes);
 }
 
@@ -380,10 +382,10 @@ static void test_crowded(void)
     for (uint32_t i = 1; i <= LIMIT_OVERDUE_WAITERS; i++)
         rows_ask_claim(nodes, A, "f", CLAIM_FCNTL, true, OTHER + i, &file);
     tap_ok(!nodes_run_until(nodes, has_expired, NULL, NODES_TTL_MS + 2000),
-           "an overdue claim stays beside waiters that it does not block");
+           "an expired claim stays beside waiters that it does not block");
     rows_ask_claim(nodes, A, "f", CLAIM_FCNTL, true, 1000, &file);
     tap_ok(nodes_run_until(nodes, has_expired, NULL, 2000),
-           "an overdue claim ends when its file has too many waiters");
+           "an expired claim ends when its file has too many waiters");
     nodes_close(nodes);
 }
 

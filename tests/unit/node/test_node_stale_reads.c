@@ -29,8 +29,7 @@ static struct node_reply ask(struct nodes *nodes, uint32_t at, struct node_reque
     const int error = nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS);
     if (!error)
         return *nodes_reply(nodes, at, slot);
-    tap_equal(error, 0, "operation %d on server %u prepares the test", (int)request.op,
-              (unsigned)at);
+    tap_equal(error, 0, "operation %d on node %u prepares the test", (int)request.op, (unsigned)at);
     return (struct node_reply){.inode = 0};
 }
 
@@ -150,7 +149,7 @@ static void collect_as_holder(struct questions *questions)
         ->refusal = -ESTALE;
     nodes_open_file(questions->nodes, questions->at, "f", "locked", HOLDER, &own);
     tap_equal(nodes_flock(questions->nodes, &own, NODE_FLOCK_EXCLUSIVE, false, HOLDER), 0,
-              "server %u locks an ordinary file", (unsigned)questions->at);
+              "node %u locks an ordinary file", (unsigned)questions->at);
     add(questions, "read", "a locked file", NODE_OP_READ,
         (struct node_request){.inode = own.inode, .handle = own.handle, .read.size = 100})
         ->refusal = -ESTALE;

@@ -73,7 +73,7 @@ static void test_one_differs(uint32_t wrong, const char *who)
     tap_ok(!are_equal(nodes, NULL), "%s: the damaged state differs", who);
     for (uint32_t at = A; at <= C; at++)
         tap_ok(nodes_run_until(nodes, has_noticed, &at, 2 * PERIOD_MS),
-               "%s: server %u notices the difference", who, (unsigned)at);
+               "%s: node %u notices the difference", who, (unsigned)at);
     const uint32_t slot = nodes_ask_lookup(nodes, wrong, NODE_ROOT_INODE, "l");
     nodes_settle(nodes);
     tap_equal(nodes_answer(nodes, wrong, slot), -EINPROGRESS,

@@ -98,7 +98,7 @@ static void test_lease_runs_on(const char *what, const char *ttl, uint64_t pause
     tap_equal(after_ms, before_ms - 100, "%s runs on through a takeover", what);
     nodes->watched_count = 0;
     nodes_run(nodes, after_ms + 1);
-    tap_equal(nodes_at(nodes, N)->losses, 1, "the next server reports the end of %s", what);
+    tap_equal(nodes_at(nodes, N)->losses, 1, "the next worker reports the end of %s", what);
     nodes_close(nodes);
 }
 
@@ -134,17 +134,17 @@ static void test_processes(void)
               6);
     server->watched_pid = server->on_loss_pid = 0;
     nodes_take_over(nodes, N, 0);
-    tap_equal(server->watched_pid, 5, "the next server watches the holder of an fcntl lock");
+    tap_equal(server->watched_pid, 5, "the next worker watches the holder of an fcntl lock");
     tap_equal(server->on_loss_pid, 6,
-              "the next server tells its supervisor which process wants a signal");
+              "the next worker tells its supervisor which process wants a signal");
     const uint32_t slot = lock_after_flush(nodes, "b", 7, &wanted);
     server->watched_pid = 0;
     nodes_take_over(nodes, N, 0);
     tap_equal(server->watched_pid, 7,
-              "the next server watches a process that waits for an fcntl lock");
+              "the next worker watches a process that waits for an fcntl lock");
     nodes_process_ended(nodes, N, 5);
     tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0,
-              "a waiter of the last server gets the lock of a process that has ended");
+              "a waiter of the last worker gets the lock of a process that has ended");
     nodes_close(nodes);
 }
 
@@ -162,7 +162,7 @@ static void test_old_read_index(void)
     nodes_give(nodes, old);
     nodes_let_go_all(nodes);
     tap_ok(old && nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS) == 0,
-           "the leader's answer to the last server serves no later read");
+           "the leader's answer to the last worker serves no later read");
     nodes_free(old);
     nodes_close(nodes);
 }
@@ -177,7 +177,7 @@ static void test_command_under_way(const char *what, uint32_t lost)
     nodes_let_go_all(nodes);
     nodes_take_over(nodes, N, 0);
     tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0,
-              "the next server answers an acquire that %s", what);
+              "the next worker answers an acquire that %s", what);
     tap_equal(nodes_logged(nodes, A, COMMAND_ACQUIRE, N), 1, "an acquire that %s is logged once",
               what);
     nodes_close(nodes);

@@ -77,7 +77,7 @@ static void test_polling(enum claim_kind kind, const char *lock, uint32_t at)
     for (int i = 0; i < 5; i++)
         refused += try_as(&scene, NODE_FLOCK_EXCLUSIVE) == -EWOULDBLOCK;
     tap_ok(refused == 5 && nodes_applied(nodes, A) == applied,
-           "server %u refuses tries of kind %d in '%s' without a loan, and logs nothing", at,
+           "node %u refuses tries of kind %d in '%s' without a loan, and logs nothing", at,
            (int)kind, lock);
     nodes_read(nodes, at, ".lockfs", "metrics", TRIER, 0, metrics, sizeof metrics);
     tap_ok(strstr(metrics, "lockfs_refusals_total{reason=\"EWOULDBLOCK\"} 5\n"),
@@ -253,7 +253,7 @@ static void test_takeover(void)
     nodes_take_over(nodes, N, 10);
     nodes_let_go_all(nodes);
     tap_ok(finish(&scene, slot) == -EWOULDBLOCK && acquires(&scene) == before,
-           "the next server refuses a try that waited for its read");
+           "the next worker refuses a try that waited for its read");
     nodes_close(nodes);
 }
 

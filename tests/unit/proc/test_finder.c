@@ -553,7 +553,7 @@ static bool job_is(int condition)
     for (int name = 'A'; name <= 'z'; name++)
         if (pid_of(name) && !(isupper(name) ? comes_to(name, condition)
                                             : condition_of(shared->ids[name].pid) == 'r')) {
-            tap_note("process %c is '%c', and the job should be '%c'", name,
+            tap_note("process %c is '%c', and the process tree should be '%c'", name,
                      condition_of(shared->ids[name].pid), condition);
             return false;
         }
@@ -614,7 +614,7 @@ static bool is_fenced(void (*scene)(void))
 static void test_scenes(void)
 {
     tap_ok(is_fenced(command_and_waiter),
-           "a job has the holder's descendants, but neither its caller nor a waiter");
+           "a process tree has the holder's descendants, but neither its caller nor a waiter");
     tap_ok(jobs[0].processes[0].pid == shared->ids['A'].pid, "the holder is named first");
     tap_ok(is_fenced(subshell_and_older_waiter), "the young child of an older waiter is spared");
     tap_ok(is_fenced(daemon_and_waiter), "a waiter whose opener has ended is spared");
@@ -637,7 +637,7 @@ static void test_scenes(void)
     tap_ok(is_fenced(mapping_holder_and_reader), "a mapping of another open file makes none");
     tap_ok(is_fenced(paths),
            "a bind mount hides no holder, and O_PATH or another filesystem makes none");
-    tap_ok(is_fenced(groups), "a job has the process groups that it leads, and no others");
+    tap_ok(is_fenced(groups), "a process tree has the process groups that it leads, and no others");
     tap_ok(is_fenced(living_locker), "an fcntl lock is held only by its locker");
     tap_ok(is_fenced(ended_locker),
            "the parent and the siblings of an fcntl locker that has ended are spared");
@@ -659,11 +659,12 @@ static void test_scenes(void)
     tap_ok(is_fenced(crowded_terminal_server), "the search for a pty master is bounded");
     tap_ok(is_fenced(command_substitution),
            "a command that inherits an ignored SIGTSTP is no interactive shell");
-    tap_ok(is_fenced(other_users), "a job has only what its user may signal");
+    tap_ok(is_fenced(other_users), "a process tree has only what its user may signal");
     tap_ok(is_fenced(root_in_users_lock) && jobs[0].why_spared == SPARED_RIGHTS,
            "root's holder in a user's lock is spared, and the result says so");
     tap_ok(is_fenced(container), "the first process of a container can be a holder");
-    tap_ok(is_fenced(user_namespace), "a job has the other ids of its user's own user namespace");
+    tap_ok(is_fenced(user_namespace),
+           "a process tree has the other ids of its user's own user namespace");
     tap_ok(is_fenced(threads_without_leader),
            "all threads are stopped, even if the first has ended");
     tap_ok(is_fenced(greedy_user), "a waiter with more descriptors than the limit hides no holder");
@@ -786,13 +787,13 @@ static void test_two_jobs(void)
     ask(1, FENCE_PAUSE);
     ask(0, FENCE_RUN);
     tap_ok(comes_to('A', 'r') && comes_to('B', 't'),
-           "a process in two jobs stays paused while one of them is");
+           "a process in two process trees stays paused while one of them is");
     ask(0, FENCE_PAUSE);
     ask(1, FENCE_KILL);
     tap_ok(comes_to('B', '-') && comes_to('A', 't'),
-           "the end of the inner job leaves the outer one paused");
+           "the end of the inner process tree leaves the outer one paused");
     ask(0, FENCE_PREPARE);
-    tap_ok(comes_to('A', 'r'), "a job runs again when its verdict goes back to PREPARE");
+    tap_ok(comes_to('A', 'r'), "a process tree runs again when its verdict goes back to PREPARE");
 }
 
 static void changes_later(void)
@@ -871,7 +872,7 @@ static void test_forks(void)
         is_complete &= ask(0, FENCE_PAUSE) == FINDER_PAUSED && count_in('r') == 1;
         ask(0, FENCE_RUN);
     }
-    tap_ok(is_complete, "no child escapes from a job that forks all the time");
+    tap_ok(is_complete, "no child escapes from a process tree that forks all the time");
 }
 
 /* The parent waits in the kernel, as after vfork(2), for a child that is spared. */
@@ -939,22 +940,22 @@ static void test_other_tracers(void)
     CHILD('t', must(ptrace(PTRACE_SEIZE, pid_of('B'), NULL, NULL) == 0);
           shared->is_ready['t'] = true; for (int status = 0; wait(&status) > 0;) stay());
     tap_equal(ask(0, FENCE_PAUSE), FINDER_UNTRACEABLE,
-              "a job with a traced process cannot be paused");
+              "a process tree with a traced process cannot be paused");
     tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && job_is('-'),
-           "a job with a traced process is killed as a whole");
+           "a process tree with a traced process is killed as a whole");
 
     set_scene(command_and_waiter);
     CHILD('f', pauses_job("lockfsd"));
     tap_equal(ask(0, FENCE_PAUSE), FINDER_PAUSED,
-              "a job that another fencer has paused counts as paused");
+              "a process tree that another fencer has paused counts as paused");
     shared->goes_on = true;
     await(&shared->is_ready['!']);
-    tap_ok(job_is('t'), "a job that another fencer lets go is paused again");
+    tap_ok(job_is('t'), "a process tree that another fencer lets go is paused again");
 
     set_scene(command_and_waiter);
     CHILD('0', pauses_job("lockfsd"));
     kill(pid_of('0'), SIGKILL);
-    tap_ok(job_is('-'), "a paused job dies with its fencer");
+    tap_ok(job_is('-'), "a paused process tree dies with its fencer");
 
     set_scene(other_users);
     jobs[0].fence.users[FENCE_HOLDER_AT] = 0;
@@ -990,7 +991,7 @@ static void test_forbidden_calls(void)
     set_scene(command_and_waiter);
     tap_ok(ask(0, FENCE_PAUSE) == FINDER_UNTRACEABLE && ask(0, FENCE_KILL) == FINDER_KILLED &&
                job_is('-'),
-           "a job is killed where ptrace is forbidden");
+           "a process tree is killed where ptrace is forbidden");
 }
 
 static long crowd_size;

@@ -72,7 +72,7 @@ static void test_keyed_length(void)
     lend_key(lone, LEARNER, OTHER_KEY);
     tap_equal(raft_get_keyed_ms(lone->raft, LEARNER, &keys, &lent_keys), LOAN_MS - 1,
               "a keyed loan has the maximum length");
-    tap_equal(lent_keys, 2, "the answer tells which keys are lent");
+    tap_equal(lent_keys, 2, "the answer tells which keys are leased");
     tap_equal(raft_get_lent_ms(lone->raft, LEARNER), 0, "a keyed loan is no whole one");
     tap_equal(raft_get_keyed_ms(lone->raft, 99, &keys, &lent_keys), 0, "a stranger has no keys");
     tap_ok(!lend_key(lone, FOLLOWER, KEY) && raft_get_lent_ms(lone->raft, FOLLOWER) > 0,
@@ -101,7 +101,9 @@ static void test_footprints(void)
          false,
          "L10: an entry that changes the key last of many"},
         {unbounded, false, "L10: an entry that may change anything"},
-        {{.known_to = LEARNER, .count = 1, .keys = {KEY}}, true, "L11: the borrower's own entry"},
+        {{.known_to = LEARNER, .count = 1, .keys = {KEY}},
+         true,
+         "L11: the leaseholder's own entry"},
         {{.known_to = LEARNER, .is_unbounded = true}, true, "L11: its own unbounded entry"},
         {{.known_to = OTHER, .count = 1, .keys = {KEY}}, false, "L11: another server's entry"},
     };
@@ -110,7 +112,7 @@ static void test_footprints(void)
         lend_key(lone, LEARNER, KEY);
         const bool has_passed = passes(lone, cases[i].footprint);
         acknowledge(lone, LEARNER);
-        tap_ok(has_passed == cases[i].passes && all_is_committed(lone), "%s %s a keyed borrower",
+        tap_ok(has_passed == cases[i].passes && all_is_committed(lone), "%s %s a keyed leaseholder",
                cases[i].what, cases[i].passes ? "passes" : "waits for");
         lone_free(lone);
     }
@@ -126,7 +128,7 @@ static void test_copy(void)
     report(lone, own);
     acknowledge(lone, FOLLOWER);
     tap_ok(!all_is_committed(lone),
-           "L11: an entry that its original has proposed waits for a copy");
+           "L11: an entry that its original has proposed waits for a clone");
     lone_free(lone);
 }
 
@@ -149,7 +151,7 @@ static void test_one_footprint_at_a_time(void)
     tap_ok(!raft_wants_footprint(lone->raft) && !all_is_committed(lone),
            "a footprint is wanted once");
     acknowledge(lone, LEARNER + 1);
-    tap_ok(all_is_committed(lone), "L10: an entry waits only for the borrower of its key");
+    tap_ok(all_is_committed(lone), "L10: an entry waits only for the leaseholder of its key");
     pass(lone, LOAN_MS);
     lend(lone, FOLLOWER);
     propose(lone);
@@ -174,7 +176,7 @@ static void test_keyed_early_commit(uint32_t key)
     tap_equal(tell_follower(lone), 0, "L10: nothing is committed early without its footprint");
     report(lone, changes(key));
     tap_equal(tell_follower(lone), key != KEY,
-              key == KEY ? "L10: an entry that changes a lent key is not committed early"
+              key == KEY ? "L10: an entry that changes a leased key is not committed early"
                          : "L10: one entry that changes another key is committed early");
     lone_free(lone);
 }
@@ -187,7 +189,7 @@ static void test_replaced(void)
     lend_key(lone, LEARNER, OTHER_KEY);
     tap_ok(!passes(lone, changes(KEY)), "L12: the leader keeps the keys of a replaced loan");
     tap_equal(lend_keys(lone, LEARNER, keys_from(KEY, 2), false), 2,
-              "L12: a key that is not lent again is not part of the new loan");
+              "L12: a key that is not leased again is not part of the new loan");
     lone_free(lone);
 
     lone = new_far_leader(1);
@@ -196,7 +198,7 @@ static void test_replaced(void)
     lend_key(lone, LEARNER, OTHER_KEY);
     pass(lone, LOAN_MS - 10);
     tap_ok(passes(lone, changes(KEY)), "L12: each key has its own end");
-    tap_ok(!passes(lone, changes(OTHER_KEY)), "L12: a key that is lent again is extended");
+    tap_ok(!passes(lone, changes(OTHER_KEY)), "L12: a key that is leased again is extended");
     lone_free(lone);
 
     lone = new_far_leader(1);
@@ -205,7 +207,8 @@ static void test_replaced(void)
     report(lone, changes(KEY));
     lend_key(lone, LEARNER, KEY);
     acknowledge(lone, FOLLOWER);
-    tap_ok(!all_is_committed(lone), "L10: a key that is lent after the footprint is known counts");
+    tap_ok(!all_is_committed(lone),
+           "L10: a key that is leased after the footprint is known counts");
     lone_free(lone);
 }
 
@@ -244,7 +247,7 @@ static void test_bars(void)
     acknowledge(lone, LEARNER);
     report(lone, changes(KEY));
     tap_ok(lend_key(lone, LEARNER + 1, KEY),
-           "neither its own entry nor one that it already has bars a borrower's key");
+           "neither its own entry nor one that it already has bars a leaseholder's key");
     lone_free(lone);
 
     lone = new_far_leader(2);
@@ -254,13 +257,13 @@ static void test_bars(void)
     acknowledge(lone, LEARNER);
     acknowledge(lone, LEARNER + 1);
     tap_equal(lend_keys(lone, LEARNER + 1, keys_from(KEY, 2), false), 2,
-              "a key that has made a commit wait is barred for all, and others are lent");
+              "a key that has made a commit wait is barred for all, and others are leased");
     tap_ok(lend_key(lone, LEARNER + 1, KEY + RAFT_BARS_MAX),
            "a bar stops no other key in its place");
     pass(lone, RAFT_BAR_ELECTIONS * LONE_ELECTION_MS - FAR_MS - 1);
     tap_ok(!lend_key(lone, LEARNER, KEY), "a bar lasts for its time");
     pass(lone, 1);
-    tap_ok(lend_key(lone, LEARNER, KEY), "the key is lent again after that");
+    tap_ok(lend_key(lone, LEARNER, KEY), "the key is leased again after that");
     lone_free(lone);
 }
 
@@ -294,7 +297,7 @@ static void test_ends_of_bars(void)
 {
     const struct raft_footprint own = {.known_to = LEARNER, .count = 1, .keys = {KEY}};
     tap_ok(!is_lent_after(changes(KEY), true), "a change by another server extends a bar");
-    tap_ok(is_lent_after(own, true), "a change by the borrower does not");
+    tap_ok(is_lent_after(own, true), "a change by the leaseholder extends no bar");
     tap_ok(!is_lent_after(changes(OTHER_KEY), false) && is_lent_after(changes(OTHER_KEY), true),
            "a change of another key leaves a bar as it is");
     tap_ok(is_lent_after(changes(KEY + RAFT_BARS_MAX), false),
@@ -310,7 +313,7 @@ static struct lone *new_leader_of_both_kinds(void)
     acknowledge(lone, FOLLOWER);
     lone->now_ms += FAR_MS;
     acknowledge(lone, LEARNER);
-    tap_ok(lend_key(lone, LEARNER, KEY), "a borrower that has become far gets a keyed loan");
+    tap_ok(lend_key(lone, LEARNER, KEY), "a leaseholder that has become far gets a keyed loan");
     return lone;
 }
 
@@ -334,7 +337,7 @@ static void test_both_kinds(void)
     passes(lone, changes(OTHER_KEY));
     acknowledge(lone, LEARNER);
     tap_ok(lend(lone, LEARNER) > 0 && !passes(lone, changes(OTHER_KEY)),
-           "L2: a borrower that has become near gets a whole loan, which no entry passes");
+           "L2: a leaseholder that has become near gets a whole loan, which no entry passes");
     lone_free(lone);
 }
 
@@ -365,7 +368,7 @@ static void test_moved(enum raft_change_type type, const char *what)
     report(lone, changes(OTHER_KEY));
     acknowledge(lone, FOLLOWER);
     tap_ok(all_is_committed(lone) && !passes(lone, changes(KEY)),
-           "a borrower keeps its keys when a member is %s", what);
+           "a leaseholder keeps its keys when a member is %s", what);
     lone_free(lone);
 }
 
@@ -399,7 +402,7 @@ static void test_keyed_new_term(void)
            "L10: a footprint does not outlast its term");
     lone_turn_end(lone);
     acknowledge(lone, LEARNER);
-    tap_ok(!lend_key(lone, LEARNER, KEY), "no key is lent before the new term's first commit");
+    tap_ok(!lend_key(lone, LEARNER, KEY), "no key is leased before the new term's first commit");
     lone_free(lone);
 }
 
@@ -429,9 +432,9 @@ static void test_far_hung_disk(struct raft_footprint footprint, const char *what
     passes(lone, footprint);
     propose(lone);
     tap_equal(wait_for_commit(lone, footprint), LOAN_MS,
-              "a far borrower whose disk hangs delays entries that change %s by one loan", what);
+              "a far leaseholder whose disk hangs delays entries that change %s by one loan", what);
     tap_ok(!lend_key(lone, LEARNER, KEY + 2) && passes(lone, footprint),
-           "a far borrower whose disk hangs gets no further loan, and delays no later commit");
+           "a far leaseholder whose disk hangs gets no further loan, and delays no later commit");
     lone_free(lone);
 }
 
@@ -531,7 +534,8 @@ static void test_keyed_reads(void)
     const struct raft_keys most = keys_from(100, RAFT_KEYS_MAX);
     struct lone *lone = new_follower();
     borrow_keys(lone, 2, keys_from(KEY, 2), 1);
-    tap_equal(keyed_index(lone, key, 0), 2, "L4: a read of a lent key waits for the loan's index");
+    tap_equal(keyed_index(lone, key, 0), 2,
+              "L4: a read of a leased key waits for the loan's index");
     tap_equal(keyed_index(lone, keys_from(KEY, 2), 0), 0, "a read of a refused key must ask");
     tap_equal(read_index(lone, 0), 0, "a read of the whole state must ask");
     tap_ok(keyed_index(lone, key, 370) && !keyed_index(lone, key, 380),

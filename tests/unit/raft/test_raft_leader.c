@@ -365,29 +365,33 @@ static void test_many_learners(void)
 static void test_loans(void)
 {
     struct lone *lone = new_leader(1);
-    tap_equal(STEP(lone, LEND, .lend.to = 1), RAFT_ERR_MEMBER, "a leader does not lend to itself");
+    tap_equal(STEP(lone, LEND, .lend.to = 1), RAFT_ERR_MEMBER,
+              "a leader does not grant itself a read lease");
     STEP(lone, COPIED, .copied.to = 9);
     transfer(lone, OTHER);
-    tap_equal(lend(lone, FOLLOWER), 0, "nothing is lent during a transfer");
+    tap_equal(lend(lone, FOLLOWER), 0, "no read lease is granted during a transfer");
     lone_free(lone);
 
     lone = new_leader(1);
     lend(lone, LEARNER);
     lone_change(lone, RAFT_CHANGE_PROMOTE, LEARNER);
     commit_all(lone);
-    tap_ok(all_is_committed(lone), "the promotion of a borrower does not wait for its loan to end");
+    tap_ok(all_is_committed(lone),
+           "the promotion of a leaseholder does not wait for its loan to end");
     DELIVER(lone, APPEND, FOLLOWER, .term = 2);
     tap_equal(raft_get_lent_ms(lone->raft, LEARNER), 0, "a former leader reports no loan");
     tap_equal(raft_get_lease_ms(lone->raft), 0, "a former leader reports no lease");
-    tap_equal(STEP(lone, LEND, .lend.to = OTHER), RAFT_ERR_NOT_LEADER, "only a leader lends");
+    tap_equal(STEP(lone, LEND, .lend.to = OTHER), RAFT_ERR_NOT_LEADER,
+              "only a leader grants read leases");
     lone_free(lone);
 
     lone = lone_new_of(1, 2);
     lone_start(lone);
     lone_lead(lone);
     lone_persisted(lone);
-    tap_ok(!all_is_committed(lone) && !raft_get_lent_ms(lone->raft, 2),
-           "the only voter assumes after a start that it has lent, but reports no loan");
+    tap_ok(
+        !all_is_committed(lone) && !raft_get_lent_ms(lone->raft, 2),
+        "the only voter assumes after a start that it has granted read leases, but reports none");
     lone_tick(lone, lone->now_ms + LOAN_MS);
     tap_ok(all_is_committed(lone), "the loans that the only voter has assumed end in time");
     lone_free(lone);

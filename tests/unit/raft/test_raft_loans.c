@@ -25,16 +25,17 @@ static void test_commit_waits(void)
     propose(lone);
     lone_step(lone, (struct raft_event){.type = RAFT_EVENT_TELL, .tell = {FOLLOWER, true}});
     lone_turn_end(lone);
-    tap_equal(raft_get_read_index(lone->raft), 1, "L3: nobody commits early what a borrower lacks");
+    tap_equal(raft_get_read_index(lone->raft), 1,
+              "L3: nobody commits early what a leaseholder lacks");
     acknowledge(lone, FOLLOWER);
     tap_ok(!all_is_committed(lone),
-           "L2: the leader does not commit what a borrower lacks, despite a majority");
+           "L2: the leader does not commit what a leaseholder lacks, despite a majority");
     acknowledge(lone, LEARNER);
-    tap_ok(all_is_committed(lone), "the borrower's acknowledgement commits the entry");
+    tap_ok(all_is_committed(lone), "the leaseholder's acknowledgement commits the entry");
     lone_turn_end(lone);
     const struct raft_message *told = lone_sent(lone, RAFT_MESSAGE_APPEND, LEARNER);
     tap_ok(told && told->append.commit == last_of(lone),
-           "the borrower gets the commit index at once");
+           "the leaseholder gets the commit index at once");
     lone_free(lone);
 }
 
@@ -49,17 +50,17 @@ static void test_silent_borrower(void)
         pass(lone, 1);
         lend(lone, LEARNER);
     }
-    tap_ok(!all_is_committed(lone), "a commit waits for a silent borrower");
+    tap_ok(!all_is_committed(lone), "a commit waits for a silent leaseholder");
     tap_equal(raft_get_deadline_ms(lone->raft), lone->now_ms + 1,
-              "a timer is set for the end of the silent borrower's loan");
+              "a timer is set for the end of the silent leaseholder's loan");
     lone->now_ms++;
-    tap_equal(lend(lone, LEARNER), 0, "a silent borrower gets no further loan");
+    tap_equal(lend(lone, LEARNER), 0, "a silent leaseholder gets no further loan");
     tap_ok(raft_get_deadline_ms(lone->raft) <= lone->now_ms, "the timer outlasts other events");
     lone_tick(lone, lone->now_ms);
-    tap_ok(all_is_committed(lone), "a silent borrower delays a commit by one loan only");
+    tap_ok(all_is_committed(lone), "a silent leaseholder delays a commit by one loan only");
     propose(lone);
     acknowledge(lone, FOLLOWER);
-    tap_ok(all_is_committed(lone), "a silent borrower delays no later commit");
+    tap_ok(all_is_committed(lone), "a silent leaseholder delays no later commit");
     lone_free(lone);
 }
 
@@ -84,7 +85,7 @@ static void test_resent_entries(void)
     lone_turn_end(lone);
     const struct raft_message *resent = lone_sent(lone, RAFT_MESSAGE_APPEND, LEARNER);
     tap_ok(resent && resent->append.count == 1 && !all_is_committed(lone),
-           "the leader resends the entry whose commit waits for a borrower");
+           "the leader resends the entry whose commit waits for a leaseholder");
     lend(lone, LEARNER);
     pass(lone, LOAN_MS / 2 + 1);
     tap_ok(all_is_committed(lone),
@@ -115,7 +116,7 @@ static void test_transfer(void)
            "the successor is contacted as soon as the loan ends");
     acknowledge(lone, FOLLOWER);
     tap_ok(lone_sent(lone, RAFT_MESSAGE_TIMEOUT_NOW, FOLLOWER), "the successor gets TimeoutNow");
-    tap_equal(lend(lone, LEARNER), 0, "nothing is lent after TimeoutNow");
+    tap_equal(lend(lone, LEARNER), 0, "no read lease is granted after TimeoutNow");
     lone_free(lone);
 }
 
@@ -138,14 +139,14 @@ static void test_removal(void)
 {
     struct lone *lone = new_leader(1);
     lend(lone, LEARNER);
-    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, LEARNER), RAFT_OK, "a borrower is removed");
+    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, LEARNER), RAFT_OK, "a leaseholder is removed");
     lone_persisted(lone);
     pass(lone, LOAN_MS - 1);
     tap_ok(!all_is_committed(lone),
-           "L9: nothing is committed while a removed borrower's loan runs");
+           "L9: nothing is committed while a removed leaseholder's loan runs");
     pass(lone, 1);
     tap_ok(all_is_committed(lone),
-           "entries are committed when the removed borrower's loan has ended");
+           "entries are committed when the removed leaseholder's loan has ended");
     lone_free(lone);
 }
 
@@ -240,11 +241,11 @@ static void test_repeated_stalls(uint64_t stall_ms)
     }
     const uint64_t percent = held_ms * 100 / (TURNS * stall_ms);
     tap_ok(percent <= 15,
-           "a borrower that stalls for %u ms again and again holds commits for %u %%",
+           "a leaseholder that stalls for %u ms again and again holds commits for %u %%",
            (unsigned)stall_ms, (unsigned)percent);
     pass(lone, 20 * (uint64_t)LOAN_MS);
     acknowledge(lone, LEARNER);
-    tap_ok(lend(lone, LEARNER) > 0, "a borrower soon gets loans again when its stalls are over");
+    tap_ok(lend(lone, LEARNER) > 0, "a leaseholder soon gets loans again when its stalls are over");
     lone_free(lone);
 }
 
@@ -401,6 +402,6 @@ int main(void)
     test_untrusted(SEEMS_FAR, 1, 3, "seems far, and lets its loans run out");
     test_untrusted(STALLS_BRIEFLY, 1, 14, "stalls briefly");
     test_untrusted(TAKES_BACK, 1, 3, "takes acknowledgements back");
-    test_untrusted(IS_COPIED, 1, 3, "claims to be a copy");
+    test_untrusted(IS_COPIED, 1, 3, "claims to be a clone");
     return tap_done();
 }

@@ -110,9 +110,10 @@ static void test_lost_tails(void)
     tap_equal(lost_term_in_vote(lone, 5), 0, "a vote for a log at the mark is unconditional");
     tap_ok(!reads_by_loan(lone, 2), "a server that lacks a tail takes no loan");
     STEP(lone, WITNESSED, .witnessed = {5, 1});
-    tap_ok(!raft_is_rolled_back(lone->raft), "a witness of a known loss shows no rollback");
+    tap_ok(!raft_is_rolled_back(lone->raft),
+           "a recorded position within a known loss shows no rollback");
     STEP(lone, WITNESSED, .witnessed = {6, 1});
-    tap_ok(raft_is_rolled_back(lone->raft), "a witness of more than the mark shows a rollback");
+    tap_ok(raft_is_rolled_back(lone->raft), "a recorded position beyond the mark shows a rollback");
     STEP(lone, PAUSED, .now_ms = 0);
     DELIVER(lone, APPEND, 2, .confirmed = 9, .append = {9, 1, 0, 0, 1, 0});
     STEP(lone, CAUGHT_UP, .now_ms = 0);

@@ -248,7 +248,7 @@ static void test_witness(void)
     STEP(lone, CAUGHT_UP, .now_ms = 0);
     STEP(lone, PAUSED, .now_ms = 0);
     STEP(lone, WITNESSED, .witnessed = {2, 1});
-    tap_ok(has_role(lone, RAFT_FOLLOWER), "a witness of entries that are there changes nothing");
+    tap_ok(has_role(lone, RAFT_FOLLOWER), "a recorded position within the log changes nothing");
     STEP(lone, WITNESSED, .witnessed = {3, 1});
     tap_ok(raft_has_forgotten(lone->raft), "a server that has lost entries in a pause fails");
     lone_free(lone);

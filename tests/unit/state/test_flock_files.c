@@ -213,7 +213,7 @@ static void test_idle_lock(void)
     root_unlink("f");
     const int64_t heir = root_create("f");
     tap_ok(root_stat(old).size == 4 && root_flock(old, 1) > 0 && is_held(heir),
-           "an idle file keeps its content, and shares its lock with its heir");
+           "an idle file keeps its content, and shares its lock with the recreated file");
     root_close(1);
     root_unlink("f");
     const int64_t hidden = open_with("f", 0600, true);
@@ -289,7 +289,7 @@ static void test_loss(void)
     const int64_t heir = root_open("f");
     root_submit((struct command){.type = COMMAND_LOSE, .token = (uint64_t)root_flock(old, 1)});
     tap_ok(root_stat(old).losses == 1 && root_stat(heir).losses == 1,
-           "a loss voids the writes under way to the holder's file and to its heir");
+           "a loss voids the writes under way to the holder's file and to the recreated one");
 }
 
 /* Makes the claim of the handle 1 a manual one. */
@@ -384,10 +384,10 @@ static void test_share(void)
     root_begin(&limits);
     for (; number < 3 * limits.files; number++)
         failures += lock_once(numbered(number)) < 0;
-    tap_equal(failures, 0, "idle files give way when the user's share is full");
+    tap_equal(failures, 0, "idle files give way when the user's quota is full");
     while ((error = root_open(numbered(number))) > 0)
         number++;
-    tap_equal(error, -EDQUOT, "files that were never locked fill the user's share");
+    tap_equal(error, -EDQUOT, "files that were never locked fill the user's quota");
     root.user = 1001;
     tap_ok(lock_once("next") > 0, "the next user finds room");
 }

@@ -289,7 +289,7 @@ static void test_shares(void)
     say(1, (struct command){.type = COMMAND_RELEASE, .handle = 1});
     const int64_t file = make("f");
     resize(file, 40000);
-    tap_equal(resize(file, LARGE_BYTES), -EDQUOT, "a user has a share of the bytes");
+    tap_equal(resize(file, LARGE_BYTES), -EDQUOT, "a user has a quota of the bytes");
     resize(file, 5);
     user = 0;
     say(1, (struct command){.type = COMMAND_FILE_SETATTR,
@@ -298,9 +298,9 @@ static void test_shares(void)
                             .file.set.uid = 1001});
     tap_ok(share_of(1000) == 0 && share_of(1001) == 6, "chown moves a file to another share");
     user = 1000;
-    tap_equal(fill(), -EDQUOT, "a user has a share of the files");
+    tap_equal(fill(), -EDQUOT, "a user has a quota of the files");
     tap_equal(say(1, locking(orphan, 1, CLAIM_FLOCK)), -ENOLCK,
-              "locking an orphan does not get around the share");
+              "locking an orphan does not get around the quota");
     user = 1001;
     tap_ok(make("next") > 0, "the next user finds room");
 }
@@ -367,12 +367,12 @@ static void test_long_writes(void)
     tap_equal(write_piece(file, 0, 2 * LARGE_BYTES, false), -ENOSPC,
               "a write that exceeds the pool gets ENOSPC");
     tap_equal(write_piece(file, 0, 95 << 10, false), -EDQUOT,
-              "a write that exceeds the user's share gets EDQUOT");
-    tap_equal(write_piece(file, 0, 0, true), -EAGAIN, "no piece follows one that has failed");
+              "a write that exceeds the user's quota gets EDQUOT");
+    tap_equal(write_piece(file, 0, 0, true), -EAGAIN, "no chunk follows one that has failed");
     tap_equal(counts().file_bytes, 0, "the failed writes store nothing");
     write_piece(file, 0, 4, false);
-    tap_equal(write_piece(file, 2, 2, true), 0, "a piece follows one that was written");
-    tap_equal(write_piece(file, 5, 0, true), -EAGAIN, "a piece that would leave a hole is refused");
+    tap_equal(write_piece(file, 2, 2, true), 0, "a chunk follows one that was written");
+    tap_equal(write_piece(file, 5, 0, true), -EAGAIN, "a chunk that would leave a hole is refused");
 }
 
 /* Backups */

@@ -397,7 +397,7 @@ static void test_room(void)
     root.user = ALICE;
     while (!(error = run(name, TODAY, 0)))
         name[0]++;
-    tap_equal(error, -EDQUOT, "a user has a share of the jobs");
+    tap_equal(error, -EDQUOT, "a user has a quota of the jobs");
     tap_ok(job_of("a") && job_of("roots"), "no job in its period or of another user gives way");
     tap_equal(run(name, TODAY + 1, 0), -EDQUOT,
               "no job gives way to a run that is due in the future");

@@ -94,7 +94,7 @@ static void test_room(void)
 {
     struct table_fixture *fixture = open_fixture();
     const uint32_t room = fixture->limits.labels;
-    tap_equal(claim_many(fixture, USER, 'u'), room, "a user beyond the share of labels is granted");
+    tap_equal(claim_many(fixture, USER, 'u'), room, "a user beyond the quota of labels is granted");
     tap_equal(lock_table_used_by(fixture->table, USER, POOL_LABELS), room / 2,
               "a greedy user has half of the labels");
     claim_many(fixture, OTHER_USER, 'o');

@@ -129,7 +129,7 @@ static void test_pool(enum table_pool pool)
     tap_note("%s", lock_table_pool_names(pool)->words);
     begin(pool);
     fill(GREEDY, USER, pool);
-    tap_ok(take(GREEDY, USER + 1, pool), "a user leaves some of a learner's share to other users");
+    tap_ok(take(GREEDY, USER + 1, pool), "a user leaves some of a learner's quota to other users");
     for (uint32_t user = 0; user < 20; user++)
         fill(GREEDY, user, pool);
     const uint64_t percent = 100 * lock_table_used(root.fixture->table, pool) /
@@ -176,7 +176,7 @@ static void test_chown(void)
         error = table_fixture_submit(root.fixture, GREEDY, chown).error;
     }
     tap_ok(error == -EDQUOT && others_get_some(POOL_FILE_BYTES),
-           "a learner cannot use up a user's share by chown");
+           "a learner cannot use up a user's quota by chown");
 }
 
 static void test_new_ids(void)
@@ -194,7 +194,7 @@ static void test_new_ids(void)
         table_fixture_restore(root.fixture);
     }
     tap_equal(lock_table_used(root.fixture->table, POOL_FILES), 2 + (ROOM * 7 / 8 - 2) / 2,
-              "a learner that joins again and again gets the share of its invitation");
+              "a learner that joins again and again gets the quota of its invitation");
     tap_ok(take(STRANGER, USER, POOL_FILES), "a learner of another invitation gets some");
 }
 

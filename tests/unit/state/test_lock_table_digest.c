@@ -651,7 +651,7 @@ static void test_holders_count(void)
     tap_ok(digest_with_holder(usual, false) == digest, "equal holders give equal digests");
     tap_ok(digest_with_holder(usual, true) != digest, "the end of a holder changes the digest");
     other.number++;
-    tap_ok(digest_with_holder(other, false) != digest, "a signature changes the digest");
+    tap_ok(digest_with_holder(other, false) != digest, "a PID in a lockfile changes the digest");
     for (int i = 0; i < 2 * LIMIT_HOLDER_PROCESSES; i++) {
         other = usual;
         other.processes[i / 2].pid += i % 2 == 0;

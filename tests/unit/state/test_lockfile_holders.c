@@ -92,7 +92,7 @@ static void test_first_words(void)
     static const char *const others[] = {"",   "0\n", "7a3f",  "7.1",     "7-12-28",
                                          "-7", "\n7", "pid 7", "4194305", "4294967303"};
     for (size_t i = 0; i < sizeof signatures / sizeof *signatures; i++)
-        tap_equal(lockfile_first_number(span_of(signatures[i])), 7, "signature %zu names 7", i);
+        tap_equal(lockfile_first_number(span_of(signatures[i])), 7, "text %zu names the PID 7", i);
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
         tap_equal(lockfile_first_number(span_of(others[i])), 0, "text %zu names no process", i);
 }
@@ -122,8 +122,8 @@ static void test_contents(void)
         const char *what;
     } rows[] = {
         {"", REMOVED, STAYS, "an empty file"},
-        {"7\n", REMOVED, REMOVED, "a signed file"},
-        {"7\n/var/lib\n", REMOVED, REMOVED, "a signed file of two lines"},
+        {"7\n", REMOVED, REMOVED, "a file with a PID"},
+        {"7\n/var/lib\n", REMOVED, REMOVED, "a file with a PID and a second line"},
         {"8\n", SET_ASIDE, STAYS, "a file with another number"},
         {"one line\n\n", SET_ASIDE, STAYS, "a file of one line"},
         {"host: a\nPid: 7\n", SET_ASIDE, STAYS, "a description of a process"},
@@ -175,7 +175,7 @@ static void test_protection(void)
     end_holders();
     tap_equal(root_unlink("signed.lock"), -EBUSY, "no other node can report the end of a holder");
     tap_equal(root_unlink("rewritten.lock"), -EBUSY,
-              "a signed file that is emptied stays protected");
+              "a file with a PID that is emptied stays protected");
     tap_equal(root_unlink("young.lock"), -EBUSY, "a young, empty file is protected");
     tap_equal(root_unlink("zero.lock"), 0, "a number that names no holder protects nothing");
     be(1, 9);
@@ -185,7 +185,8 @@ static void test_protection(void)
     report(first);
     be(2, 8);
     tap_equal(root_unlink("rewritten.lock"), 0, "the protection ends with the holder");
-    tap_equal(root_unlink("signed.lock"), -EBUSY, "a late report does not end the next signer");
+    tap_equal(root_unlink("signed.lock"), -EBUSY,
+              "a late report does not end the next holder's lockfile");
     be(1, 9);
     end_holders();
     be(2, 8);
@@ -344,7 +345,7 @@ static void test_limit(void)
     root.skips_snapshots = true;
     const uint64_t capacity = lock_table_capacity(root.fixture->table, POOL_HOLDERS);
     tap_ok(fill(1000, "") == -EDQUOT && count_holders() < capacity / 2,
-           "a user has a share of holders");
+           "a user has a quota of holders");
     tap_ok(fill(0, "") == -ENOSPC && count_holders() == capacity, "root reaches the limit");
     while (lock_table_held_by(root.fixture->table, 1).lockfiles)
         root_expire(1, LIFETIME_MS);

@@ -451,7 +451,7 @@ static void test_sandboxed_step(uint32_t creator, bool is_signed, const char *te
     const bool is_written = inode > 0 && write_text(inode, text) == 0;
     tap_ok(is_written && !end_holder() && root_is_lockfile("files/d.lock"),
            "%s lockfile of %s outlasts another container that writes \"%s\" into it",
-           is_signed ? "a signed" : "an unsigned", creator == 1 ? "the host" : "a container", text);
+           is_signed ? "a PID" : "a plain", creator == 1 ? "the host" : "a container", text);
 }
 
 int main(void)

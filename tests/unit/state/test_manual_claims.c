@@ -206,7 +206,7 @@ static void test_limits(void)
         path[4] = (char)('0' + i % 75);
         result = take(path, "ops", 0);
         if (result == -EDQUOT && root.user) {
-            tap_ok(root_counts().claims < LIMIT_MANUAL_CLAIMS / 2, "a user gets only a share");
+            tap_ok(root_counts().claims < LIMIT_MANUAL_CLAIMS / 2, "a user gets only a quota");
             root.user = 0;
         }
     }

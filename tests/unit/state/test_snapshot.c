@@ -515,9 +515,10 @@ static void test_most_holes(void)
         command.claim.range_start += 2;
         command.claim.range_end = command.claim.range_start;
     } while (!(error = table_fixture_submit(fixture, 1, command).error));
-    tap_ok(waits && error == -ENOLCK, "unlocks use up the room for pieces while a request waits");
+    tap_ok(waits && error == -ENOLCK,
+           "unlocks use up the room for byte ranges while a request waits");
     tap_ok(table_fixture_restore(fixture),
-           "a table with a waiter and no room for pieces is restored");
+           "a table with a waiter and no room for byte ranges is restored");
     table_fixture_close(fixture);
 }
 

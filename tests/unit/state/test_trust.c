@@ -269,10 +269,10 @@ static void test_only_for_files(void)
     struct command claim = flock_of(root_find("files"), "", CLAIM_SHARED, false);
     claim.name = inode_lock_name((uint64_t)outside, name);
     claim.claim.heir = (uint64_t)inside;
-    cannot(give(claim), "lock a file outside its path by calling one inside its heir");
+    cannot(give(claim), "lock a file outside its path by claiming that one inside recreates it");
     claim.name = inode_lock_name((uint64_t)inside, name);
     claim.claim.heir = (uint64_t)outside;
-    cannot(give(claim), "call a file outside its path the heir of one inside");
+    cannot(give(claim), "claim that a file outside its path recreates one inside");
     claim.claim.heir = 0;
     can(give(claim), "lock a file inside its path");
     can(root_link(inside, "files/in/b"), "link a file within its path");

@@ -78,11 +78,11 @@ static void test_pool(enum table_pool pool, uint32_t share, int error)
         ;
     tap_equal(lock_table_used_by(fixture->table, GREEDY, pool), share, "a greedy user gets half");
     tap_ok(result.error == error && result.over_quota == 1 + pool,
-           "a request beyond the share gets %s", strerror(-error));
+           "a request beyond the quota gets %s", strerror(-error));
     tap_ok(table_fixture_restore(fixture), "a snapshot makes an equal table");
     tap_equal(take(GREEDY, pool).error, error, "the restored table refuses the greedy user too");
-    tap_equal(take(OTHER, pool).error, 0, "another user gets a share");
-    tap_equal(take(0, pool).error, 0, "root gets a share");
+    tap_equal(take(OTHER, pool).error, 0, "another user gets a quota");
+    tap_equal(take(0, pool).error, 0, "root gets a quota");
     give_all_back();
 }
 
@@ -114,10 +114,10 @@ static void test_conversion(void)
     while (!take(GREEDY, POOL_CLAIMS).error)
         ;
     command.claim.mode = CLAIM_SHARED;
-    tap_equal(say(GREEDY, command).error, 0, "a user at the share can convert a claim");
+    tap_equal(say(GREEDY, command).error, 0, "a user at the quota can convert a claim");
     take(OTHER, POOL_WAITERS);
     tap_equal(take(GREEDY, POOL_WAITERS).error, -ENOLCK,
-              "a user at the share gets no further claim by waiting");
+              "a user at the quota gets no further claim by waiting");
     give_all_back();
 }
 

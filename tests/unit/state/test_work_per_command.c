@@ -214,8 +214,8 @@ static void texts_in_lockfiles(void)
                    greedy_path("x\n%1000s", "pid 1"));
     spread_and_back_up(100);
     root.holder.number = 7;
-    tap_equal(TIMED("signature of 256 directories", root_write(root_find("files/0.lock/63"), "7")),
-              0, "one write signs all directories of a file");
+    tap_equal(TIMED("PID for 256 directories", root_write(root_find("files/0.lock/63"), "7")), 0,
+              "one write gives a PID to all directories of a file");
     expire_all();
 }
 

@@ -314,7 +314,7 @@ static void test_age(uint32_t old_ms, bool is_old)
 
     rig_open(&rig, powerless_disk_calls(disk), DIRECTORY, &options);
     rig_grow(&rig, LIMIT_SNAPSHOT_OLD_LOG_BYTES + 1, false);
-    tap_equal(rig.done, 1, "a long log that an earlier server has left needs a snapshot at once");
+    tap_equal(rig.done, 1, "a long log that an earlier worker has left needs a snapshot at once");
     fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "another", &inode);
     usleep(2000);
     rig_grow(&rig, LIMIT_SNAPSHOT_OLD_LOG_BYTES, false);

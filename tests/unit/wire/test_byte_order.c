@@ -93,7 +93,7 @@ static void test_messages(void)
     has_bytes(PEER_FRAME_HEADER_BYTES + len,
               "2700000045c1655400005008888e98a8c0e0808181014094a6c8084894a6c808a805888e98a8c0e0"
               "80818101b00901",
-              "a frame with a ping for a witness");
+              "a frame with a ping that reports a log position");
 
     struct invitation invitation = {.cluster = WIDE, .number = NARROW, .addresses_count = 1};
     invitation.addresses[0] = (struct peer_address){.host = "a", .port = 7101};
