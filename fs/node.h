@@ -35,7 +35,7 @@
 #ifndef FS_NODE_H
 #define FS_NODE_H
 
-#include "fs/base/mirror.h"
+#include "fs/base/checkpoint.h"
 #include "fs/step/events.h"
 
 struct node;
@@ -137,7 +137,7 @@ int64_t node_date_error_s(const struct node *node, uint64_t id);
  * wait has a timeout. */
 bool node_hands_vote_over(const struct node *node);
 /* Whether this node knows a leader, or is connected to a quorum of the voters. */
-bool node_reaches_majority(const struct node *node);
+bool node_reaches_quorum(const struct node *node);
 
 /* Whether a node was a member, and is known to have been removed. */
 bool node_member_has_left(const struct node *node, uint64_t id);
@@ -207,7 +207,7 @@ uint64_t node_term(const struct node *node);
  * layer commits the checkpoint between steps. No reply, signal, message or log entry may leave the
  * process before the step that produced it is committed, except for entries received from another
  * leader. */
-void node_mirror(struct node *node, struct mirror *mirror);
+void node_checkpoint(struct node *node, struct checkpoint *checkpoint);
 
 /* Gives the node shared memory for the text of `.lockfs/events`, where the next worker will find
  * it. Call it before the first step. The text is kept out of the checkpoint because it would cost
@@ -219,7 +219,7 @@ void node_keep_events(struct node *node, struct node_event_lines *lines);
  * since. The node applies the log as far as that worker had, loads the checkpoint, and emits
  * NODE_ACTION_TOOK_OVER. Until then the I/O layer must keep the image, send no requests, and commit
  * no checkpoint. */
-void node_take_over(struct node *node, const struct mirror_image *image);
+void node_take_over(struct node *node, const struct checkpoint_image *image);
 
 /* The state of the node's lease. The supervisor process needs it in case the worker hangs or
  * dies. */
@@ -233,7 +233,7 @@ struct node_lease {
     /* When the supervisor must give up the mount unless a new worker has taken over. Any user can
      * create a claim that is about to expire, so this is never earlier than the end of the
      * session's lease. */
-    uint64_t takeover_due_ms;
+    uint64_t live_restart_due_ms;
     bool is_alone; /* no other node could grant a lock */
 };
 

@@ -17,14 +17,15 @@ struct node {
     struct session *session;
     struct fencing *fencing;
     struct requests *requests;
-    struct mirror *mirror;                /* checkpoint for a live restart, or NULL */
-    const struct mirror_image *inherited; /* the previous worker's checkpoint, until it is loaded */
+    struct checkpoint *checkpoint; /* checkpoint for a live restart, or NULL */
+    const struct checkpoint_image
+        *inherited; /* the previous worker's checkpoint, until it is loaded */
     /* The last entry that had been applied when the checkpoint was committed. */
     struct {
         uint64_t index;
         uint64_t term;
         bool led_alone; /* this node was the leader, and the only voter */
-    } mirrored;
+    } checkpointed;
     uint64_t applied_work;
     uint64_t advanced;  /* the applied index at the last advance() */
     bool is_unfinished; /* the last event postponed finish_step() to the next event */

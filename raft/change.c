@@ -81,7 +81,7 @@ enum raft_error raft__propose_change(struct raft *raft, const struct raft_change
     const struct raft_entry entry = {
         .term = raft->term, .type = RAFT_ENTRY_CHANGE, .change = first_step_of(raft, change)};
     if (entry.change.type == RAFT_CHANGE_REMOVE)
-        raft__remove_borrower(raft, raft__peer(raft, change->id));
+        raft__remove_leaseholder(raft, raft__peer(raft, change->id));
     raft__members_append(raft, raft->log.last + 1, &entry.change);
     raft__append(raft, 1, &entry, actions);
     if (raft->heartbeat_deadline_ms == UINT64_MAX)

@@ -9,10 +9,10 @@
 
 void raft__log_init(struct raft__log *log)
 {
-    raft__log_begin_behind(log, 0, 0);
+    raft__log_begin_after(log, 0, 0);
 }
 
-void raft__log_begin_behind(struct raft__log *log, uint64_t index, uint64_t term)
+void raft__log_begin_after(struct raft__log *log, uint64_t index, uint64_t term)
 {
     log->base = index;
     log->base_term = term;

@@ -4,8 +4,8 @@
  * all of its states. To see a counterexample, run these commands in an empty folder with a copy of
  * this file:
  *
- *     spin -DWITHOUT=NO_VOTE_WHILE_LENDING -run model.pml
- *     spin -DWITHOUT=NO_VOTE_WHILE_LENDING -t -p -g model.pml
+ *     spin -DWITHOUT=NO_VOTE_DURING_LEASES -run model.pml
+ *     spin -DWITHOUT=NO_VOTE_DURING_LEASES -t -p -g model.pml
  *
  * The model asserts that all applied entries agree, and that no read misses an entry that any
  * server had applied when the read began. A read of one key may miss entries that do not change
@@ -28,7 +28,7 @@
  * - Only the longest applied log is tracked. A read takes one step, at the lowest index that the
  *   rules allow, because a slower read would only see more.
  * - A leaseholder keeps its read lease across a restart and a change of term. So the model does not
- *   need rule L8 of loans.c.
+ *   need rule L8 of read_leases.c.
  * - Each key has its own read lease. Any server may hold keyed and whole-state leases, in any
  *   order, and may keep using one that was replaced.
  * - Which key a command changes, and who proposed it, is chosen when the leader examines it. It
@@ -47,15 +47,15 @@
 #ifndef COMMANDS
 #define COMMANDS 1 /* further entries, in all terms together */
 #endif
-#ifndef LOANS
-#define LOANS 1 /* read leases that are active at the same time */
+#ifndef READ_LEASES
+#define READ_LEASES 1 /* read leases that are active at the same time */
 #endif
 #ifndef KEYS
 #define KEYS 0 /* 2, or 0 for a search without keyed read leases */
 #endif
 
 /* The safety rules. With -DWITHOUT=NAME one is removed, and the search must find a counterexample.
- * L1 to L12 are the rule numbers in loans.c. */
+ * L1 to L12 are the rule numbers in read_leases.c. */
 #define VOTE_COMPARES_LOGS 1
 #define COMMIT_ONLY_OWN_TERM 2
 #define EARLY_ONLY_AFTER_NOOP 3
@@ -66,27 +66,27 @@
 #define NO_VOTE_AFTER_FOLLOWER_RESTART 8
 #define NO_LEASE_BEFORE_NOOP 9
 #define NO_LEASE_AFTER_TRANSFER 10
-#define LOAN_NEEDS_LEASE 11             /* L1 */
-#define LOAN_ENDS_WITH_LEASE 12         /* L1 */
-#define BORROWER_ENDS_FIRST 13          /* L1 */
-#define COMMIT_WAITS_FOR_BORROWERS 14   /* L2 */
-#define EARLY_WAITS_FOR_BORROWERS 15    /* L3 */
-#define LOAN_NAMES_COMMIT 16            /* L4 */
-#define LOAN_NAMES_TOLD 17              /* L4 */
-#define BORROWER_APPLIES_DURABLE 18     /* L5 */
-#define TRANSFER_WAITS_FOR_LOANS 19     /* L6 */
-#define NO_LOAN_AFTER_TRANSFER 20       /* L6 */
-#define NO_VOTE_WHILE_LENDING 21        /* L7 */
-#define NO_VOTE_AFTER_LENDER_RESTART 22 /* L7 */
-#define FOOTPRINT_MEETS_KEYS 23         /* L10 */
-#define FOOTPRINT_OF_THAT_ENTRY 24      /* L10 */
+#define READ_LEASE_NEEDS_LEASE 11             /* L1 */
+#define READ_LEASE_ENDS_WITH_LEASE 12         /* L1 */
+#define HOLDER_ENDS_FIRST 13          /* L1 */
+#define COMMIT_WAITS_FOR_LEASES 14   /* L2 */
+#define EARLY_WAITS_FOR_LEASES 15    /* L3 */
+#define READ_LEASE_NAMES_COMMIT 16            /* L4 */
+#define READ_LEASE_NAMES_TOLD 17              /* L4 */
+#define HOLDER_APPLIES_DURABLE 18     /* L5 */
+#define TRANSFER_WAITS_FOR_READ_LEASES 19     /* L6 */
+#define NO_READ_LEASE_AFTER_TRANSFER 20       /* L6 */
+#define NO_VOTE_DURING_LEASES 21        /* L7 */
+#define NO_VOTE_AFTER_LEADER_RESTART 22 /* L7 */
+#define WRITE_SET_MEETS_KEYS 23         /* L10 */
+#define WRITE_SET_OF_THAT_ENTRY 24      /* L10 */
 #define NEW_KEY_IS_COMPARED 25          /* L10 */
-#define KEYED_LOAN_LEAVES_WHOLE 26      /* L10 */
+#define KEYED_READ_LEASE_LEAVES_WHOLE 26      /* L10 */
 #define ONLY_PROPOSER_IS_PASSED 27      /* L11 */
 #define PROPOSER_APPLIES_FIRST 28       /* L11 */
-#define KEYED_LOAN_HAS_NEW_INDEX 29     /* L12 */
-#define WHOLE_LOAN_HAS_NEW_INDEX 30     /* L12 */
-#define OLD_KEYS_STAY_LENT 31           /* L12 */
+#define KEYED_READ_LEASE_HAS_NEW_INDEX 29     /* L12 */
+#define WHOLE_READ_LEASE_HAS_NEW_INDEX 30     /* L12 */
+#define OLD_KEYS_STAY_LEASED 31           /* L12 */
 #ifndef WITHOUT
 #define WITHOUT 0
 #endif
@@ -99,8 +99,8 @@
 #define DEPOSED_LEADER_COMMITS 4
 #define FOLLOWER_READS_NEW_COMMIT 5
 #define LEARNER_READS_NEW_COMMIT 6
-#define READ_AFTER_LENDER_STEPS_DOWN 7
-#define COMMIT_PAST_KEYED_BORROWER 8
+#define READ_AFTER_LEADER_STEPS_DOWN 7
+#define COMMIT_PAST_KEYED_LEASE 8
 #define COMMIT_PAST_PROPOSER 9
 #ifndef WITNESS
 #define WITNESS 0
@@ -109,7 +109,7 @@
 /* The properties. With -DONLY=NAME the others are not checked. */
 #define ENTRIES_AGREE 1
 #define LEASE_READ_IS_FRESH 2
-#define LOAN_READ_IS_FRESH 3
+#define READ_LEASE_READ_IS_FRESH 3
 #ifndef ONLY
 #define ONLY 0
 #endif
@@ -125,8 +125,8 @@
  * each combination of scope and leaseholder. */
 #define WHOLE 0
 #define SCOPES (1 + KEYS)
-#define LOAN(scope, s) ((scope) * SERVERS + (s))
-#define LOANS_TO(s) (BIT(LOAN(WHOLE, s)) | BIT(LOAN(1, s)) | BIT(LOAN(2, s)))
+#define READ_LEASE(scope, s) ((scope) * SERVERS + (s))
+#define READ_LEASES_TO(s) (BIT(READ_LEASE(WHOLE, s)) | BIT(READ_LEASE(1, s)) | BIT(READ_LEASE(2, s)))
 
 /* A log is a set of bits, one for each entry. Each term has its own range of bits, which begins
  * with its no-op. So the log that is more up to date is the greater number, and the common prefix
@@ -143,7 +143,7 @@
 
 typedef Term {
     short running;                /* the read leases that their holders consider valid */
-    byte loan[SCOPES * SERVERS];  /* the read index of each read lease, or 0 */
+    byte read_lease[SCOPES * SERVERS];  /* the read index of each read lease, or 0 */
     byte leader;
     byte entries;                 /* the leader's log, durable there or not */
     byte commit;
@@ -162,33 +162,33 @@ byte elected;           /* how many terms have had a leader; terms count from 0 
 byte commands;          /* how many commands were proposed */
 byte spares[3];         /* by key: the entries that do not change it */
 byte proposed[SERVERS]; /* the entries that each server has proposed, where that matters */
-byte loans;             /* how many read leases are active */
+byte read_leases;             /* how many read leases are active */
 byte term[SERVERS];
 byte disk[SERVERS];
-short lent[VOTERS];     /* the read leases that each voter knows it has granted */
+short leased[VOTERS];     /* the read leases that each voter knows it has granted */
 bool quiet[VOTERS];     /* no election timeout has passed since a heartbeat or a restart */
 byte applied;           /* the longest log that any server has applied */
 
 /* Temporary variables within one step. spin names the one whose assertion fails. */
-hidden byte entries_agree, lease_read_is_fresh, loan_read_is_fresh, witness_is_absent;
+hidden byte entries_agree, lease_read_is_fresh, read_lease_read_is_fresh, witness_is_absent;
 hidden byte i, j, prefix, missed, passed, protecting, learner_matters;
 
 #define IS_LEADER(s) (terms[term[s]].leads && terms[term[s]].leader == s)
 #define KNOWS_COMMIT(t) (terms[t].commit >= NOOP(t))
 #define IS_LAST(t) ((t) == TERMS - 1)
 #define HAS_LEASE(t) (terms[t].backer != 0 || IS_LAST(t))
-#define HAS_LOANS(t) (terms[t].running != 0)
-#define LENT(t) lent[terms[t].leader]
-#define BORROWERS(t, scope) (LENT(t) >> LOAN(scope, 0) & 15)
-#define KEYED_BORROWERS(t) (BORROWERS(t, 1) | BORROWERS(t, 2))
+#define HAS_READ_LEASES(t) (terms[t].running != 0)
+#define LEASED(t) leased[terms[t].leader]
+#define LEASEHOLDERS(t, scope) (LEASED(t) >> READ_LEASE(scope, 0) & 15)
+#define KEYED_LEASEHOLDERS(t) (LEASEHOLDERS(t, 1) | LEASEHOLDERS(t, 2))
 
-/* loan_keys.c: the servers that hold a read lease on the key that the examined entry changes,
+/* read_lease_keys.c: the servers that hold a read lease on the key that the examined entry changes,
  * except for the one that proposed the entry. */
-#define MEETS(t, key) ((terms[t].examined & ~spares[key]) -> BORROWERS(t, key) : 0)
+#define MEETS(t, key) ((terms[t].examined & ~spares[key]) -> LEASEHOLDERS(t, key) : 0)
 #define IS_PASSED(t, s) \
     ((proposed[s] & terms[t].examined) -> (RULE(ONLY_PROPOSER_IS_PASSED) -> BIT(s) : 15) : 0)
 #define AFFECTED(t) \
-    ((RULE(FOOTPRINT_MEETS_KEYS) -> MEETS(t, 1) | MEETS(t, 2) : 0) & \
+    ((RULE(WRITE_SET_MEETS_KEYS) -> MEETS(t, 1) | MEETS(t, 2) : 0) & \
      ~(IS_PASSED(t, 0) | IS_PASSED(t, 1) | IS_PASSED(t, 2) | IS_PASSED(t, 3)))
 
 /* The set of servers that have acknowledged an entry, and the conditions on that set for a
@@ -198,9 +198,9 @@ hidden byte i, j, prefix, missed, passed, protecting, learner_matters;
     (HOLDS(t, 0, entry) | HOLDS(t, 1, entry) | HOLDS(t, 2, entry) | HOLDS(t, 3, entry))
 #define IS_MAJORITY(set) (((set) & 7) != FIRST((set) & 7))
 #define AWAITED(t, entry) \
-    (BORROWERS(t, WHOLE) | (terms[t].examined == (entry) || !RULE(FOOTPRINT_OF_THAT_ENTRY) \
-                                -> terms[t].affected : KEYED_BORROWERS(t)))
-#define HAS_BORROWERS(t, entry, set) ((AWAITED(t, entry) & ~(set)) == 0)
+    (LEASEHOLDERS(t, WHOLE) | (terms[t].examined == (entry) || !RULE(WRITE_SET_OF_THAT_ENTRY) \
+                                -> terms[t].affected : KEYED_LEASEHOLDERS(t)))
+#define HAS_LEASEHOLDERS(t, entry, set) ((AWAITED(t, entry) & ~(set)) == 0)
 
 inline witness(name, happens)
 {
@@ -230,15 +230,15 @@ inline forget()
             fi
         }
         if
-        :: HAS_LOANS(i) -> protecting = protecting | BIT(terms[i].leader)
-        :: !HAS_LOANS(i) && !terms[i].leads -> terms[i].backer = 0; terms[i].leader = 0
-        :: !HAS_LOANS(i) && terms[i].leads && terms[i].transferred &&
-           RULE(NO_LEASE_AFTER_TRANSFER) && RULE(NO_LOAN_AFTER_TRANSFER) -> terms[i].backer = 0
+        :: HAS_READ_LEASES(i) -> protecting = protecting | BIT(terms[i].leader)
+        :: !HAS_READ_LEASES(i) && !terms[i].leads -> terms[i].backer = 0; terms[i].leader = 0
+        :: !HAS_READ_LEASES(i) && terms[i].leads && terms[i].transferred &&
+           RULE(NO_LEASE_AFTER_TRANSFER) && RULE(NO_READ_LEASE_AFTER_TRANSFER) -> terms[i].backer = 0
         :: else
         fi;
         protecting = protecting | terms[i].backer;
         learner_matters =
-            learner_matters || (terms[i].running & LOANS_TO(LEARNER)) || terms[i].told[LEARNER]
+            learner_matters || (terms[i].running & READ_LEASES_TO(LEARNER)) || terms[i].told[LEARNER]
     }
     for (j : 0 .. VOTERS - 1) {
         quiet[j] = quiet[j] && (protecting & BIT(j))
@@ -262,7 +262,7 @@ inline forget()
     }
 #if KEYS
     if
-    :: loans == 0 ->
+    :: read_leases == 0 ->
         for (j : 1 .. KEYS) { spares[j] = spares[j] & ~applied }
         for (j : 0 .. SERVERS - 1) { proposed[j] = proposed[j] & ~applied }
     :: else
@@ -273,14 +273,14 @@ inline forget()
 
 /* Ends a read lease. The leader stops waiting for the leaseholder at once, which the C code may do
  * later. */
-inline end_loan(t, n)
+inline end_read_lease(t, n)
 {
     if
-    :: terms[t].loan[n] != 0 ->
-        terms[t].loan[n] = 0;
+    :: terms[t].read_lease[n] != 0 ->
+        terms[t].read_lease[n] = 0;
         terms[t].running = terms[t].running & ~BIT(n);
-        loans--;
-        LENT(t) = LENT(t) & ~BIT(n);
+        read_leases--;
+        LEASED(t) = LEASED(t) & ~BIT(n);
         terms[t].affected = (KEYS -> terms[t].affected & AFFECTED(t) : 0)
     :: else
     fi
@@ -289,10 +289,10 @@ inline end_loan(t, n)
 /* election.c: a candidate has waited for an election timeout since it heard from a leader,
  * restarted or stepped down, so the read leases that it granted have expired. In a leadership
  * transfer, neither the candidate nor the voter waits. */
-#define MAY_CAMPAIGN(s) (!quiet[s] && lent[s] == 0)
+#define MAY_CAMPAIGN(s) (!quiet[s] && leased[s] == 0)
 #define MAY_VOTE(s) \
     ((!quiet[s] || !RULE(NO_VOTE_AFTER_HEARTBEAT)) && \
-     (lent[s] == 0 || !RULE(NO_VOTE_WHILE_LENDING)))
+     (leased[s] == 0 || !RULE(NO_VOTE_DURING_LEASES)))
 #define MAY_ELECT(s, voter) \
     (elected < TERMS && !IS_LEADER(s) && !IS_LEADER(voter) && \
      (disk[s] >= disk[voter] || !RULE(VOTE_COMPARES_LOGS)) && \
@@ -304,7 +304,7 @@ inline elect(s, voter)
     term[s] = elected;
     term[voter] = elected;
     quiet[s] = false;
-    lent[s] = 0;
+    leased[s] = 0;
     terms[elected].leader = s;
     terms[elected].leads = true;
     terms[elected].entries = disk[s] | NOOP(elected);
@@ -337,10 +337,10 @@ end:
     /* A voter restarts; a leader steps down first. It forgets the read leases that it granted and
      * the last heartbeat, and waits for an election timeout instead. Restarts in other states would
      * only forbid steps, so they are left out. */
-    :: d_step { !IS_LEADER(_pid) && (quiet[_pid] || lent[_pid] != 0) ->
+    :: d_step { !IS_LEADER(_pid) && (quiet[_pid] || leased[_pid] != 0) ->
         quiet[_pid] = quiet[_pid] && RULE(NO_VOTE_AFTER_FOLLOWER_RESTART) ||
-                      lent[_pid] != 0 && RULE(NO_VOTE_AFTER_LENDER_RESTART);
-        lent[_pid] = 0
+                      leased[_pid] != 0 && RULE(NO_VOTE_AFTER_LEADER_RESTART);
+        leased[_pid] = 0
     }
 
     /* This voter's election timeout passes. By then each leader lease that relies on it has
@@ -351,8 +351,8 @@ end:
         for (i : 0 .. elected - 1) {
             if
             :: terms[i].leader == _pid ||
-               terms[i].backer == BIT(_pid) && RULE(LOAN_ENDS_WITH_LEASE) ->
-                for (j : 0 .. SCOPES * SERVERS - 1) { end_loan(i, j) }
+               terms[i].backer == BIT(_pid) && RULE(READ_LEASE_ENDS_WITH_LEASE) ->
+                for (j : 0 .. SCOPES * SERVERS - 1) { end_read_lease(i, j) }
             :: else
             fi;
             terms[i].backer = terms[i].backer & ~BIT(_pid)
@@ -369,59 +369,59 @@ end:
 #define MAY_RECEIVE (term[S] == T || term[S] < T && !IS_LEADER(S))
 
 #define SCOPE ((_pid - VOTERS) / (SERVERS * TERMS))
-#define THIS LOAN(SCOPE, S)
-#define OTHER_KEY LOAN((SCOPE == WHOLE -> 1 : 3 - SCOPE), S)
-#define KEYS_ARE_ALIKE (spares[1] == spares[2] && KEYED_BORROWERS(T) == 0)
+#define THIS READ_LEASE(SCOPE, S)
+#define OTHER_KEY READ_LEASE((SCOPE == WHOLE -> 1 : 3 - SCOPE), S)
+#define KEYS_ARE_ALIKE (spares[1] == spares[2] && KEYED_LEASEHOLDERS(T) == 0)
 
 /* The read index of a new read lease, and whether the leaseholder keeps that of its keyed lease
  * instead, which happens only if a rule is removed. */
 #define NEW_INDEX \
-    (!RULE(LOAN_NAMES_COMMIT) -> FIRST(terms[T].commit) : \
-     (!RULE(LOAN_NAMES_TOLD) -> terms[T].commit : terms[T].read_index))
+    (!RULE(READ_LEASE_NAMES_COMMIT) -> FIRST(terms[T].commit) : \
+     (!RULE(READ_LEASE_NAMES_TOLD) -> terms[T].commit : terms[T].read_index))
 #define KEEPS_INDEX \
     ((terms[T].running & BIT(OTHER_KEY)) != 0 && \
-     (SCOPE == WHOLE -> !RULE(WHOLE_LOAN_HAS_NEW_INDEX) : !RULE(KEYED_LOAN_HAS_NEW_INDEX)))
+     (SCOPE == WHOLE -> !RULE(WHOLE_READ_LEASE_HAS_NEW_INDEX) : !RULE(KEYED_READ_LEASE_HAS_NEW_INDEX)))
 
 /* The read leases that the leader forgets when it grants a key, if a rule is removed. */
 #define DROPPED \
-    ((RULE(KEYED_LOAN_LEAVES_WHOLE) -> 0 : BIT(LOAN(WHOLE, S))) | \
-     (RULE(OLD_KEYS_STAY_LENT) -> 0 : BIT(OTHER_KEY)))
+    ((RULE(KEYED_READ_LEASE_LEAVES_WHOLE) -> 0 : BIT(READ_LEASE(WHOLE, S))) | \
+     (RULE(OLD_KEYS_STAY_LEASED) -> 0 : BIT(OTHER_KEY)))
 
-/* loans.c: the read leases of one scope that the leader of term T grants to server S. */
-active [SCOPES * TERMS * SERVERS] proctype borrower()
+/* read_leases.c: the read leases of one scope that the leader of term T grants to server S. */
+active [SCOPES * TERMS * SERVERS] proctype leaseholder()
 {
 end:
     do
     /* The leader grants a read lease. One that is renewed in time is modelled as a single long
      * lease with the first read index. */
-    :: d_step { IS_PEER && terms[T].loan[THIS] == 0 && loans < LOANS && KNOWS_COMMIT(T) &&
+    :: d_step { IS_PEER && terms[T].read_lease[THIS] == 0 && read_leases < READ_LEASES && KNOWS_COMMIT(T) &&
                 (SCOPE != 2 || !KEYS_ARE_ALIKE) &&
-                (HAS_LEASE(T) || !RULE(LOAN_NEEDS_LEASE)) &&
-                (!terms[T].transferred || !RULE(NO_LOAN_AFTER_TRANSFER)) ->
-        terms[T].loan[THIS] = (KEEPS_INDEX -> terms[T].loan[OTHER_KEY] : NEW_INDEX);
+                (HAS_LEASE(T) || !RULE(READ_LEASE_NEEDS_LEASE)) &&
+                (!terms[T].transferred || !RULE(NO_READ_LEASE_AFTER_TRANSFER)) ->
+        terms[T].read_lease[THIS] = (KEEPS_INDEX -> terms[T].read_lease[OTHER_KEY] : NEW_INDEX);
         terms[T].running = terms[T].running | BIT(THIS);
         term[S] = (term[S] == ABSENT -> T : term[S]);
-        loans++;
-        LENT(T) = LENT(T) & ~(SCOPE == WHOLE -> 0 : DROPPED) | BIT(THIS);
+        read_leases++;
+        LEASED(T) = LEASED(T) & ~(SCOPE == WHOLE -> 0 : DROPPED) | BIT(THIS);
         terms[T].affected = (KEYS && RULE(NEW_KEY_IS_COMPARED) -> AFFECTED(T) : terms[T].affected)
     }
 
     /* The read lease expires. The leaseholder counts from its request, so at worst it expires on
      * both servers at once. */
-    :: d_step { terms[T].loan[THIS] != 0 ->
+    :: d_step { terms[T].read_lease[THIS] != 0 ->
         if
-        :: RULE(BORROWER_ENDS_FIRST) -> end_loan(T, THIS)
-        :: else -> LENT(T) = LENT(T) & ~BIT(THIS)
+        :: RULE(HOLDER_ENDS_FIRST) -> end_read_lease(T, THIS)
+        :: else -> LEASED(T) = LEASED(T) & ~BIT(THIS)
         fi;
         forget()
     }
 
     /* The leaseholder reads once it has applied the lease's read index and everything on its disk.
      * Under a keyed lease it also waits for its own entries. */
-    :: d_step { terms[T].loan[THIS] != 0 ->
-        prefix = terms[T].loan[THIS];
+    :: d_step { terms[T].read_lease[THIS] != 0 ->
+        prefix = terms[T].read_lease[THIS];
         if
-        :: RULE(BORROWER_APPLIES_DURABLE) && LENGTH(disk[S]) > LENGTH(prefix) -> prefix = disk[S]
+        :: RULE(HOLDER_APPLIES_DURABLE) && LENGTH(disk[S]) > LENGTH(prefix) -> prefix = disk[S]
         :: else
         fi;
         missed = applied;
@@ -431,18 +431,18 @@ end:
             missed = missed & ~spares[SCOPE] & ~(RULE(PROPOSER_APPLIES_FIRST) -> proposed[S] : 0)
         :: else
         fi;
-        loan_read_is_fresh = missed == 0 || IGNORES(LOAN_READ_IS_FRESH);
-        assert(loan_read_is_fresh);
+        read_lease_read_is_fresh = missed == 0 || IGNORES(READ_LEASE_READ_IS_FRESH);
+        assert(read_lease_read_is_fresh);
         witness((S == LEARNER -> LEARNER_READS_NEW_COMMIT : FOLLOWER_READS_NEW_COMMIT),
-                disk[S] == terms[T].commit && disk[S] > terms[T].loan[THIS]);
-        witness(READ_AFTER_LENDER_STEPS_DOWN, !terms[T].leads && disk[S] == applied)
+                disk[S] == terms[T].commit && disk[S] > terms[T].read_lease[THIS]);
+        witness(READ_AFTER_LEADER_STEPS_DOWN, !terms[T].leads && disk[S] == applied)
     }
     od
 }
 
 #define MAY_COMMIT(entry) \
     (IS_MAJORITY(HOLDERS(T, entry)) && \
-     (HAS_BORROWERS(T, entry, HOLDERS(T, entry)) || !RULE(COMMIT_WAITS_FOR_BORROWERS)))
+     (HAS_LEASEHOLDERS(T, entry, HOLDERS(T, entry)) || !RULE(COMMIT_WAITS_FOR_LEASES)))
 
 /* The next entry to commit, the next one to let S commit early, and all that S may apply early. */
 #define TO_COMMIT \
@@ -451,7 +451,7 @@ end:
     FIRST(terms[T].entries & ~(terms[T].commit | terms[T].told[S] | terms[T].read_index & applied))
 #define TO_APPLY (terms[T].told[S] & (RULE(EARLY_ONLY_WHEN_DURABLE) -> disk[S] : 255))
 
-#define MAY_EXAMINE (LEADS && KEYED_BORROWERS(T) != 0 && terms[T].examined != TO_COMMIT)
+#define MAY_EXAMINE (LEADS && KEYED_LEASEHOLDERS(T) != 0 && terms[T].examined != TO_COMMIT)
 #define HAS_PROPOSER(entry) ((proposed[0] | proposed[1] | proposed[2] | proposed[3]) & (entry))
 
 inline examine(key)
@@ -473,7 +473,7 @@ end:
     }
 
 #if KEYS
-    /* loan_keys.c: the leader learns which key the next entry to commit changes. */
+    /* read_lease_keys.c: the leader learns which key the next entry to commit changes. */
     :: d_step { MAY_EXAMINE -> examine(1) }
     :: d_step { MAY_EXAMINE -> examine(2) }
 
@@ -495,8 +495,8 @@ end:
     /* leader.c: the leader commits and applies an entry. */
     :: d_step { LEADS && MAY_COMMIT(TO_COMMIT) ->
 #if KEYS
-        passed = KEYED_BORROWERS(T) & ~HOLDERS(T, TO_COMMIT);
-        witness(COMMIT_PAST_KEYED_BORROWER, passed != 0 && !HAS_PROPOSER(terms[T].examined));
+        passed = KEYED_LEASEHOLDERS(T) & ~HOLDERS(T, TO_COMMIT);
+        witness(COMMIT_PAST_KEYED_LEASE, passed != 0 && !HAS_PROPOSER(terms[T].examined));
         passed = passed & (MEETS(T, 1) | MEETS(T, 2));
         witness(COMMIT_PAST_PROPOSER, passed != 0);
 #endif
@@ -515,8 +515,8 @@ end:
     :: d_step { IS_PEER && TO_TELL != 0 && (KNOWS_COMMIT(T) || !RULE(EARLY_ONLY_AFTER_NOOP)) &&
                 !MAY_COMMIT(TO_TELL) &&
                 (IS_MAJORITY(HOLDERS(T, TO_TELL) | BIT(S)) || !RULE(EARLY_ONLY_WITH_MAJORITY)) &&
-                (HAS_BORROWERS(T, TO_TELL, HOLDERS(T, TO_TELL) | BIT(S)) ||
-                 !RULE(EARLY_WAITS_FOR_BORROWERS)) ->
+                (HAS_LEASEHOLDERS(T, TO_TELL, HOLDERS(T, TO_TELL) | BIT(S)) ||
+                 !RULE(EARLY_WAITS_FOR_LEASES)) ->
         terms[T].told[S] = UP_TO(terms[T].entries, TO_TELL);
         terms[T].read_index = terms[T].read_index | terms[T].told[S];
         forget()
@@ -553,7 +553,7 @@ end:
 
     /* transfer.c: the leader sends TIMEOUT_NOW. Any voter may then campaign, at any later time. */
     :: d_step { LEADS && !IS_LAST(T) && !terms[T].transferred &&
-                (lent[S] == 0 || !RULE(TRANSFER_WAITS_FOR_LOANS)) ->
+                (leased[S] == 0 || !RULE(TRANSFER_WAITS_FOR_READ_LEASES)) ->
         terms[T].transferred = true;
         forget()
     }

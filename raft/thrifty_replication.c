@@ -21,7 +21,7 @@ bool raft__is_spared(const struct raft *raft, const struct raft__peer *peer)
 {
     return (raft->now_ms < peer->spared_until_ms || raft__may_stay_behind(raft, peer)) &&
            raft->now_ms >= peer->awaited_until_ms && !peer->in_majority &&
-           peer->member.id != raft->transfer_to && !raft__has_loan(raft, peer) &&
+           peer->member.id != raft->transfer_to && !raft__has_read_lease(raft, peer) &&
            can_wait(raft, peer);
 }
 

@@ -61,7 +61,7 @@ struct mount_facts {
     bool default_port_is_taken;
     /* Whether lockfsd's blocking flock on directories works. Without it, the kernel would grant
      * flock(2) of a directory locally. */
-    enum { GATES_UNKNOWN, GATES_SHUT, GATES_MISSING, GATES_HANG } gates;
+    enum { BLOCKER_UNKNOWN, BLOCKER_WORKS, BLOCKER_MISSING, BLOCKER_HANGS } blocker;
     char directory_waiter[64]; /* a process that is blocked in flock of a directory, or "" */
 };
 

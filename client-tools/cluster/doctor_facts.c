@@ -697,7 +697,7 @@ static bool default_port_is_taken(void)
 
 /* Checks that flock(2) of a directory is blocked rather than granted locally by the kernel. The
  * test uses `.lockfs`, which no program locks, so it disturbs nobody. */
-static void examine_gates(struct facts *facts, size_t row)
+static void examine_blocker(struct facts *facts, size_t row)
 {
     struct mount_facts *mount = &facts->mount;
     char path[PATH_MAX + 16];
@@ -707,13 +707,13 @@ static void examine_gates(struct facts *facts, size_t row)
 
     (void)row;
     snprintf(path, sizeof path, "%s/.lockfs", mount->point);
-    mount->gates = GATES_HANG;
+    mount->blocker = BLOCKER_HANGS;
     const int directory = open(path, O_RDONLY | O_DIRECTORY | O_NONBLOCK);
     if (directory < 0 || fstat(directory, &status) != 0) {
-        mount->gates = GATES_UNKNOWN;
+        mount->blocker = BLOCKER_UNKNOWN;
         return;
     }
-    mount->gates = flock(directory, LOCK_SH | LOCK_NB) == 0 ? GATES_MISSING : GATES_SHUT;
+    mount->blocker = flock(directory, LOCK_SH | LOCK_NB) == 0 ? BLOCKER_MISSING : BLOCKER_WORKS;
     close(directory);
     if (proc_flock_waiters(status.st_dev, SIZE_MAX, &pid, 1) && proc_read_stat(pid, &waiter) == 0)
         proc_describe(&waiter.process, mount->directory_waiter, sizeof mount->directory_waiter);
@@ -724,7 +724,7 @@ static void ask_daemon(struct facts *facts)
     if (facts->mount.state == MOUNT_STALLS)
         run_step(read_control_files, facts, CONTROL_FILES_MS);
     if (metric_value(facts->metrics, "lockfs_serving", 0) != 0) {
-        run_step(examine_gates, facts, STEP_MS);
+        run_step(examine_blocker, facts, STEP_MS);
         run_step(find_ended_lockfiles, facts, STEP_MS);
         run_step(find_link, facts, STEP_MS);
     }

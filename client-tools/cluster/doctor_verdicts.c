@@ -282,22 +282,22 @@ static void judge_lockfiles(struct judge *judge)
             (double)judge->facts->status.set_aside, point);
 }
 
-static void judge_gates(struct judge *judge)
+static void judge_blocker(struct judge *judge)
 {
     const struct mount_facts *mount = &judge->facts->mount;
 
-    if (mount->gates == GATES_MISSING && mount->is_personal)
+    if (mount->blocker == BLOCKER_MISSING && mount->is_personal)
         add(judge, SEVERITY_WARNING,
             "flock of a directory is granted locally, and does not exclude other nodes\n"
             "lock files instead, or stop lockfsd and start it again");
-    else if (mount->gates == GATES_MISSING)
+    else if (mount->blocker == BLOCKER_MISSING)
         add(judge, SEVERITY_WARNING,
             "flock of a directory is granted locally, and does not exclude other nodes\n"
             "lock files instead, or remove the cause that lockfsd has logged: journalctl -t "
-            "lockfsd | grep gatekeeper");
-    if (mount->gates == GATES_HANG)
+            "lockfsd | grep blocker");
+    if (mount->blocker == BLOCKER_HANGS)
         add(judge, SEVERITY_WARNING,
-            "opening a directory hangs, because the gatekeeper does not answer\n"
+            "opening a directory hangs, because the flock blocker does not answer\n"
             "ps -o pid,stat,cmd $(pgrep lockfs-gate); in state T: kill -CONT PID");
     if (mount->directory_waiter[0] != '\0')
         add(judge, SEVERITY_WARNING,
@@ -373,14 +373,14 @@ static void judge_mount(struct judge *judge)
     if (mount->is_off_at_boot)
         add(judge, SEVERITY_WARNING,
             "lockfsd will not start after a reboot\nsystemctl enable lockfsd");
-    judge_gates(judge);
+    judge_blocker(judge);
     judge_lockfiles(judge);
     if (mount->state == MOUNT_NOT_WANTED)
         add(judge, SEVERITY_OK, "lockfsd runs with no-mount, and only votes");
     else
         add(judge, SEVERITY_OK, "%s is served by node %s%s", mount->point,
             judge->facts->status.node,
-            mount->gates == GATES_SHUT
+            mount->blocker == BLOCKER_WORKS
                 ? "; it refuses flock of a directory, except that of a lock by flock(1)"
                 : "");
 }
@@ -728,15 +728,15 @@ static bool lacks_confirmation(const struct facts *facts)
 
 static bool may_be_transient(const struct facts *facts, const struct census *census)
 {
-    const bool has_majority = census->voters - census->absent_voters.count > census->voters / 2;
+    const bool has_quorum = census->voters - census->absent_voters.count > census->voters / 2;
     const bool votes_are_due = census->voters < 3 && census->voters + census->spares >= 3;
 
     if (census->listening_voters > 0 || votes_are_due || census->has_stuck)
         return true;
-    return has_majority && (facts->status.leader[0] == '\0' || lacks_confirmation(facts));
+    return has_quorum && (facts->status.leader[0] == '\0' || lacks_confirmation(facts));
 }
 
-static void judge_majority(struct judge *judge, const struct census *census)
+static void judge_quorum(struct judge *judge, const struct census *census)
 {
     const struct facts *facts = judge->facts;
     const size_t up = census->voters - census->absent_voters.count;
@@ -831,7 +831,7 @@ static void judge_votes(struct judge *judge)
         return;
     const struct census census = take_census(facts);
     judge->verdicts->may_be_transient = may_be_transient(facts, &census);
-    judge_majority(judge, &census);
+    judge_quorum(judge, &census);
     const bool can_remove = facts->status.leader[0] != '\0';
     if (can_remove && census.absent_spares.count > 0)
         add(judge, SEVERITY_WARNING,

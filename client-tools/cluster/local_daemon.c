@@ -103,7 +103,7 @@ static void read_options(const char *const *options, struct configured *ret_conf
     if (lines) {
         read_line(lines, ret_configured->mount);
         read_line(lines, ret_configured->data);
-        read_line(lines, ret_configured->invitation);
+        read_line(lines, ret_configured->join_token);
         fclose(lines);
     }
     if (runs)

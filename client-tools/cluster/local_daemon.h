@@ -53,7 +53,7 @@ struct local_daemon {
 struct configured {
     char mount[PATH_MAX]; /* the mount point; empty with the option no-mount */
     char data[PATH_MAX];
-    char invitation[PATH_MAX]; /* the configured join token, or "" */
+    char join_token[PATH_MAX]; /* the configured join token, or "" */
 };
 
 /* Runs lockfsd to parse the configuration file `config`. If the file is invalid, the result has the

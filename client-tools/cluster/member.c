@@ -54,8 +54,8 @@ struct options {
         line[LIMIT_MEMBERS * (LIMIT_MEMBER_NAME_BYTES + 1)]; /* the request for `.lockfs/members` */
 };
 
-static int print_invitation(const struct options *options, const char *answer);
-static int print_invitations(const struct options *options, const char *answer);
+static int print_join_token(const struct options *options, const char *answer);
+static int print_join_tokens(const struct options *options, const char *answer);
 static int print_revoked(const struct options *options, const char *answer);
 static int await_removal(const struct options *options, const char *answer);
 static int await_leader(const struct options *options, const char *answer);
@@ -70,9 +70,9 @@ static const struct action {
     int (*finish)(const struct options *options, const char *answer);
 } actions[] = {
     {"add", 0, "--learner --ephemeral --only --uses --valid --address --print-only",
-     print_invitation},
-    {"replace", 1, "--valid --address --print-only", print_invitation},
-    {"invitations", 0, "--json", print_invitations},
+     print_join_token},
+    {"replace", 1, "--valid --address --print-only", print_join_token},
+    {"invitations", 0, "--json", print_join_tokens},
     {"revoke", ANY, "--all", print_revoked},
     {"remove", SEVERAL, "--force", await_removal},
     {"leave", 0, "--force", await_removal},
@@ -511,12 +511,12 @@ static int change(const struct options *options)
                : error == 0 || error == EBUSY ? EXIT_UNAVAILABLE
                                               : exit_code_of(error);
     }
-    if (error == ENOSPC && options->action->finish == print_invitation)
+    if (error == ENOSPC && options->action->finish == print_join_token)
         return print_fatal(
             EXIT_UNAVAILABLE,
             "cannot create a join token: the disk is full, or %d are already valid. "
             "Revoke some with 'lockfs member revoke'; with --uses, one serves many nodes",
-            LIMIT_INVITATIONS);
+            LIMIT_JOIN_TOKENS);
     if (error == ENOENT && answer[0] && options->action->finish == print_revoked) {
         return print_fatal(exit_code_of(error),
                            "there is no join token %s; 'lockfs member invitations' lists them",
@@ -534,11 +534,11 @@ static int change(const struct options *options)
 }
 
 /* Returns the ID of a join token, or 0 if the text is not a join token. The ID is the second 64-bit
- * number in the base64 part (fs/net/invitation.c). */
-static uint64_t id_of(const char *invitation)
+ * number in the base64 part (fs/net/join_token.c). */
+static uint64_t id_of(const char *join_token)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    const char *slash = strchr(invitation, '/');
+    const char *slash = strchr(join_token, '/');
     uint64_t id = 0;
 
     if (slash == NULL || strspn(slash + 1, digits) <= 128 / 6)
@@ -551,22 +551,22 @@ static uint64_t id_of(const char *invitation)
 }
 
 /* A join token has the form HOST:PORT,HOST:PORT/CODE. */
-static bool has_host_name(const char *invitation)
+static bool has_host_name(const char *join_token)
 {
     for (;;) {
-        const size_t len = strcspn(invitation, ",/");
+        const size_t len = strcspn(join_token, ",/");
         char text[PEER_ADDRESS_BYTES];
         struct peer_address address;
-        snprintf(text, sizeof text, "%.*s", (int)len, invitation);
+        snprintf(text, sizeof text, "%.*s", (int)len, join_token);
         if (peer_address_parse(text, &address, NULL, 0) == 0 && peer_address_is_name(&address))
             return true;
-        if (invitation[len] != ',')
+        if (join_token[len] != ',')
             return false;
-        invitation += len + 1;
+        join_token += len + 1;
     }
 }
 
-static int print_invitation(const struct options *options, const char *answer)
+static int print_join_token(const struct options *options, const char *answer)
 {
     const bool expires = strcmp(options->valid, "unlimited") != 0;
 
@@ -598,20 +598,20 @@ static int print_invitation(const struct options *options, const char *answer)
 }
 
 /* The columns in the daemon's list of join tokens. */
-enum { ID, FOR, USES, SECONDS, REPLACES, ONLY_PATH, INVITATION_COLUMNS };
+enum { ID, FOR, USES, SECONDS, REPLACES, ONLY_PATH, JOIN_TOKEN_COLUMNS };
 
 /* The ID is printed as a string, because many JSON parsers round 64-bit numbers. */
-static int print_invitations_json(char *text)
+static int print_join_tokens_json(char *text)
 {
-    static const char *const names[INVITATION_COLUMNS] = {"id",      "role",     "uses",
+    static const char *const names[JOIN_TOKEN_COLUMNS] = {"id",      "role",     "uses",
                                                           "valid_s", "replaces", "only"};
     struct json json = json_to_stdout();
-    const char *row[INVITATION_COLUMNS];
+    const char *row[JOIN_TOKEN_COLUMNS];
 
     json_open(&json, NULL, '[');
-    while (columns_take_line(&text, row, INVITATION_COLUMNS)) {
+    while (columns_take_line(&text, row, JOIN_TOKEN_COLUMNS)) {
         json_open(&json, NULL, '{');
-        for (int column = 0; column < INVITATION_COLUMNS; column++) {
+        for (int column = 0; column < JOIN_TOKEN_COLUMNS; column++) {
             const bool is_amount = column == USES || column == SECONDS;
             char field[PATH_MAX];
             field_copy_decoded(field, sizeof field, row[column]);
@@ -628,32 +628,32 @@ static int print_invitations_json(char *text)
     return finish_output();
 }
 
-static void list_invitations(struct table *table, char *text)
+static void list_join_tokens(struct table *table, char *text)
 {
     static const char *const heads[] = {"ID", "ROLE", "USES", "VALID", "REPLACES", "ONLY"};
-    const char *row[INVITATION_COLUMNS];
+    const char *row[JOIN_TOKEN_COLUMNS];
 
-    table_line(table, heads, INVITATION_COLUMNS);
-    while (columns_take_line(&text, row, INVITATION_COLUMNS)) {
+    table_line(table, heads, JOIN_TOKEN_COLUMNS);
+    while (columns_take_line(&text, row, JOIN_TOKEN_COLUMNS)) {
         uint64_t seconds = 0;
         const bool expires = parse_number(row[SECONDS], &seconds);
         const struct words valid = display_seconds(seconds);
         row[SECONDS] = expires ? valid.text : row[SECONDS];
-        table_line(table, row, INVITATION_COLUMNS);
+        table_line(table, row, JOIN_TOKEN_COLUMNS);
     }
 }
 
-static int print_invitations(const struct options *options, const char *answer)
+static int print_join_tokens(const struct options *options, const char *answer)
 {
     struct table table = {.is_escaped = true};
     static char text[LIMIT_CONTROL_LINE_BYTES];
 
     answer += strspn(answer, "\n");
     if (options->as_json)
-        return print_invitations_json(strcpy(text, answer));
-    list_invitations(&table, strcpy(text, answer));
+        return print_join_tokens_json(strcpy(text, answer));
+    list_join_tokens(&table, strcpy(text, answer));
     table.out = stdout;
-    list_invitations(&table, strcpy(text, answer));
+    list_join_tokens(&table, strcpy(text, answer));
     return finish_output();
 }
 

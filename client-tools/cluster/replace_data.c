@@ -22,11 +22,11 @@ static bool user_agrees(void)
     return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
 }
 
-int replace_data_ask(struct local_daemon *daemon, const char *invitation, bool is_confirmed)
+int replace_data_ask(struct local_daemon *daemon, const char *join_token, bool is_confirmed)
 {
     if (!local_daemon_check_data(daemon))
         return EXIT_UNAVAILABLE;
-    const int status = local_daemon_prepare(daemon, "plan", invitation, 0);
+    const int status = local_daemon_prepare(daemon, "plan", join_token, 0);
     if (status == EXIT_CLUSTER_KEPT || (status == 0 && (is_confirmed || user_agrees())))
         return status;
     return print_fatal(EXIT_UNAVAILABLE, "nothing has changed%s",

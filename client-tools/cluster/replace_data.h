@@ -11,10 +11,10 @@
 #define YES_OPTION "yes", 'y', NULL, "do not ask for confirmation"
 
 /* Has lockfsd check the replacement and print what would be lost, and then asks the user unless
- * `is_confirmed`. Changes nothing. `invitation` is the join token for a join, and otherwise empty.
+ * `is_confirmed`. Changes nothing. `join_token` is the join token for a join, and otherwise empty.
  * Returns 0 to go ahead, EXIT_CLUSTER_KEPT if there is nothing to do, or EXIT_UNAVAILABLE after
  * printing a message. */
-int replace_data_ask(struct local_daemon *daemon, const char *invitation, bool is_confirmed);
+int replace_data_ask(struct local_daemon *daemon, const char *join_token, bool is_confirmed);
 
 /* Marks the data directory as being replaced, and makes the daemon wait for a cluster. The node
  * then grants no locks, even after a reboot, until its data are replaced or `lockfs init` cancels

@@ -121,10 +121,10 @@ enum job_state job_state_at(const struct job *job, int64_t now_ms)
     if (fields_has(&job->line, "paused", "1"))
         return JOB_PAUSED;
     if (fields_number(&job->line, "deadline", &deadline))
-        return (uint64_t)now_ms / 1000 >= deadline ? JOB_OVERDUE : JOB_WELL;
+        return (uint64_t)now_ms / 1000 >= deadline ? JOB_OVERDUE : JOB_OK;
     return job->runs_count > 0 && mark_of(&job->runs[job->runs_count - 1]) == MARK_FAILURE
                ? JOB_FAILED
-               : JOB_WELL;
+               : JOB_OK;
 }
 
 static enum mark mark_of_period(const struct job *job, int64_t begin)

@@ -31,7 +31,7 @@ const struct job *jobs_find(const struct jobs *jobs, const char *path);
 bool job_is_trial(const struct job *job);
 
 enum job_state {
-    JOB_WELL,
+    JOB_OK,
     JOB_PAUSED,  /* a manual lock (`lockfs lock`) keeps the job from running */
     JOB_OVERDUE, /* the deadline reported by the daemon has passed */
     JOB_FAILED,  /* the job has no period, and its last run failed */

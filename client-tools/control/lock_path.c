@@ -432,8 +432,8 @@ struct presence lock_path_presence(const struct lock_path *lock_path)
     char *slash = strrchr(path, '/');
     snprintf(attribute, sizeof attribute, "user.lockfs.maker.%s", slash + 1);
     slash[1] = '\0';
-    if (getxattr(path, attribute, presence.maker, sizeof presence.maker - 1) < 0)
-        presence.maker[0] = '\0';
+    if (getxattr(path, attribute, presence.creator, sizeof presence.creator - 1) < 0)
+        presence.creator[0] = '\0';
     return presence;
 }
 

@@ -48,7 +48,7 @@ int lock_path_read_status(const struct lock_path *lock_path, struct node_status 
 struct presence {
     const char *type; /* "directory", "symbolic link", "file", or NULL if nothing exists */
     bool is_directory;
-    char maker[80]; /* the node that created an ordinary file; empty if unknown */
+    char creator[80]; /* the node that created an ordinary file; empty if unknown */
 };
 
 struct presence lock_path_presence(const struct lock_path *lock_path);

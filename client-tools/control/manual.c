@@ -222,7 +222,7 @@ int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim)
     return error;
 }
 
-bool manual_is_under_way(const struct lock_path *lock_path)
+bool manual_is_in_flight(const struct lock_path *lock_path)
 {
     struct rows holders;
     bool found = false;

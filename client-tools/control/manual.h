@@ -42,6 +42,6 @@ int manual_keep(int fd, struct lockfs_manual *claim);
 int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim);
 /* Whether another `lockfs lock` of this user holds the lock by flock(2), and is about to convert it
  * to a manual claim. */
-bool manual_is_under_way(const struct lock_path *lock_path);
+bool manual_is_in_flight(const struct lock_path *lock_path);
 
 #endif

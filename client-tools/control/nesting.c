@@ -306,5 +306,5 @@ enum nesting_verdict nesting_check(struct nesting *nesting)
     nesting->idle_sum = inquiry.idle_sum;
     return is_kept_out(nesting, MIN(before, generations), 0) && !may_claim_end(nesting, generations)
                ? NESTING_ENDLESS
-               : NESTING_BEHIND;
+               : NESTING_BLOCKED;
 }

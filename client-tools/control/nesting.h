@@ -22,7 +22,7 @@
 
 enum nesting_verdict {
     NESTING_NONE,    /* no ancestor blocks the lock, or lockfsd cannot tell; stop checking */
-    NESTING_BEHIND,  /* an ancestor blocks the lock, but may release it; check again */
+    NESTING_BLOCKED, /* an ancestor blocks the lock, but may release it; check again */
     NESTING_ENDLESS, /* an ancestor blocks the lock and waits for the process: a deadlock */
 };
 

@@ -388,8 +388,8 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
     if (holders->count == 0) {
         text_string(&text, presence->type != NULL ? "free, but exists as a " : "free");
         text_string(&text, presence->type != NULL ? presence->type : "");
-        text_string(&text, presence->maker[0] != '\0' ? " created on node " : "");
-        text_string(&text, presence->maker);
+        text_string(&text, presence->creator[0] != '\0' ? " created on node " : "");
+        text_string(&text, presence->creator);
     } else if (row->kind == ROW_DELAY) {
         add(&text, "in its delay after a lost holder, for %s so far",
             display_seconds(row->seconds).text);
@@ -519,6 +519,6 @@ void presence_print_json(struct json *json, const struct presence *presence)
 {
     if (presence->type != NULL)
         json_string(json, "exists", presence->type);
-    if (presence->maker[0] != '\0')
-        json_number_or_string(json, "maker", presence->maker);
+    if (presence->creator[0] != '\0')
+        json_number_or_string(json, "maker", presence->creator);
 }

@@ -27,7 +27,7 @@ enum column {
 extern const char *const column_names[COLUMN_COUNT];
 
 /* The processes that fencing would pause and kill if a holder lost its lock.
- * client-tools/reports/forecast.h computes this. */
+ * client-tools/reports/fence_forecast.h computes this. */
 struct forecast {
     size_t count;
     size_t named;

@@ -374,8 +374,8 @@ static int wait_for_end(struct breaking *breaking)
                            start_ms + (wait_ms >= 0 && wait_ms < REPORT_MS ? wait_ms : REPORT_MS));
 
     have_answers();
-    const bool has_told = error == -EBUSY;
-    if (has_told)
+    const bool has_warned = error == -EBUSY;
+    if (has_warned)
         print_how_long(breaking);
     if (error == -EBUSY || error == -ETIMEDOUT) {
         const uint64_t longest_ms = longest_wait_ms(breaking);
@@ -383,11 +383,11 @@ static int wait_for_end(struct breaking *breaking)
             wait_ms = SLACK_MS + (longest_ms <= WAIT_MS_MAX ? (int64_t)longest_ms : 0);
         error = wait_until(breaking, start_ms + wait_ms);
     }
-    if (error == -EBUSY && !has_told)
+    if (error == -EBUSY && !has_warned)
         print_how_long(breaking);
     if (error == -EBUSY)
         return EXIT_NOT_ACQUIRED;
-    if (error == 0 && has_told)
+    if (error == 0 && has_warned)
         print_message("%s: the lock is now broken", breaking->options->path);
     return error == 0 ? 0 : print_error(breaking, error);
 }

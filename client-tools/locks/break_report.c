@@ -20,7 +20,7 @@ enum { WAIT_MS = 1000, PAUSE_MS = 20 };
 static const struct record_kind kinds[] = {{"event", {"seq", "event"}}, {0}};
 
 /* Returns the events after the last one that was read, or NULL. The caller frees the text. */
-static char *read_news(const struct break_report *report)
+static char *read_events(const struct break_report *report)
 {
     char *text;
     const int error =
@@ -47,7 +47,7 @@ void break_report_begin(const char *name, const struct lock_path *lock_path,
         !lock_path_join(lock_path, lock_path->file, path, sizeof path) ||
         mount_path_find(NULL, path, &ret_report->where, &failure) != 0)
         return;
-    char *text = read_news(ret_report);
+    char *text = read_events(ret_report);
     for (struct record_lines lines = {.rest = text, .kinds = kinds};
          next_event(ret_report, &lines, &event);)
         continue;
@@ -107,7 +107,7 @@ void break_report_print(struct break_report *report, size_t holders, const uint6
     size_t reported = 0;
     struct fields event;
 
-    for (char *text; report->name != NULL && holders > 0 && (text = read_news(report)) != NULL;) {
+    for (char *text; report->name != NULL && holders > 0 && (text = read_events(report)) != NULL;) {
         for (struct record_lines lines = {.rest = text, .kinds = kinds};
              next_event(report, &lines, &event);) {
             const uint64_t token = fields_value(&event, "token");

@@ -78,7 +78,7 @@ static int wait_until_free(const char *path, const struct lock_path *lock_path, 
     int64_t pause_ms = PAUSE_MS_MIN;
     int64_t report_ms = now_ms() + REPORT_FIRST_MS;
     struct nesting nesting = {.flags = LOCKFS_NESTING_ALONE, .process = getpid()};
-    enum nesting_verdict verdict = NESTING_BEHIND;
+    enum nesting_verdict verdict = NESTING_BLOCKED;
 
     for (;;) {
         int count = count_holders(lock_path);
@@ -97,7 +97,7 @@ static int wait_until_free(const char *path, const struct lock_path *lock_path, 
             who_print_lasting(path, lock_path);
             return EXIT_NOT_ACQUIRED;
         }
-        if (verdict == NESTING_BEHIND && pause_ms >= NESTING_CHECK_MS)
+        if (verdict == NESTING_BLOCKED && pause_ms >= NESTING_CHECK_MS)
             verdict = check_nesting(lock_path, &nesting);
         if (verdict == NESTING_ENDLESS) {
             print_message("%s: " NESTING_HELD, path);

@@ -165,7 +165,7 @@ static int show(const struct mount_path *where, const struct options *options)
         if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL) {
             show_one(job, now, options->as_json);
             const enum job_state state = job_state_at(job, now);
-            verdict = state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_UNWELL : 0;
+            verdict = state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_JOB_FAILED : 0;
         } else {
             code = no_such_job(where);
         }

@@ -115,8 +115,8 @@ static bool is_another(const struct log_reading *whole, const struct log_reading
 /* Rereads the last known event, and prints the events after it. If it is gone, its sequence number
  * may stem from another cluster, so the whole history is read. The file is reopened each time, so
  * that it does not keep the mount busy and always belongs to the current daemon. */
-static int read_news(const char *mount, struct log_reader *reader, struct log_reading *last,
-                     int64_t *origin_ms, struct log_reading *ret_reading)
+static int read_events(const char *mount, struct log_reader *reader, struct log_reading *last,
+                       int64_t *origin_ms, struct log_reading *ret_reading)
 {
     char *text;
     int error = fetch(mount, last->last_seq > 0 ? last->last_seq - 1 : 0, &text, ret_reading);
@@ -169,7 +169,7 @@ static int follow(const char *mount, struct log_reader *reader, struct log_readi
         /* For ordinary users, use the time of the last poll: the latest event that they may see can
          * be much older. */
         const int64_t known_ms = geteuid() == 0 ? reader->time_ms : asked_ms;
-        const int error = read_news(mount, reader, &last, &origin_ms, &next);
+        const int error = read_events(mount, reader, &last, &origin_ms, &next);
         code = finish_output();
         if (error != 0) {
             if (state != GONE)

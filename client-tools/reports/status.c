@@ -11,7 +11,7 @@
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"
-#include "forecast.h"
+#include "fence_forecast.h"
 #include "fs/base/json.h"
 #include "fs/base/no_cluster.h"
 #include "summary.h"
@@ -199,8 +199,8 @@ static void print_lock(const struct lock *lock)
     printf("%-8s %s\n", "lock", lock->path);
     if (lock->presence.type != NULL)
         printf("%-8s as a %s\n", "exists", lock->presence.type);
-    if (lock->presence.maker[0] != '\0')
-        printf("%-8s %s\n", "creator", lock->presence.maker);
+    if (lock->presence.creator[0] != '\0')
+        printf("%-8s %s\n", "creator", lock->presence.creator);
     if (lock->advice != NULL)
         printf("%-8s %s\n", "note", lock->advice);
     for (size_t i = 0; i < SETTINGS_COUNT; i++)

@@ -112,9 +112,9 @@ static void say_jobs(struct summary *summary, const char *mount, const struct no
     const bool is_parsed = jobs_parse(text, "", "", &jobs);
     for (size_t i = 0; is_parsed && i < jobs.count; i++)
         counts[job_state_at(&jobs.jobs[i], clock_wall_ms() - status->date_ahead_ms)]++;
-    const size_t unwell = counts[JOB_OVERDUE] + counts[JOB_FAILED];
-    if (unwell > 0)
-        say(summary, SUMMARY_JOBS, "%zu of %zu failing or overdue (see lockfs jobs)", unwell,
+    const size_t failing = counts[JOB_OVERDUE] + counts[JOB_FAILED];
+    if (failing > 0)
+        say(summary, SUMMARY_JOBS, "%zu of %zu failing or overdue (see lockfs jobs)", failing,
             jobs.count);
     else if (is_parsed && jobs.count == 0)
         say(summary, SUMMARY_JOBS, "none%s", geteuid() == 0 ? "" : " that you may see");

@@ -113,7 +113,7 @@ static void warn_of_waiting(struct acquisition *acquisition, bool verbose)
 
 /* Sleeps until a message or a signal comes, or until `end_ms` or until it is time to print the
  * holders. */
-static void await_news(struct acquisition *acquisition, int64_t end_ms)
+static void await_event(struct acquisition *acquisition, int64_t end_ms)
 {
     struct pollfd waits[] = {
         {.fd = acquisition->keeper.socket, .events = POLLIN},
@@ -145,8 +145,8 @@ static bool next_message(struct acquisition *acquisition, int64_t end_ms,
         if (now_ms() >= end_ms || acquisition->miss == MISS_OUTDATED)
             return false;
         const int64_t look_ms = now_ms() + PERIOD_POLL_MS;
-        await_news(acquisition,
-                   acquisition->period_end != 0 && look_ms < end_ms ? look_ms : end_ms);
+        await_event(acquisition,
+                    acquisition->period_end != 0 && look_ms < end_ms ? look_ms : end_ms);
     }
 }
 
@@ -174,7 +174,7 @@ static int next_answer(struct acquisition *acquisition, struct timeouts *timeout
         got = keeper_receive(&acquisition->keeper, ret_message);
         if (got != 0 || (verdict = timeouts_check(timeouts, &next_ms)) != TIMEOUTS_NOT_REACHED)
             break;
-        await_news(acquisition, next_ms);
+        await_event(acquisition, next_ms);
     }
     timeouts_end(timeouts);
     return got > 0 ? 0 : fail_for_lateness(acquisition, verdict, ret_failure);
@@ -203,9 +203,9 @@ static struct timeouts timeouts_to_acquire(const struct acquisition *acquisition
         return timeouts_begin(options->lock, ANSWER_MS, now_ms() + IN_LINE_MS);
     if (options->wait_ms == WAIT_FOREVER)
         return timeouts_begin(options->lock, ANSWER_MS, INT64_MAX);
-    const int64_t silence_ms = MIN(MAX(options->wait_ms, ANSWER_MS_MIN), ANSWER_MS);
-    const int64_t least_ms = now_ms() + silence_ms;
-    return timeouts_begin(options->lock, silence_ms, MAX(acquisition->end_ms, least_ms));
+    const int64_t timeout_ms = MIN(MAX(options->wait_ms, ANSWER_MS_MIN), ANSWER_MS);
+    const int64_t least_ms = now_ms() + timeout_ms;
+    return timeouts_begin(options->lock, timeout_ms, MAX(acquisition->end_ms, least_ms));
 }
 
 /* Handles the final message of a keeper that did not get the lock, and returns the exit code. */
@@ -213,11 +213,11 @@ static int take_miss(struct acquisition *acquisition, const struct keeper_messag
                      struct failure *ret_failure)
 {
     *ret_failure = message->failure;
-    acquisition->miss = message->news == KEEPER_REPLACED  ? MISS_OUTDATED
-                        : message->news == KEEPER_ENDLESS ? MISS_ENDLESS
+    acquisition->miss = message->type == KEEPER_REPLACED  ? MISS_OUTDATED
+                        : message->type == KEEPER_ENDLESS ? MISS_ENDLESS
                                                           : MISS_FAILED;
-    if (message->news == KEEPER_DONE || message->news == KEEPER_USED_UP)
-        proceeds(acquisition, message->news == KEEPER_DONE ? ONCE_PER_DONE : ONCE_PER_USED_UP,
+    if (message->type == KEEPER_DONE || message->type == KEEPER_USED_UP)
+        proceeds(acquisition, message->type == KEEPER_DONE ? ONCE_PER_DONE : ONCE_PER_USED_UP,
                  message);
     else if (message->job.facts.period.end != 0)
         acquisition->job->report = message->job;
@@ -242,7 +242,7 @@ static int begin(struct acquisition *acquisition, struct keeper_message *ret_mes
     if (acquisition->may_hold && acquisition->options.renewal == RENEWAL_NEVER)
         acquisition->options.manual->token = ret_message->token;
     const int code = next_answer(acquisition, &timeouts, ret_message, ret_failure);
-    if (code == 0 && ret_message->news != KEEPER_UNSURE)
+    if (code == 0 && ret_message->type != KEEPER_UNSURE)
         acquisition->may_hold = may_have_held;
     return code;
 }
@@ -409,7 +409,7 @@ static int acquire_by_keeper(struct acquisition *acquisition, struct failure *re
     acquisition->lock_path = message.lock_path;
     if (message.new_lock.text[0] != '\0')
         acquisition->new_lock = message.new_lock;
-    if (message.news != KEEPER_FOUND)
+    if (message.type != KEEPER_FOUND)
         return take_miss(acquisition, &message, ret_failure);
     if (!proceeds(acquisition, ONCE_PER_FOUND, &message))
         return ret_failure->code;
@@ -426,12 +426,12 @@ static int acquire_by_keeper(struct acquisition *acquisition, struct failure *re
     close(fd);
     if (!sent || next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
         return ret_failure->code;
-    while (message.news == KEEPER_FOUND) {
+    while (message.type == KEEPER_FOUND) {
         if (!pass_also(acquisition, &message.lock_path, ret_failure) ||
             next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
             return ret_failure->code;
     }
-    while (message.news == KEEPER_WAITS) {
+    while (message.type == KEEPER_WAITS) {
         acquisition->awaited = message.lock;
         if (message.failure.code != 0)
             failure_print(&message.failure);
@@ -448,10 +448,10 @@ static int acquire_by_keeper(struct acquisition *acquisition, struct failure *re
         if (!came)
             return ret_failure->code;
     }
-    if (message.news == KEEPER_HOLDS && begin(acquisition, &message, ret_failure) != 0)
+    if (message.type == KEEPER_HOLDS && begin(acquisition, &message, ret_failure) != 0)
         return ret_failure->code;
-    acquisition->renewed = message.news == KEEPER_RENEWED;
-    if (message.news != KEEPER_GRANTED && !acquisition->renewed)
+    acquisition->renewed = message.type == KEEPER_RENEWED;
+    if (message.type != KEEPER_GRANTED && !acquisition->renewed)
         return take_miss(acquisition, &message, ret_failure);
     acquisition->token = message.token;
     acquisition->slot = message.slot;
@@ -477,10 +477,10 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
  * message and returns EXIT_UNAVAILABLE. */
 static int reporter_ended(struct acquisition *acquisition)
 {
-    const int64_t silence_ms = acquisition->options.wait_ms == WAIT_NOT ? ANSWER_MS : REPORT_MS;
+    const int64_t timeout_ms = acquisition->options.wait_ms == WAIT_NOT ? ANSWER_MS : REPORT_MS;
     const int64_t limit_ms = acquisition->options.wait_ms == WAIT_NOT ? IN_LINE_MS : ANSWER_MS;
     struct timeouts timeouts =
-        timeouts_begin(acquisition->options.lock, silence_ms, now_ms() + limit_ms);
+        timeouts_begin(acquisition->options.lock, timeout_ms, now_ms() + limit_ms);
     enum timeouts_verdict verdict = TIMEOUTS_NOT_REACHED;
     struct failure failure;
     int64_t next_ms = 0;
@@ -621,7 +621,7 @@ static int acquire_for_job(struct acquisition *acquisition)
 static int acquire_with_retries(struct acquisition *acquisition)
 {
     struct options *options = &acquisition->options;
-    char told[sizeof((struct failure *)NULL)->text] = "";
+    char printed[sizeof((struct failure *)NULL)->text] = "";
 
     if (acquisition->job != NULL) {
         const int code = acquire_for_job(acquisition);
@@ -659,9 +659,9 @@ static int acquire_with_retries(struct acquisition *acquisition)
             remove_new_lock(acquisition);
             return code;
         }
-        if (options->verbose && strcmp(told, failure.text) != 0)
+        if (options->verbose && strcmp(printed, failure.text) != 0)
             print_message("%s; retrying", failure.text);
-        strcpy(told, failure.text);
+        strcpy(printed, failure.text);
         /* A lockfile is in the way. Warn if its holder exits, because it then stays forever. */
         if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
             acquisition->reporter == 0)

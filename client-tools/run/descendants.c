@@ -142,7 +142,7 @@ bool descendant_is_helper(pid_t pid)
     struct proc_status status;
 
     return proc_read_status((uint32_t)pid, &status) == 0 &&
-           (strcmp(status.name, KEEPER_NAME) == 0 || strcmp(status.name, WITNESS_NAME) == 0);
+           (strcmp(status.name, KEEPER_NAME) == 0 || strcmp(status.name, PROBE_NAME) == 0);
 }
 
 void descendants_kill(pid_t ancestor, pid_t after)

@@ -24,7 +24,7 @@
 
 static _Noreturn void keep_checking(const struct health_request *request);
 
-bool health_check_finds_sick(struct health_check *check, bool is_paused)
+bool health_check_finds_unhealthy(struct health_check *check, bool is_paused)
 {
     int status;
 
@@ -32,7 +32,7 @@ bool health_check_finds_sick(struct health_check *check, bool is_paused)
         check->checker = 0;
         if (check->state == HEALTH_CHECKED && !is_paused && WIFEXITED(status) &&
             WEXITSTATUS(status) != 0) {
-            check->state = HEALTH_SICK;
+            check->state = HEALTH_UNHEALTHY;
             check->status = WEXITSTATUS(status);
         }
     }
@@ -45,7 +45,7 @@ bool health_check_finds_sick(struct health_check *check, bool is_paused)
             keep_checking(check->request);
         check->checker = MAX(pid, 0);
     }
-    return check->state == HEALTH_SICK;
+    return check->state == HEALTH_UNHEALTHY;
 }
 
 void health_check_stop(struct health_check *check)

@@ -27,7 +27,7 @@ struct health_request {
 enum health_state {
     HEALTH_CHECKED,
     HEALTH_STOPPED,
-    HEALTH_SICK,
+    HEALTH_UNHEALTHY,
 };
 
 /* The caller fills in `request`. */
@@ -35,12 +35,12 @@ struct health_check {
     const struct health_request *request;
     enum health_state state;
     pid_t checker; /* the checker's PID, or 0 */
-    int status;    /* if HEALTH_SICK: the last check's exit status, or EXIT_OVERTIME */
+    int status;    /* if HEALTH_UNHEALTHY: the last check's exit status, or EXIT_OVERTIME */
 };
 
 /* Returns whether the command has been found unhealthy, and starts a checker if none is running.
  * Call this after each SIGCHLD, which must be blocked, and when `is_paused` changes. */
-bool health_check_finds_sick(struct health_check *check, bool is_paused);
+bool health_check_finds_unhealthy(struct health_check *check, bool is_paused);
 /* Stops the checks without waiting. Call this when terminating the command, which would then fail
  * them. */
 void health_check_stop(struct health_check *check);

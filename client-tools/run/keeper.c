@@ -132,7 +132,7 @@ void keeper_release(struct keeper *keeper, uint32_t end)
 
 /* ---- The rest runs in the keeper process */
 
-static void take_over(int socket, pid_t parent);
+static void detach(int socket, pid_t parent);
 
 static pid_t fork_launcher(const struct launch *launch, int socket, int launcher)
 {
@@ -156,11 +156,11 @@ static _Noreturn void keep(int socket, int launcher, pid_t parent,
                           .options = request->options,
                           .kill_ms = INT64_MAX,
                           .caller_group = getpgrp()};
-    struct keeper_message grant = {.news = KEEPER_GRANTED};
+    struct keeper_message grant = {.type = KEEPER_GRANTED};
 
     if (request->launch != NULL)
         watch.child = fork_launcher(request->launch, socket, launcher);
-    take_over(socket, parent);
+    detach(socket, parent);
     keeper__find_all(&watch, request);
     if (chdir("/") != 0)
         _exit(EXIT_SYSTEM);
@@ -188,7 +188,7 @@ static void pass_on(int number)
 
 /* Detaches the keeper from the terminal and the descriptors of `run`, so that a reader of the
  * command's output sees end of file even if the keeper hangs. */
-static void take_over(int socket, pid_t parent)
+static void detach(int socket, pid_t parent)
 {
     const struct sigaction passing = {.sa_handler = pass_on, .sa_flags = SA_RESTART};
     struct sigaction before;

@@ -79,7 +79,7 @@ struct also_locks {
 /* The types of messages from the keeper to `run`. A comment lists in parentheses the members of
  * struct keeper_message that are set. The keeper exits after KEEPER_DONE, USED_UP, FAILED, ENDLESS,
  * REPLACED, RENEWED and UNSURE. */
-enum keeper_news {
+enum keeper_event {
     /* A lock's path is resolved (`lock_path`, `job`). Reply with keeper_lock(). Sent once per
      * lock. */
     KEEPER_FOUND = 1,
@@ -106,7 +106,7 @@ enum keeper_news {
 };
 
 struct keeper_message {
-    enum keeper_news news;
+    enum keeper_event type;
     size_t lock; /* 0 for the main lock, N for the Nth --also */
     uint64_t token;
     uint32_t slot; /* with KEEPER_GRANTED: the claim's slot number, or 0 */

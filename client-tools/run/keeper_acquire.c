@@ -21,7 +21,7 @@
 #include "client-tools/control/manual.h"
 #include "fs/proc/proc.h"
 #include "keeper_internal.h"
-#include "trust.h"
+#include "trusted_owners.h"
 
 /* An ENOLCK after a wait this long is retried, because lockfsd ends waits before the kernel's
  * request timeout. If it had another cause, the retry fails at once. */
@@ -161,7 +161,7 @@ static int find_lock(struct watch *watch, const struct keeper_request *request,
 
 _Noreturn void keeper__refuse(const struct watch *watch, int code, const char *format, ...)
 {
-    struct keeper_message message = {.news = KEEPER_FAILED, .failure.code = code};
+    struct keeper_message message = {.type = KEEPER_FAILED, .failure.code = code};
     va_list arguments;
 
     va_start(arguments, format);
@@ -174,7 +174,7 @@ _Noreturn void keeper__refuse(const struct watch *watch, int code, const char *f
 
 static _Noreturn void fail_to_acquire(const struct watch *watch, const char *path, int error)
 {
-    struct keeper_message message = {.news = KEEPER_FAILED};
+    struct keeper_message message = {.type = KEEPER_FAILED};
 
     if (error == EWOULDBLOCK)
         keeper__refuse(watch, EXIT_NOT_ACQUIRED,
@@ -298,7 +298,7 @@ static void mark_standby(const struct watch *watch, const struct keeper_request 
 /* Exits if an untrusted user owns the granted lock or a part of its path. */
 static void check_trust(const struct watch *watch, const struct keeper_request *request)
 {
-    struct keeper_message message = {.news = KEEPER_FAILED};
+    struct keeper_message message = {.type = KEEPER_FAILED};
 
     if (!request->options->any_owner &&
         trust_check(trust_of(request), watch->path, &watch->lock_path, watch->lock,
@@ -330,8 +330,8 @@ static void report_grant(const struct watch *watch, struct keeper_message *messa
         schedule_report(&watch->schedule, LOCK_GRANTED, &message->job, &message->failure);
 
     if (code != 0)
-        message->news = KEEPER_FAILED;
-    send_news(watch->socket, message);
+        message->type = KEEPER_FAILED;
+    notify_run(watch->socket, message);
     if (code != 0)
         _exit(EXIT_SYSTEM);
 }
@@ -362,7 +362,7 @@ void keeper__pass_if_suspended(const struct watch *watch)
  * expires at this moment, no attempt is wasted and no manual claim is left behind. */
 static void await_begin(const struct watch *watch, uint64_t token)
 {
-    struct keeper_message message = {.news = KEEPER_HOLDS, .token = token};
+    struct keeper_message message = {.type = KEEPER_HOLDS, .token = token};
     struct order data;
 
     report_grant(watch, &message);
@@ -374,10 +374,10 @@ static void await_begin(const struct watch *watch, uint64_t token)
 /* Exits if the cluster does not allow the job's run to begin. */
 void keeper__begin_run(struct watch *watch)
 {
-    static const enum keeper_news news[] = {[SCHEDULE_DONE] = KEEPER_DONE,
-                                            [SCHEDULE_USED_UP] = KEEPER_USED_UP,
-                                            [SCHEDULE_REPLANNED] = KEEPER_REPLACED,
-                                            [SCHEDULE_REFUSED] = KEEPER_FAILED};
+    static const enum keeper_event type[] = {[SCHEDULE_DONE] = KEEPER_DONE,
+                                             [SCHEDULE_USED_UP] = KEEPER_USED_UP,
+                                             [SCHEDULE_REPLANNED] = KEEPER_REPLACED,
+                                             [SCHEDULE_REFUSED] = KEEPER_FAILED};
     struct keeper_message message = {.failure.code = EXIT_NOT_DONE};
 
     if (!watch->schedule.request->records)
@@ -387,7 +387,7 @@ void keeper__begin_run(struct watch *watch)
         schedule_begin(&watch->schedule, watch->lock, &message.failure);
     if (verdict == SCHEDULE_BEGUN)
         return;
-    message.news = news[verdict];
+    message.type = type[verdict];
     report_grant(watch, &message);
     _exit(0);
 }
@@ -423,19 +423,20 @@ static bool lock_file(const struct watch *watch, const struct keeper_request *re
 }
 
 void keeper__wait(const struct watch *watch, const struct keeper_request *request,
-                  struct holding *holding)
+                  struct held_locks *held_locks)
 {
     const bool blocks = (request->flock_operation & LOCK_NB) == 0;
 
-    if (blocks && !keeper__attend(watch, request, holding))
+    if (blocks && !keeper__start_monitor(watch, request, held_locks))
         fail_to_acquire(watch, request->path, ENOMEM);
-    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS, .lock = watch->number});
+    notify_run(watch->socket,
+               &(struct keeper_message){.type = KEEPER_WAITS, .lock = watch->number});
     if (!lock_file(watch, request)) {
-        keeper__give_up(watch, holding);
+        keeper__give_up(watch, held_locks);
         fail_to_acquire(watch, request->path, EWOULDBLOCK);
     }
     if (blocks)
-        keeper__end_attending();
+        keeper__stop_monitor();
 }
 
 static int name_manual(struct watch *watch, const struct keeper_request *request,
@@ -452,18 +453,18 @@ static int name_manual(struct watch *watch, const struct keeper_request *request
 }
 
 /* Reports the result of creating or renewing a manual claim, and exits. On success, the message has
- * the type `news`. */
-static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_news news, int error,
+ * the type `type`. */
+static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_event type, int error,
                                      uint64_t token)
 {
     const bool is_refused = error == EOPNOTSUPP || error == EACCES || error == EPERM ||
                             error == ENOSPC || error == EDQUOT || error == EINVAL;
-    struct keeper_message message = {.news = news, .token = token, .slot = watch->slot};
+    struct keeper_message message = {.type = type, .token = token, .slot = watch->slot};
 
     if (error == ESTALE || error == ENODATA)
-        message.news = KEEPER_REPLACED;
+        message.type = KEEPER_REPLACED;
     else if (error != 0)
-        message.news = is_refused ? KEEPER_FAILED : KEEPER_UNSURE;
+        message.type = is_refused ? KEEPER_FAILED : KEEPER_UNSURE;
     if (error != 0)
         fail(&message.failure, exit_code_of(error), "%s: %s", watch->path, manual_explain(error));
     exit_with(watch, &message);
@@ -511,22 +512,22 @@ static void wait_for_manual(struct watch *watch, const struct keeper_request *re
         pthread_create(&thread, NULL, await_same_holder, watch) != 0)
         fail_to_acquire(watch, request->path, ENOMEM);
     keeper__declare(watch, request);
-    keeper__wait(watch, request, &(struct holding){.end_ms = INT64_MAX});
+    keeper__wait(watch, request, &(struct held_locks){.end_ms = INT64_MAX});
 }
 
 static void try_manual(const struct watch *watch, const struct keeper_request *request)
 {
     const int64_t end_ms = now_ms() + ANSWER_MS;
 
-    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS});
+    notify_run(watch->socket, &(struct keeper_message){.type = KEEPER_WAITS});
     while (!lock_file(watch, request)) {
         if (request->options->renewal == RENEWAL_NEVER)
             fail_to_acquire(watch, request->path, EWOULDBLOCK);
         /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
          * Checking for the flock first, and then for the manual claim, cannot miss both. */
-        const bool is_under_way = manual_is_under_way(&watch->lock_path);
+        const bool is_in_flight = manual_is_in_flight(&watch->lock_path);
         renew_manual(watch);
-        if (!is_under_way || now_ms() >= end_ms)
+        if (!is_in_flight || now_ms() >= end_ms)
             fail_to_acquire(watch, request->path, EWOULDBLOCK);
         pause_for(POLL_MS_MIN);
     }
@@ -594,12 +595,12 @@ void keeper__grant(struct watch *watch, const struct keeper_request *request,
         _exit(0);
     prctl(PR_SET_NAME, KEEPER_NAME); /* so that `killall lockfs` misses the keeper */
     message.lease_ms = watch->ttl_ms;
-    send_news(watch->socket, &message);
+    notify_run(watch->socket, &message);
 }
 
 void keeper__find(struct watch *watch, const struct keeper_request *request)
 {
-    struct keeper_message message = {.news = KEEPER_FOUND};
+    struct keeper_message message = {.type = KEEPER_FOUND};
 
     watch->schedule = (struct schedule){.request = request->schedule,
                                         .path = request->path,
@@ -611,11 +612,11 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
         refuse_early(request, &watch->lock_path, &message.failure) != 0 ||
         (request->options->manual != NULL && name_manual(watch, request, &message.failure) != 0) ||
         schedule_plan(&watch->schedule, &message.job, &message.failure) != 0)
-        message.news = KEEPER_FAILED;
+        message.type = KEEPER_FAILED;
     message.new_lock = watch->new_lock;
-    const bool is_named = request->options->manual != NULL && message.news != KEEPER_FAILED;
+    const bool is_named = request->options->manual != NULL && message.type != KEEPER_FAILED;
     message.lock_path = is_named ? watch->manual_lock_path : watch->lock_path;
-    send_news(watch->socket, &message);
-    if (message.news == KEEPER_FAILED)
+    notify_run(watch->socket, &message);
+    if (message.type == KEEPER_FAILED)
         _exit(EXIT_SYSTEM);
 }

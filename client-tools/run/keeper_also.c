@@ -167,16 +167,16 @@ static size_t sort_members(struct member **ret_sorted)
  * including `held`. */
 static bool try_others(struct member *const *sorted, size_t count, const struct member *held)
 {
-    struct holding holding = {.locks = {held->watch->lock}, .count = 1};
+    struct held_locks held_locks = {.locks = {held->watch->lock}, .count = 1};
 
     for (size_t i = 0; i < count; i++) {
         if (sorted[i] == held)
             continue;
         if (flock(sorted[i]->watch->lock, sorted[i]->request.flock_operation | LOCK_NB) != 0) {
-            keeper__give_up(held->watch, &holding);
+            keeper__give_up(held->watch, &held_locks);
             return false;
         }
-        holding.locks[holding.count++] = sorted[i]->watch->lock;
+        held_locks.locks[held_locks.count++] = sorted[i]->watch->lock;
     }
     return true;
 }
@@ -184,15 +184,15 @@ static bool try_others(struct member *const *sorted, size_t count, const struct 
 /* Makes one attempt to get all locks. Returns true if all are held, and false if none is. */
 static bool run_round(struct member *const *sorted, size_t count, int64_t hold_ms)
 {
-    struct holding holding = {.end_ms = INT64_MAX};
+    struct held_locks held_locks = {.end_ms = INT64_MAX};
 
     for (size_t i = 0; i < count; i++) {
-        keeper__wait(sorted[i]->watch, &sorted[i]->request, &holding);
-        if (holding.count < i)
+        keeper__wait(sorted[i]->watch, &sorted[i]->request, &held_locks);
+        if (held_locks.count < i)
             return try_others(sorted, count, sorted[i]);
         if (i == 0)
-            holding.end_ms = now_ms() + hold_ms;
-        holding.locks[holding.count++] = sorted[i]->watch->lock;
+            held_locks.end_ms = now_ms() + hold_ms;
+        held_locks.locks[held_locks.count++] = sorted[i]->watch->lock;
     }
     return true;
 }

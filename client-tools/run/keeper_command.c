@@ -84,9 +84,9 @@ static void note_end(struct watch *watch, const siginfo_t *end)
     const bool has_exited = end->si_code == CLD_EXITED;
 
     watch->progress = COMMAND_ENDED;
-    send_news(watch->socket,
-              &(struct keeper_message){.news = KEEPER_COMMAND_ENDED,
-                                       .status = end->si_status << (has_exited ? 8 : 0)});
+    notify_run(watch->socket,
+               &(struct keeper_message){.type = KEEPER_COMMAND_ENDED,
+                                        .status = end->si_status << (has_exited ? 8 : 0)});
     if (!has_exited && end->si_status == latest.number)
         free(send_signal(watch, latest, needs_no_signal).pids);
 }
@@ -109,7 +109,7 @@ static bool reap(struct watch *watch)
     return false;
 }
 
-void keeper__tend_command(struct watch *watch)
+void keeper__reap_command(struct watch *watch)
 {
     if (watch->progress == COMMAND_GONE)
         return;
@@ -118,13 +118,13 @@ void keeper__tend_command(struct watch *watch)
     if (reap(watch))
         return;
     watch->progress = COMMAND_GONE;
-    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_COMMAND_GONE});
+    notify_run(watch->socket, &(struct keeper_message){.type = KEEPER_COMMAND_GONE});
 }
 
 void keeper__kill_command(struct watch *watch, int64_t end_ms)
 {
     watch->is_killing = true;
-    for (keeper__tend_command(watch); watch->progress != COMMAND_GONE && now_ms() < end_ms;
-         keeper__tend_command(watch))
+    for (keeper__reap_command(watch); watch->progress != COMMAND_GONE && now_ms() < end_ms;
+         keeper__reap_command(watch))
         await_child(now_ms() + DESCENDANTS_KILL_MS);
 }

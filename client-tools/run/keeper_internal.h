@@ -37,7 +37,7 @@ enum phase {
 struct pause {
     bool has_begun;      /* a thread has been seen paused */
     int64_t safe_ms;     /* until this time, CMD is either paused or covered by a new lease */
-    int64_t reprieve_ms; /* after stalling itself, the keeper waits until this time for a lease */
+    int64_t catch_up_ms; /* after stalling itself, the keeper waits until this time for a lease */
 };
 
 /* The state of the keeper. */
@@ -76,13 +76,13 @@ struct watch {
 };
 
 /* The locks that the keeper already holds while it waits for another one. */
-struct holding {
+struct held_locks {
     int locks[KEEPER_ALSO_MAX + 1];
     size_t count;
     int64_t end_ms; /* when to release them if the keeper is still waiting */
 };
 
-static inline void send_news(int socket, const struct keeper_message *message)
+static inline void notify_run(int socket, const struct keeper_message *message)
 {
     /* Ignore errors: the keeper notices that `run` is gone when it next reads from the socket. */
     send(socket, message, sizeof *message, MSG_NOSIGNAL);
@@ -90,14 +90,14 @@ static inline void send_news(int socket, const struct keeper_message *message)
 
 static inline _Noreturn void exit_with(const struct watch *watch, const struct keeper_message *last)
 {
-    send_news(watch->socket, last);
+    notify_run(watch->socket, last);
     _exit(0);
 }
 
 /* Exits, and asks `run` to retry with a new keeper. */
 static inline _Noreturn void keeper__begin_again(const struct watch *watch)
 {
-    exit_with(watch, &(struct keeper_message){.news = KEEPER_REPLACED});
+    exit_with(watch, &(struct keeper_message){.type = KEEPER_REPLACED});
 }
 
 /* keeper_also.c: the steps that cover all locks of the run. Each lock of --also gets its own struct
@@ -108,21 +108,21 @@ void keeper__lock_all(struct keeper_message *ret_grant);
 void keeper__name_all(void);
 
 /* keeper_wait.c: starts a thread that runs while the keeper is blocked in flock(2). It releases the
- * locks in `holding` at their deadline, and aborts a wait for a lock that an ancestor of `run`
+ * locks in `held_locks` at their deadline, and aborts a wait for a lock that an ancestor of `run`
  * holds. Returns false if the thread cannot be started. */
-bool keeper__attend(const struct watch *watch, const struct keeper_request *request,
-                    struct holding *holding);
-void keeper__end_attending(void);
+bool keeper__start_monitor(const struct watch *watch, const struct keeper_request *request,
+                           struct held_locks *held_locks);
+void keeper__stop_monitor(void);
 /* Reports to lockfsd's deadlock detector which of our ancestors wait for this request. */
 void keeper__declare(const struct watch *watch, const struct keeper_request *request);
-/* Releases all locks in `holding`. */
-void keeper__give_up(const struct watch *watch, struct holding *holding);
+/* Releases all locks in `held_locks`. */
+void keeper__give_up(const struct watch *watch, struct held_locks *held_locks);
 
 /* keeper_command.c */
 void keeper__signal(struct watch *watch, struct keeper_signal signal);
 /* Reaps the processes of CMD, kills them if `is_killing` is set, and reports their exit to `run`.
  * Call this after each SIGCHLD. */
-void keeper__tend_command(struct watch *watch);
+void keeper__reap_command(struct watch *watch);
 /* Kills all processes of CMD, and waits until they are gone or until `end_ms`. */
 void keeper__kill_command(struct watch *watch, int64_t end_ms);
 
@@ -142,7 +142,7 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
 /* The steps of acquiring one lock, in order. keeper__confirm() returns the token. */
 void keeper__prepare(const struct watch *watch, const struct keeper_request *request);
 void keeper__wait(const struct watch *watch, const struct keeper_request *request,
-                  struct holding *holding);
+                  struct held_locks *held_locks);
 uint64_t keeper__confirm(const struct watch *watch, const struct keeper_request *request);
 void keeper__give_name(const struct watch *watch);
 _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error);

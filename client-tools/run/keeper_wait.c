@@ -22,7 +22,7 @@
 struct wait {
     const struct watch *watch;
     const char *path;
-    struct holding *holding;
+    struct held_locks *held_locks;
     struct nesting nesting;
     uint64_t checks; /* how many checks have found an ancestor holding the lock */
     int over;        /* an eventfd, which is written when the wait is over */
@@ -31,12 +31,12 @@ struct wait {
 
 static struct wait present;
 
-void keeper__give_up(const struct watch *watch, struct holding *holding)
+void keeper__give_up(const struct watch *watch, struct held_locks *held_locks)
 {
     uint64_t token;
 
-    while (holding->count > 0) {
-        const int lock = holding->locks[--holding->count];
+    while (held_locks->count > 0) {
+        const int lock = held_locks->locks[--held_locks->count];
         /* A descriptor whose claim was lost cannot be locked again, so `run` has to start over. */
         if (ioctl(lock, LOCKFS_IOC_TOKEN, &token) != 0 && errno == ESTALE)
             keeper__begin_again(watch);
@@ -62,31 +62,31 @@ void keeper__declare(const struct watch *watch, const struct keeper_request *req
 /* Exits if the wait would never end. Returns when to check again. */
 static int64_t check_nesting(struct wait *wait)
 {
-    struct keeper_message message = {.news = KEEPER_WAITS, .lock = wait->watch->number};
+    struct keeper_message message = {.type = KEEPER_WAITS, .lock = wait->watch->number};
     const enum nesting_verdict verdict = nesting_check(&wait->nesting);
 
     if (verdict == NESTING_ENDLESS) {
-        message.news = KEEPER_ENDLESS;
+        message.type = KEEPER_ENDLESS;
         fail(&message.failure, EXIT_USAGE, "%s: " NESTING_HELD, wait->path);
         exit_with(wait->watch, &message);
     }
-    if (verdict == NESTING_BEHIND && ++wait->checks == REPORT_AFTER_CHECKS) {
+    if (verdict == NESTING_BLOCKED && ++wait->checks == REPORT_AFTER_CHECKS) {
         fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " NESTING_WAITS, wait->path);
-        send_news(wait->watch->socket, &message);
+        notify_run(wait->watch->socket, &message);
     }
     return verdict == NESTING_NONE ? INT64_MAX : now_ms() + NESTING_CHECK_MS;
 }
 
-static void *attend(void *context)
+static void *monitor(void *context)
 {
     struct wait *wait = context;
     struct pollfd over = {.fd = wait->over, .events = POLLIN};
     int64_t check_ms = now_ms() + NESTING_CHECK_MS;
-    int64_t end_ms = wait->holding->end_ms;
+    int64_t end_ms = wait->held_locks->end_ms;
 
     while (poll(&over, 1, timeout_until(MIN(check_ms, end_ms))) <= 0) {
         if (now_ms() >= end_ms) {
-            keeper__give_up(wait->watch, wait->holding);
+            keeper__give_up(wait->watch, wait->held_locks);
             end_ms = INT64_MAX;
         }
         if (now_ms() >= check_ms)
@@ -95,18 +95,18 @@ static void *attend(void *context)
     return NULL;
 }
 
-bool keeper__attend(const struct watch *watch, const struct keeper_request *request,
-                    struct holding *holding)
+bool keeper__start_monitor(const struct watch *watch, const struct keeper_request *request,
+                           struct held_locks *held_locks)
 {
     present = (struct wait){.watch = watch,
                             .path = request->path,
-                            .holding = holding,
+                            .held_locks = held_locks,
                             .nesting = nesting_of(watch, request),
                             .over = eventfd(0, EFD_CLOEXEC)};
-    return present.over >= 0 && pthread_create(&present.thread, NULL, attend, &present) == 0;
+    return present.over >= 0 && pthread_create(&present.thread, NULL, monitor, &present) == 0;
 }
 
-void keeper__end_attending(void)
+void keeper__stop_monitor(void)
 {
     eventfd_write(present.over, 1);
     pthread_join(present.thread, NULL);

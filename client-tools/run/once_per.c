@@ -152,7 +152,7 @@ static struct decision after_outage(const struct once_per *start, struct moment 
 
 /* Extends the deadline. Once the period has had an attempt, a start may take over even after the
  * period's end. Without news of that attempt, it stays for one more period. */
-static void stay_for_takeover(struct once_per *start, struct moment now)
+static void extend_deadline(struct once_per *start, struct moment now)
 {
     start->last_chance_ms =
         MAX(start->last_chance_ms, now.wall_ms + pause_of(start) + length_ms(start));
@@ -167,7 +167,7 @@ static struct decision after_failure(struct once_per *start, bool is_repeatable,
     if (!is_repeatable || start->rules.wait_ms == 0 || start->rules.is_by_hand ||
         start->attempt >= start->rules.attempts)
         return give_up(start, REASON_NONE);
-    stay_for_takeover(start, now);
+    extend_deadline(start, now);
     set_timeout(start, now.steady_ms + pause_of(start) + YIELD_MS_MAX);
     return sleep_for(0, REASON_NONE);
 }
@@ -207,7 +207,7 @@ static void take_facts(struct once_per *start, const struct job_facts *facts, st
     if (ended > start->attempts_ended)
         start->pause_from_ms = is_first ? record->last_stop_ms : now.wall_ms;
     if (ended > start->attempts_ended || record->is_running)
-        stay_for_takeover(start, now);
+        extend_deadline(start, now);
     start->pause_from_ms = MIN(start->pause_from_ms, now.wall_ms);
     start->attempts_ended = MAX(start->attempts_ended, ended);
     start->attempt = MAX(record->attempts_used, start->failed) + 1;
@@ -243,9 +243,9 @@ static struct decision check_lateness(struct once_per *start, const struct job_f
     const struct job_record *record = &facts->record;
     /* A later start must be seen waiting twice, because our own cancelled request may still be
      * listed once. */
-    const bool is_replaced = start->saw_successor && facts->namesake_waits;
+    const bool is_replaced = start->saw_successor && facts->same_job_waits;
 
-    start->saw_successor = facts->namesake_waits;
+    start->saw_successor = facts->same_job_waits;
     if (record->period.begin >= start->period.end && ms_of(record->period.begin) <= now.wall_ms)
         return (record->is_running || record->is_done) && !record->is_foreign
                    ? rely_on_record(start, facts, REASON_SUPERSEDED)
@@ -271,7 +271,7 @@ static struct decision after_refusal(struct once_per *start, const struct job_fa
         return give_up(start, REASON_FROZEN);
     if (start->settled_ms == 0)
         start->settled_ms = now.steady_ms + SETTLE_MS;
-    if ((facts->holder == HOLDER_NAMESAKE || facts->holder == HOLDER_UNKNOWN) &&
+    if ((facts->holder == HOLDER_SAME_JOB || facts->holder == HOLDER_UNKNOWN) &&
         now.steady_ms < start->settled_ms)
         return sleep_for(POLL_MS_MIN, REASON_NONE);
     return give_up(start, REASON_HELD);

@@ -45,11 +45,11 @@ struct job_record {
     bool is_foreign;       /* another user's record, which only the lock table can evaluate */
 };
 
-/* Who holds the job's lock. HOLDER_NAMESAKE has the same label as we do, so it is probably another
+/* Who holds the job's lock. HOLDER_SAME_JOB has the same label as we do, so it is probably another
  * start of this job. */
 enum job_holder {
     HOLDER_UNKNOWN, /* nobody holds the lock, or the holders were not read */
-    HOLDER_NAMESAKE,
+    HOLDER_SAME_JOB,
     HOLDER_MANUAL,
     HOLDER_LOCKFILE,
     HOLDER_OTHER,
@@ -62,7 +62,7 @@ struct job_facts {
     /* The holder, and whether a waiter has our label. These are needed only if the lock was refused
      * or the period is over. */
     enum job_holder holder;
-    bool namesake_waits;
+    bool same_job_waits;
 };
 
 enum once_per_event {

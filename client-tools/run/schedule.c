@@ -181,7 +181,7 @@ static uint32_t identity_of(const struct schedule *schedule)
     return 1 + (uint32_t)(digest % most);
 }
 
-static bool is_namesake(const struct schedule *schedule, const struct row *row)
+static bool is_same_job(const struct schedule *schedule, const struct row *row)
 {
     return strcmp(row->command, schedule->command) == 0;
 }
@@ -197,13 +197,13 @@ static enum job_holder find_holder(const struct schedule *schedule)
         holder = HOLDER_MANUAL;
     else if (holders.count > 0)
         holder = row_is_lockfile(holders.rows)         ? HOLDER_LOCKFILE
-                 : is_namesake(schedule, holders.rows) ? HOLDER_NAMESAKE
+                 : is_same_job(schedule, holders.rows) ? HOLDER_SAME_JOB
                                                        : HOLDER_OTHER;
     rows_free(&holders);
     return holder;
 }
 
-static bool namesake_waits(const struct schedule *schedule)
+static bool same_job_waits(const struct schedule *schedule)
 {
     struct lock_path lock = *schedule->lock_path;
     struct rows waiters;
@@ -214,7 +214,7 @@ static bool namesake_waits(const struct schedule *schedule)
     if (rows_read(&lock, "waiters", &waiters) != 0)
         return false;
     for (size_t i = 0; i < waiters.count && !waits; i++)
-        waits = is_namesake(schedule, &waiters.rows[i]);
+        waits = is_same_job(schedule, &waiters.rows[i]);
     rows_free(&waiters);
     return waits;
 }
@@ -277,7 +277,7 @@ int schedule_report(const struct schedule *schedule, enum lock_state lock,
     const bool is_late = is_over(schedule);
     if (lock == LOCK_REFUSED || (is_late && lock != LOCK_GRANTED))
         facts->holder = find_holder(schedule);
-    facts->namesake_waits = is_late && namesake_waits(schedule);
+    facts->same_job_waits = is_late && same_job_waits(schedule);
     if (load_record(schedule, &record, ret_failure) != 0)
         return ret_failure->code;
     report_record(schedule, &record, ret_job);

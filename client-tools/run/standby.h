@@ -41,7 +41,7 @@ struct standby standby_begin(const struct options *options);
 /* Call this when the lock is held and the command is about to start. */
 void standby_end(struct standby *standby, const struct options *options, uint64_t token);
 /* Call this at `watchdog_ms`, and whenever `relay` is readable or the state has changed. */
-void standby_tend(struct standby *standby, enum service_state state);
+void standby_update(struct standby *standby, enum service_state state);
 
 /* Call this in the process that executes the command, with or without --standby. It updates
  * LISTEN_PID and WATCHDOG_PID, so that the command can use the sockets and the watchdog that were

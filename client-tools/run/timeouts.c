@@ -56,10 +56,10 @@ static pid_t start_probe(const char *path)
     _exit(node_answers(path) ? 0 : EXIT_UNAVAILABLE);
 }
 
-struct timeouts timeouts_begin(const char *path, int64_t silence_ms, int64_t end_ms)
+struct timeouts timeouts_begin(const char *path, int64_t timeout_ms, int64_t end_ms)
 {
     return (struct timeouts){
-        .path = path, .silence_ms = silence_ms, .end_ms = end_ms, .answered_ms = now_ms()};
+        .path = path, .timeout_ms = timeout_ms, .end_ms = end_ms, .answered_ms = now_ms()};
 }
 
 void timeouts_renew(struct timeouts *timeouts)
@@ -71,7 +71,7 @@ static int64_t next_probe_ms(const struct timeouts *timeouts)
 {
     const int64_t last_ms = MAX(timeouts->answered_ms, timeouts->probed_ms);
 
-    return timeouts->probe != 0 ? INT64_MAX : last_ms + timeouts->silence_ms / PROBE_PARTS;
+    return timeouts->probe != 0 ? INT64_MAX : last_ms + timeouts->timeout_ms / PROBE_PARTS;
 }
 
 enum timeouts_verdict timeouts_check(struct timeouts *timeouts, int64_t *ret_next_ms)
@@ -84,17 +84,17 @@ enum timeouts_verdict timeouts_check(struct timeouts *timeouts, int64_t *ret_nex
         if (status == 0)
             timeouts->answered_ms = time_ms;
     }
-    const int64_t silent_ms = timeouts->answered_ms + timeouts->silence_ms;
-    if (time_ms >= silent_ms)
+    const int64_t expiry_ms = timeouts->answered_ms + timeouts->timeout_ms;
+    if (time_ms >= expiry_ms)
         return TIMEOUTS_NO_ANSWER;
     if (time_ms >= timeouts->end_ms)
-        return silent_ms - time_ms > timeouts->silence_ms / PROBE_PARTS ? TIMEOUTS_BUSY
+        return expiry_ms - time_ms > timeouts->timeout_ms / PROBE_PARTS ? TIMEOUTS_BUSY
                                                                         : TIMEOUTS_NO_ANSWER;
     if (time_ms >= next_probe_ms(timeouts)) {
         timeouts->probed_ms = time_ms;
         timeouts->probe = start_probe(timeouts->path);
     }
-    *ret_next_ms = MIN(next_probe_ms(timeouts), MIN(silent_ms, timeouts->end_ms));
+    *ret_next_ms = MIN(next_probe_ms(timeouts), MIN(expiry_ms, timeouts->end_ms));
     return TIMEOUTS_NOT_REACHED;
 }
 

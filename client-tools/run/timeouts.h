@@ -15,7 +15,7 @@
 
 struct timeouts {
     const char *path; /* any path in the mount that is probed */
-    int64_t silence_ms;
+    int64_t timeout_ms;
     int64_t end_ms;
     int64_t answered_ms; /* when the node last answered */
     int64_t probed_ms;   /* when the last probe began */
@@ -24,13 +24,13 @@ struct timeouts {
 
 enum timeouts_verdict {
     TIMEOUTS_NOT_REACHED,
-    TIMEOUTS_NO_ANSWER, /* the node has not answered for all or most of `silence_ms` */
+    TIMEOUTS_NO_ANSWER, /* the node has not answered for all or most of `timeout_ms` */
     TIMEOUTS_BUSY,      /* the deadline `end_ms` has passed, although the node is responsive */
 };
 
-/* Starts timing a call. It times out when the node has not answered for `silence_ms`, and at
+/* Starts timing a call. It times out when the node has not answered for `timeout_ms`, and at
  * `end_ms` at the latest. */
-struct timeouts timeouts_begin(const char *path, int64_t silence_ms, int64_t end_ms);
+struct timeouts timeouts_begin(const char *path, int64_t timeout_ms, int64_t end_ms);
 /* Notes that the node has answered a call. */
 void timeouts_renew(struct timeouts *timeouts);
 /* Checks the timeouts, and starts a probe if one is due. After TIMEOUTS_NOT_REACHED, call this

@@ -196,7 +196,7 @@ static enum MHD_Result send_named(struct http *http, struct MHD_Connection *conn
 
 /* Returns the part of the URL after /SECRET/, or NULL if the secret is wrong. The comparison takes
  * constant time. */
-static const char *behind_secret(const struct http *http, const char *url)
+static const char *after_secret(const struct http *http, const char *url)
 {
     const size_t len = sizeof http->secret - 1;
     volatile int difference = 0;
@@ -244,7 +244,7 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
                                   size_t *upload_size, void **request)
 {
     struct http *http = context;
-    const char *name = behind_secret(http, url);
+    const char *name = after_secret(http, url);
 
     (void)version;
     (void)upload;

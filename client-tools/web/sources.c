@@ -169,8 +169,8 @@ static void read_output(struct reading *reading)
 static void read_messages(struct reading *reading)
 {
     char *text = reading->messages;
-    char piece[WEB_MESSAGE_BYTES / 2];
-    const size_t got = read_pipe(&reading->pipes[PIPE_MESSAGES], piece, sizeof piece);
+    char chunk[WEB_MESSAGE_BYTES / 2];
+    const size_t got = read_pipe(&reading->pipes[PIPE_MESSAGES], chunk, sizeof chunk);
     const char *kept = text;
 
     while (strlen(kept) + got > WEB_MESSAGE_BYTES) {
@@ -179,7 +179,7 @@ static void read_messages(struct reading *reading)
     }
     const size_t len = strlen(kept);
     memmove(text, kept, len);
-    *(char *)mempcpy(text + len, piece, got) = '\0';
+    *(char *)mempcpy(text + len, chunk, got) = '\0';
 }
 
 enum output_worth { OUTPUT_USELESS, OUTPUT_STALE, OUTPUT_CURRENT };
@@ -291,6 +291,6 @@ struct span sources_history(const struct sources *sources, uint64_t from)
     if (from >= lines->len)
         return (struct span){"", 0};
     const char *begin = lines->data + from;
-    const char *last = memrchr(begin, '\n', MIN(lines->len - from, WEB_HISTORY_PIECE_BYTES));
+    const char *last = memrchr(begin, '\n', MIN(lines->len - from, WEB_HISTORY_CHUNK_BYTES));
     return (struct span){begin, last != NULL ? (size_t)(last + 1 - begin) : 0};
 }

@@ -26,7 +26,7 @@ enum {
      * events that the cluster has dropped. */
     WEB_HISTORY_BYTES = 64 << 20,
     /* The maximum amount of history in one HTTP response. */
-    WEB_HISTORY_PIECE_BYTES = 1 << 20,
+    WEB_HISTORY_CHUNK_BYTES = 1 << 20,
     /* How much of the end of a subcommand's stderr is kept. */
     WEB_MESSAGE_BYTES = 2048,
 };

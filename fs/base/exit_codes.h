@@ -9,7 +9,7 @@ enum exit_code {
     EXIT_DONE = 0,
     EXIT_NOT_HELD = 1,       /* `lockfs check`: the given token no longer holds the lock */
     EXIT_WARNINGS = 1,       /* `lockfs doctor` found warnings, but no faults */
-    EXIT_UNWELL = 1,         /* `lockfs jobs NAME`: the job is overdue, or has failed */
+    EXIT_JOB_FAILED = 1,     /* `lockfs jobs NAME`: the job is overdue, or has failed */
     EXIT_CLUSTER_KEPT = 2,   /* `lockfsd --prepare`: the node continues with its present data */
     EXIT_USAGE = 64,         /* wrong command line */
     EXIT_DAMAGED = 65,       /* a record of jobs or of the history is damaged */
@@ -22,7 +22,7 @@ enum exit_code {
     EXIT_NOT_DONE = 76,      /* `lockfs run --once-per`: no success, and no attempts left */
     EXIT_NO_PERMISSION = 77, /* permission denied */
     EXIT_REMOVED = 78,       /* the node is no longer a member, so do not restart lockfsd */
-    EXIT_SICK = 79,          /* `lockfs run --check` failed, and the command was terminated */
+    EXIT_UNHEALTHY = 79,     /* `lockfs run --check` failed, and the command was terminated */
     EXIT_FROZEN = 80,        /* `lockfs run --once-per`: blocked by a manual lock */
     EXIT_OVERTIME = 124,     /* `lockfs run --max-time` was exceeded, as in timeout(1) */
     EXIT_CANNOT_EXECUTE = 126,

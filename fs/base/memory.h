@@ -24,17 +24,17 @@ struct arena {
 /* Returns 16-byte aligned memory, or NULL if the arena is only adding up sizes. */
 void *arena_take(struct arena *arena, size_t bytes);
 
-/* Marks an item as dirty, so that the next commit copies it to the checkpoint (mirror.h). Does
+/* Marks an item as dirty, so that the next commit copies it to the checkpoint (checkpoint.h). Does
  * nothing if `array` is NULL. */
-struct mirror_array;
-void mirror_mark(struct mirror_array *array, uint32_t item);
+struct checkpoint_array;
+void checkpoint_mark(struct checkpoint_array *array, uint32_t item);
 
 /* A pool of equally sized items, addressed by slot numbers from 1 to `capacity`. */
 struct slab {
     char *items;
-    struct mirror_array *mirrored; /* NULL if the slab is not part of a checkpoint */
-    uint64_t *visits;              /* incremented on each access to an item, unless NULL */
-    uint64_t secret;               /* randomizes the shape of range trees (range_tree.h) */
+    struct checkpoint_array *checkpointed; /* NULL if the slab is not part of a checkpoint */
+    uint64_t *visits;                      /* incremented on each access to an item, unless NULL */
+    uint64_t secret;                       /* randomizes the shape of range trees (range_tree.h) */
     uint32_t item_bytes;
     uint32_t capacity;
     uint32_t used;
@@ -50,8 +50,8 @@ void slab_give(struct slab *slab, uint32_t slot);
 
 static inline void *slab_at(const struct slab *slab, uint32_t slot)
 {
-    if (slab->mirrored)
-        mirror_mark(slab->mirrored, slot);
+    if (slab->checkpointed)
+        checkpoint_mark(slab->checkpointed, slot);
     if (slab->visits)
         ++*slab->visits;
     return slab->items + (size_t)slot * slab->item_bytes;
@@ -99,7 +99,7 @@ enum { INDEX_HEADS_OF_ITEM = 2 };
 
 struct index {
     uint32_t *heads;
-    struct mirror_array *mirrored; /* NULL if the index is not part of a checkpoint */
+    struct checkpoint_array *checkpointed; /* NULL if the index is not part of a checkpoint */
     uint32_t buckets;
     uint32_t buckets_max;
     uint32_t count;

@@ -53,7 +53,7 @@ bool quota_walk(const struct quota *quota, uint32_t *cursor, uint32_t *ret_uid)
     return false;
 }
 
-bool quota_is_share(uint64_t capacity, uint64_t used, uint64_t wanted)
+bool quota_fits(uint64_t capacity, uint64_t used, uint64_t wanted)
 {
     const uint64_t open = capacity - capacity / QUOTA_RESERVED_PART;
     return wanted <= (open > used ? open - used : 0);
@@ -63,8 +63,7 @@ bool quota_allows(const struct quota *quota, uint32_t uid, uint32_t count)
 {
     if (!uid)
         return !count || (uint64_t)quota->used + count <= quota->capacity;
-    return quota_is_share(quota->capacity, quota->used,
-                          (uint64_t)quota_used_by(quota, uid) + count);
+    return quota_fits(quota->capacity, quota->used, (uint64_t)quota_used_by(quota, uid) + count);
 }
 
 void quota_take(struct quota *quota, uint32_t uid, uint32_t count)
@@ -123,12 +122,12 @@ bool quota_is_sound(const struct quota *quota)
     return sum == quota->used;
 }
 
-void quota__mirror(struct quota *quota, struct mirror *mirror, const char *name, const char *users,
-                   const char *by_uid)
+void quota__checkpoint(struct quota *quota, struct checkpoint *checkpoint, const char *name,
+                       const char *users, const char *by_uid)
 {
-    MIRROR_VALUE(mirror, name, quota, used);
-    MIRROR_VALUE(mirror, name, quota, used_by_root);
-    MIRROR_VALUE(mirror, name, quota, used_by_crowd);
-    mirror_add_slab(mirror, users, &quota->users, NULL);
-    mirror_add_index(mirror, by_uid, &quota->by_uid);
+    CHECKPOINT_VALUE(checkpoint, name, quota, used);
+    CHECKPOINT_VALUE(checkpoint, name, quota, used_by_root);
+    CHECKPOINT_VALUE(checkpoint, name, quota, used_by_crowd);
+    checkpoint_add_slab(checkpoint, users, &quota->users, NULL);
+    checkpoint_add_index(checkpoint, by_uid, &quota->by_uid);
 }

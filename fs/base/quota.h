@@ -9,7 +9,7 @@
 #ifndef FS_BASE_QUOTA_H
 #define FS_BASE_QUOTA_H
 
-#include "mirror.h"
+#include "checkpoint.h"
 
 struct quota {
     uint32_t capacity;
@@ -27,7 +27,7 @@ void quota_layout(struct quota *quota, struct arena *arena, uint32_t capacity);
 
 /* The quota formula: whether an ordinary user may have a total of `wanted` units while all users
  * together have `used`. */
-bool quota_is_share(uint64_t capacity, uint64_t used, uint64_t wanted);
+bool quota_fits(uint64_t capacity, uint64_t used, uint64_t wanted);
 
 /* Whether the user may take `count` more units. */
 bool quota_allows(const struct quota *quota, uint32_t uid, uint32_t count);
@@ -48,9 +48,9 @@ void quota_clear(struct quota *quota);
 bool quota_is_sound(const struct quota *quota);
 
 /* Registers the quota with a checkpoint. `name` must be a string literal. */
-#define QUOTA_MIRROR(quota, mirror, name)                                                          \
-    quota__mirror(quota, mirror, name, name ".users", name ".by_uid")
-void quota__mirror(struct quota *quota, struct mirror *mirror, const char *name, const char *users,
-                   const char *by_uid);
+#define QUOTA_CHECKPOINT(quota, checkpoint, name)                                                  \
+    quota__checkpoint(quota, checkpoint, name, name ".users", name ".by_uid")
+void quota__checkpoint(struct quota *quota, struct checkpoint *checkpoint, const char *name,
+                       const char *users, const char *by_uid);
 
 #endif

@@ -135,13 +135,13 @@ uint32_t ranges_next(const struct slab *slab, enum range_tree tree, uint32_t roo
         if (exclusive_only ? !node->any_exclusive || node->exclusive_end_max < start
                            : node->end_max < start)
             return 0;
-        bool is_behind = !slot || is_before(slab, slot, root);
+        bool is_after = !slot || is_before(slab, slot, root);
         uint32_t found = 0;
-        if (is_behind)
+        if (is_after)
             found = ranges_next(slab, tree, node->left, slot, start, end, exclusive_only);
         if (found || range->start > end)
             return found;
-        if (is_behind && range->end >= start && (range->exclusive || !exclusive_only))
+        if (is_after && range->end >= start && (range->exclusive || !exclusive_only))
             return root;
         root = node->right;
     }

@@ -5,7 +5,7 @@
 #ifndef FS_BASE_RECENT_H
 #define FS_BASE_RECENT_H
 
-#include "mirror.h"
+#include "checkpoint.h"
 
 struct recent {
     uint64_t key;
@@ -24,11 +24,11 @@ void recent_layout(struct recent_table *table, struct arena *arena, size_t item_
 
 /* Registers the table with a checkpoint, which copies the items as opaque bytes. `name` must be a
  * string literal. */
-#define RECENT_MIRROR(table, mirror, name)                                                         \
+#define RECENT_CHECKPOINT(table, checkpoint, name)                                                 \
     do {                                                                                           \
-        mirror_add_slab(mirror, name ".items", &(table)->items, NULL);                             \
-        mirror_add_index(mirror, name ".by_key", &(table)->by_key);                                \
-        MIRROR_VALUE(mirror, name, table, in_order);                                               \
+        checkpoint_add_slab(checkpoint, name ".items", &(table)->items, NULL);                     \
+        checkpoint_add_index(checkpoint, name ".by_key", &(table)->by_key);                        \
+        CHECKPOINT_VALUE(checkpoint, name, table, in_order);                                       \
     } while (0)
 
 bool recent_has(const struct recent_table *table, uint64_t key);

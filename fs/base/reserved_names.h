@@ -89,7 +89,7 @@ static inline bool names_is_holders(enum control control)
 
 /* flock(2) on a lock directory is redirected to the file with this name in it
  * (operations/directory_flock.c). */
-#define NAMES_STAND_IN "flock"
+#define NAMES_LOCK_FILE "flock"
 
 /* A lockfile that lockfs moves out of the way is renamed to this prefix followed by a number. */
 #define SET_ASIDE_PREFIX ".lost-"

@@ -20,7 +20,7 @@
 #include "fs/state/jobs/event_names.h"
 
 /* The environment variable that preserves the join token when the daemon re-executes itself. */
-#define HANDOVER "LOCKFSD_HANDOVER_INVITATION"
+#define HANDOVER "LOCKFSD_HANDOVER_JOIN_TOKEN"
 
 #define ROOT_DATA "/var/lib/lockfs"
 
@@ -103,7 +103,7 @@ static const struct option_row rows[] = {
      .help = "join a cluster with the join token from 'lockfs\n"
              "member add'; '-' reads it from standard input"},
     {"join-file", "FILE", TEXT(KIND_JOIN_FILE, join_file),
-     .help = "read it from FILE; or set " INVITATION_VARIABLE},
+     .help = "read it from FILE; or set " JOIN_TOKEN_VARIABLE},
     {"wait-for-cluster", NULL, FLAG(waits_for_cluster),
      .help = "do not start a cluster; refuse every lock until\n"
              "'lockfs init' or 'lockfs join' has succeeded"},
@@ -408,16 +408,16 @@ static bool set_step(const char *text, struct config *config, const struct probl
 }
 
 /* ps(1) shows the command line and the environment, so the secret is wiped from `text`. */
-static bool set_invitation(const char *origin, char *text, struct config *config,
+static bool set_join_token(const char *origin, char *text, struct config *config,
                            const struct problem *problem)
 {
     config->joins = true;
-    if (!invitation_parse(text, &config->invitation))
+    if (!join_token_parse(text, &config->join_token))
         return complain(problem,
                         "%s: this is not a complete join token; get one with 'lockfs member add' "
                         "on a node of the cluster",
                         origin);
-    invitation_wipe(text);
+    join_token_wipe(text);
     return true;
 }
 
@@ -440,12 +440,12 @@ struct option_parser {
 };
 
 /* Of --join and --join-file, only the last one counts. */
-static void reset_join(struct option_parser *parser, bool is_invitation)
+static void reset_join(struct option_parser *parser, bool is_join_token)
 {
     parser->joins_by_argument = !parser->reads_file;
-    parser->config.joins = is_invitation;
-    parser->config.hands_invitation_over = is_invitation && parser->joins_by_argument;
-    parser->config.invitation.number = 0;
+    parser->config.joins = is_join_token;
+    parser->config.hands_join_token_over = is_join_token && parser->joins_by_argument;
+    parser->config.join_token.number = 0;
     parser->config.join_file[0] = '\0';
 }
 
@@ -490,7 +490,7 @@ static bool set_option(struct option_parser *parser, const struct option_row *ro
         return set_mount_point(text, config, problem);
     case KIND_JOIN:
         reset_join(parser, true);
-        return strcmp(text, "-") == 0 || set_invitation("--join", text, config, problem);
+        return strcmp(text, "-") == 0 || set_join_token("--join", text, config, problem);
     case KIND_JOIN_FILE:
         reset_join(parser, false);
         return set_file(row, text, member, problem);
@@ -668,7 +668,7 @@ static enum config_action read_command_line(struct option_parser *parser, int ar
  * already joined does not need it, and a daemon may be waiting for it to appear. */
 static bool read_join_file(struct config *config, const struct problem *problem)
 {
-    char text[INVITATION_BYTES + 2] = "";
+    char text[JOIN_TOKEN_BYTES + 2] = "";
     FILE *file = fopen(config->join_file, "re");
     const int error = !file || (!fgets(text, sizeof text, file) && ferror(file)) ? errno : 0;
 
@@ -678,7 +678,7 @@ static bool read_join_file(struct config *config, const struct problem *problem)
         return complain(problem, "--join-file: %s: %s", strerror(error), config->join_file);
     config->joins = !config->waits_for_cluster;
     text[strcspn(text, " \t\r\n")] = '\0';
-    return !text[0] || set_invitation(config->join_file, text, config, problem);
+    return !text[0] || set_join_token(config->join_file, text, config, problem);
 }
 
 /* Reads a join token from an environment variable if `counts` is set. The variable is removed in
@@ -693,31 +693,31 @@ static bool take_variable(const char *name, bool counts, struct config *config,
         return true;
     if (counts && *text) {
         config->join_file[0] = '\0';
-        config->hands_invitation_over = true;
-        fine = set_invitation(name, text, config, problem);
+        config->hands_join_token_over = true;
+        fine = set_join_token(name, text, config, problem);
     }
     unsetenv(name);
     memset(text, 'x', strlen(text));
     return fine;
 }
 
-static bool find_invitation(struct option_parser *parser)
+static bool find_join_token(struct option_parser *parser)
 {
     struct config *config = &parser->config;
     const struct problem *problem = &parser->problem;
 
-    return take_variable(INVITATION_VARIABLE, !parser->joins_by_argument, config, problem) &&
+    return take_variable(JOIN_TOKEN_VARIABLE, !parser->joins_by_argument, config, problem) &&
            take_variable(HANDOVER, true, config, problem) &&
            (!config->join_file[0] || read_join_file(config, problem));
 }
 
 char *config_handover(const struct config *config)
 {
-    static char entry[sizeof HANDOVER + INVITATION_BYTES] = HANDOVER "=";
+    static char entry[sizeof HANDOVER + JOIN_TOKEN_BYTES] = HANDOVER "=";
 
-    if (!config->hands_invitation_over || !config->invitation.number)
+    if (!config->hands_join_token_over || !config->join_token.number)
         return NULL;
-    invitation_format(&config->invitation, entry + sizeof HANDOVER);
+    join_token_format(&config->join_token, entry + sizeof HANDOVER);
     return entry;
 }
 
@@ -878,7 +878,7 @@ enum config_action config_parse(int argc, char *argv[], struct config *ret_confi
     if (action != CONFIG_RUN)
         return action;
     config->unguarded = config->unguarded || config->no_mount;
-    if (!find_invitation(&parser) || !check_combination(config, problem) ||
+    if (!find_join_token(&parser) || !check_combination(config, problem) ||
         (!config->removes_guard && !check_cluster(config, problem)) ||
         !check_mount_point(argv + optind, argc - optind, parser.has_file, config, problem) ||
         (!config->removes_guard && !check_data(config, problem)))
@@ -958,7 +958,7 @@ bool config_merge(const struct config *config, struct cluster *known, char *mess
 
     /* Refuse a join token for another cluster. If it were ignored, this machine would appear to
      * have joined, but its locks would not exclude that cluster's nodes. */
-    if (config->joins && (config->invitation.number ? config->invitation.cluster != known->number
+    if (config->joins && (config->join_token.number ? config->join_token.cluster != known->number
                                                     : known->members_count == 1))
         return complain(&problem,
                         "--join: this data directory belongs to another cluster, and is left as it "

@@ -12,7 +12,7 @@
 #include "fs/base/exit_codes.h"
 #include "fs/base/version.h"
 #include "fs/membership/cluster.h"
-#include "fs/net/invitation.h"
+#include "fs/net/join_token.h"
 #include "fs/os/report.h"
 #include "fs/wire/command.h"
 #include "user_data.h"
@@ -67,10 +67,10 @@ struct config {
     uint32_t named; /* which of `cluster.settings` were given (enum config_named) */
     bool joins;     /* with a new data directory, join a cluster instead of creating one */
     /* The join token. If its `number` is 0, it has yet to be read from standard input. */
-    struct invitation invitation;
+    struct join_token join_token;
     /* The join token cannot be read again from its source after an exec, so config_handover() must
      * pass it on. */
-    bool hands_invitation_over;
+    bool hands_join_token_over;
     char join_file[PATH_MAX];
     char restore[PATH_MAX]; /* backup file to create a new cluster from; empty if none */
     bool recover;

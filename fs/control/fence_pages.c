@@ -95,8 +95,8 @@ static bool add_next_lockfile(struct page *page)
               : mode == FENCE_OFF                             ? "off"
               : is_here && !requests->step->config.has_fencer ? "no_fencer"
               : !lockfile.process.pid                         ? "invisible"
-              : mode != FENCE_ALL && !lockfile.is_signed      ? "unsigned"
-              : key && !lockfile.is_signed                    ? "data"
+              : mode != FENCE_ALL && !lockfile.has_pid        ? "unsigned"
+              : key && !lockfile.has_pid                      ? "data"
                                                               : "earlier");
     control__end_json(&json, page->text);
     return true;

@@ -36,7 +36,7 @@ struct voter_counts control__count_voters(const struct requests *requests)
             members[i].voter && session_member_works(requests->session, members[i].id);
         voters.wrong_clocks += session_clock_is_wrong(requests->session, members[i].id);
     }
-    voters.majority = voters.all / 2 + 1;
+    voters.quorum = voters.all / 2 + 1;
     return voters;
 }
 
@@ -44,8 +44,8 @@ bool control__disks_stop_commits(const struct requests *requests, enum disk_heal
 {
     const struct voter_counts voters = control__count_voters(requests);
     const uint64_t *up = voters.by_disk;
-    return up[disk] && up[DISK_WORKS] < voters.majority &&
-           up[DISK_WORKS] + up[DISK_FULL] + up[DISK_HANGS] >= voters.majority;
+    return up[disk] && up[DISK_WORKS] < voters.quorum &&
+           up[DISK_WORKS] + up[DISK_FULL] + up[DISK_HANGS] >= voters.quorum;
 }
 
 /* Whether a request has timed out, and the full disks of voters do not explain that. */
@@ -92,8 +92,8 @@ enum zone_loss control__weigh_zone_loss(const struct requests *requests,
     }
     if (!are_used)
         return ZONES_UNUSED;
-    return working - most >= control__count_voters(requests).majority ? ZONE_LOSS_SURVIVED
-                                                                      : ZONE_LOSS_FATAL;
+    return working - most >= control__count_voters(requests).quorum ? ZONE_LOSS_SURVIVED
+                                                                    : ZONE_LOSS_FATAL;
 }
 
 uint64_t control__us_since(const struct requests *requests, int64_t stamp_ms)

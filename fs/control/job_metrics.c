@@ -47,7 +47,7 @@ static_assert((int)FAMILIES == (int)NODE_METRICS_OF_JOB, "the buffer has room fo
 static const struct run *last_ended_run(const struct lock_table *table, const struct job *job)
 {
     const struct run *run = lock_table_previous_run(table, job, NULL);
-    while (run && run->end == RUN_UNDER_WAY)
+    while (run && run->end == RUN_IN_PROGRESS)
         run = lock_table_previous_run(table, job, run);
     return run;
 }
@@ -75,7 +75,7 @@ static bool find_value(const struct requests *requests, const struct job *job, e
         return run != NULL;
     case RUNNING:
         run = lock_table_previous_run(table, job, NULL);
-        while (run && (run->end != RUN_UNDER_WAY || control__run_is_expired(requests, run)))
+        while (run && (run->end != RUN_IN_PROGRESS || control__run_is_expired(requests, run)))
             run = lock_table_previous_run(table, job, run);
         *ret_value = run ? 1000 : 0;
         return true;

@@ -67,8 +67,8 @@ void control__add_job_progress(const struct requests *requests, const struct nod
     json_positive(&json, "of_group", is_of_group);
     json_number(&json, "attempts_used", progress.attempts);
     json_positive(&json, "broken", progress.is_broken);
-    json_positive(&json, "running", run && run->end == RUN_UNDER_WAY);
-    if (run && run->end != RUN_UNDER_WAY)
+    json_positive(&json, "running", run && run->end == RUN_IN_PROGRESS);
+    if (run && run->end != RUN_IN_PROGRESS)
         json_number(&json, "last_stop", (uint64_t)run->stop_ms);
     if (run && run->identity &&
         (!request->uid || request->uid == job->uid || request->uid == run->uid || job->is_shared ||
@@ -80,7 +80,7 @@ void control__add_job_progress(const struct requests *requests, const struct nod
 bool control__run_is_expired(const struct requests *requests, const struct run *run)
 {
     struct claim_view claim;
-    return run->end == RUN_UNDER_WAY &&
+    return run->end == RUN_IN_PROGRESS &&
            lock_table_find_token(requests->table, run->token, &claim) && claim.is_expired;
 }
 
@@ -93,7 +93,7 @@ static void add_run(const struct requests *requests, const struct run *run, stru
     json_number(&json, "due", (uint64_t)run->due_s);
     add_period(&json, run->period_begin_s, run->period_end_s);
     json_number(&json, "start", (uint64_t)run->start_ms);
-    if (run->end != RUN_UNDER_WAY)
+    if (run->end != RUN_IN_PROGRESS)
         json_number(&json, "stop", (uint64_t)run->stop_ms);
     json_word(&json, "end",
               control__run_is_expired(requests, run) ? "expired" : run_end_name(run->end));

@@ -91,36 +91,36 @@ static void add_quota_refusals(const struct node_counts *counts, struct text *te
     }
 }
 
-static void add_peer_counters(const struct node_edge_counts *edge, struct text *text)
+static void add_peer_counters(const struct node_io_counts *io, struct text *text)
 {
     add_counter(text, "lockfs_peer_messages_sent_total", "Messages sent to other nodes.", NULL,
-                edge->peer_messages_sent);
+                io->peer_messages_sent);
     add_counter(text, "lockfs_peer_bytes_sent_total",
-                "Bytes sent to other nodes, including framing.", NULL, edge->peer_bytes_sent);
+                "Bytes sent to other nodes, including framing.", NULL, io->peer_bytes_sent);
     add_counter(text, "lockfs_peer_writes_total",
                 "System calls that sent messages; one call can carry several.", NULL,
-                edge->peer_writes);
+                io->peer_writes);
     add_counter(text, "lockfs_peer_messages_dropped_total",
                 "Messages dropped for lack of a connection or of buffer space.", NULL,
-                edge->peer_messages_dropped);
+                io->peer_messages_dropped);
     add_counter(text, "lockfs_peer_messages_received_total", "Messages received from other nodes.",
-                NULL, edge->peer_messages_received);
+                NULL, io->peer_messages_received);
     add_counter(text, "lockfs_peer_bytes_received_total",
                 "Bytes received from other nodes, including framing.", NULL,
-                edge->peer_bytes_received);
+                io->peer_bytes_received);
     add_counter(text, "lockfs_peer_connects_total",
                 "Connections that this node opened and other nodes accepted.", NULL,
-                edge->peer_connects);
+                io->peer_connects);
 }
 
-static void add_edge_counters(const struct requests *requests, struct text *text)
+static void add_io_counters(const struct requests *requests, struct text *text)
 {
-    static const struct node_edge_counts nothing;
-    const struct node_edge_counts *edge =
-        requests->step->config.edge_counts ? requests->step->config.edge_counts : &nothing;
+    static const struct node_io_counts nothing;
+    const struct node_io_counts *io =
+        requests->step->config.io_counts ? requests->step->config.io_counts : &nothing;
     add_counter(text, "lockfs_requests_total", "FUSE requests received from the kernel.", NULL,
-                edge->requests);
-    add_peer_counters(edge, text);
+                io->requests);
+    add_peer_counters(io, text);
     add_counter(text, "lockfs_read_round_trips_total",
                 "Round trips to the leader that a request had to wait for.", NULL,
                 requests->counts.read_round_trips);
@@ -135,11 +135,11 @@ static void add_edge_counters(const struct requests *requests, struct text *text
                 NULL, replica_status(requests->replica)->bytes_written);
     add_counter(text, "lockfs_log_syncs_total",
                 "Batches of the log that became durable, each by one fdatasync.", NULL,
-                edge->log_syncs);
-    add_counter(text, "lockfs_snapshots_total", "Snapshots that were made.", NULL, edge->snapshots);
+                io->log_syncs);
+    add_counter(text, "lockfs_snapshots_total", "Snapshots that were made.", NULL, io->snapshots);
     add_counter(text, "lockfs_snapshots_failed_total", "Snapshots that were abandoned.", NULL,
-                edge->snapshots_failed);
-    add_gauge(text, "lockfs_log_disk_bytes", "Size of the log on disk.", edge->log_disk_bytes);
+                io->snapshots_failed);
+    add_gauge(text, "lockfs_log_disk_bytes", "Size of the log on disk.", io->log_disk_bytes);
     add_gauge(text, "lockfs_log_room_bytes", "Preallocated space that is left for the log.",
               requests->step->log_room);
     add_gauge(text, "lockfs_log_reserve_bytes",
@@ -147,20 +147,21 @@ static void add_edge_counters(const struct requests *requests, struct text *text
               session_log_reserve(requests->session));
 }
 
-enum voter_gauge { VOTER_ROUND_TRIP, VOTER_SILENCE, VOTER_LAG, VOTER_DATE };
+enum voter_gauge { VOTER_ROUND_TRIP, VOTER_HEARTBEAT_AGE, VOTER_LAG, VOTER_DATE };
 
 /* Adds one sample for each other voter. Learners are left out, because each reports its own
  * `lockfs_serving` and applied index. */
 static void add_for_voters(const struct requests *requests, struct text *text,
                            enum voter_gauge gauge, const char *name, const char *help)
 {
-    for (size_t i = 0; i < requests->step->config.edge_peers_count; i++) {
-        const struct node_edge_peer *peer = &requests->step->config.edge_peers[i];
+    for (size_t i = 0; i < requests->step->config.io_peers_count; i++) {
+        const struct node_io_peer *peer = &requests->step->config.io_peers[i];
         char buffer[LIMIT_MEMBER_NAME_BYTES + 16];
         struct text labels = {.data = buffer, .size = sizeof buffer - 1};
         if (peer->id == requests->step->config.id ||
             !session_is_voter(requests->session, peer->id) ||
-            (gauge != VOTER_SILENCE && !peer->up) || (gauge == VOTER_DATE && !peer->dated_ms) ||
+            (gauge != VOTER_HEARTBEAT_AGE && !peer->up) ||
+            (gauge == VOTER_DATE && !peer->dated_ms) ||
             (gauge == VOTER_ROUND_TRIP && !peer->round_trip_us))
             continue;
         text_string(&labels, "peer=\"");
@@ -173,8 +174,9 @@ static void add_for_voters(const struct requests *requests, struct text *text,
             add_signed(text, name, help, buffer, step_date_ahead_ms(requests->step, peer) / 1000);
         else
             add_seconds(text, name, help, buffer,
-                        gauge == VOTER_SILENCE ? step_silent_ms(requests->step, peer->id) * 1000
-                                               : peer->round_trip_us);
+                        gauge == VOTER_HEARTBEAT_AGE
+                            ? step_unheard_ms(requests->step, peer->id) * 1000
+                            : peer->round_trip_us);
         help = NULL;
     }
 }
@@ -183,7 +185,7 @@ static void add_peers(const struct requests *requests, struct text *text)
 {
     add_for_voters(requests, text, VOTER_ROUND_TRIP, "lockfs_peer_round_trip_seconds",
                    "Round trip time to another voter, as recently measured by the kernel.");
-    add_for_voters(requests, text, VOTER_SILENCE, "lockfs_peer_silent_seconds",
+    add_for_voters(requests, text, VOTER_HEARTBEAT_AGE, "lockfs_peer_silent_seconds",
                    "Time since another voter that is down was last heard; 0 while it is up.");
     add_for_voters(
         requests, text, VOTER_LAG, "lockfs_peer_lag_entries",
@@ -194,23 +196,23 @@ static void add_peers(const struct requests *requests, struct text *text)
 
 static void add_times(const struct requests *requests, struct text *text)
 {
-    const struct node_edge_counts *edge = requests->step->config.edge_counts;
+    const struct node_io_counts *io = requests->step->config.io_counts;
     histogram_write(&requests->counts.wait_times, "lockfs_wait_seconds",
                     "How long granted requests had been queued, in the whole cluster.", text);
     histogram_write(&requests->counts.hold_times, "lockfs_hold_seconds",
                     "How long finished claims were held, in the whole cluster.", text);
-    if (!edge)
+    if (!io)
         return;
-    histogram_write(&edge->acquire_times, "lockfs_acquire_seconds",
+    histogram_write(&io->acquire_times, "lockfs_acquire_seconds",
                     "From the request of a program on this node to its grant, waiting included.",
                     text);
-    histogram_write(&edge->commit_times, "lockfs_commit_seconds",
+    histogram_write(&io->commit_times, "lockfs_commit_seconds",
                     "Time from appending an entry to applying it, while this node leads. Only one "
                     "of several concurrent entries is measured.",
                     text);
-    histogram_write(&edge->log_sync_times, "lockfs_log_sync_seconds",
+    histogram_write(&io->log_sync_times, "lockfs_log_sync_seconds",
                     "Writes of the log, each with its fdatasync.", text);
-    histogram_write(&edge->round_trips, "lockfs_round_trip_seconds",
+    histogram_write(&io->round_trips, "lockfs_round_trip_seconds",
                     "The kernel's estimates of round trips to other nodes, sampled at each ping.",
                     text);
 }
@@ -218,10 +220,9 @@ static void add_times(const struct requests *requests, struct text *text)
 static uint64_t peers_up(const struct requests *requests)
 {
     uint64_t count = 0;
-    for (size_t i = 0; i < requests->step->config.edge_peers_count; i++)
-        count += requests->step->config.edge_peers[i].id &&
-                 requests->step->config.edge_peers[i].up &&
-                 requests->step->config.edge_peers[i].id != requests->step->config.id;
+    for (size_t i = 0; i < requests->step->config.io_peers_count; i++)
+        count += requests->step->config.io_peers[i].id && requests->step->config.io_peers[i].up &&
+                 requests->step->config.io_peers[i].id != requests->step->config.id;
     return count;
 }
 
@@ -231,7 +232,7 @@ static void add_voters(const struct requests *requests, struct text *text)
     add_gauge(text, "lockfs_voters", "Number of voters; a quorum of them must be up.", voters.all);
     add_gauge(text, "lockfs_failures_tolerated",
               "How many more voters may fail before locking stops, as this node sees it.",
-              voters.working > voters.majority ? voters.working - voters.majority : 0);
+              voters.working > voters.quorum ? voters.working - voters.quorum : 0);
     char zone[LIMIT_ZONE_BYTES + 1];
     const enum zone_loss loss = control__weigh_zone_loss(requests, zone);
     if (loss != ZONES_UNUSED)
@@ -381,7 +382,7 @@ static void add_counters(const struct requests *requests, struct text *text)
                 requests->counts.short_claims);
     add_counter(text, "lockfs_events_total", "Lines written to .lockfs/events.", NULL,
                 requests->events.count);
-    add_edge_counters(requests, text);
+    add_io_counters(requests, text);
 }
 
 static void add_gauges(const struct requests *requests, struct text *text)

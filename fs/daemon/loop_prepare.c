@@ -37,7 +37,7 @@ static bool can_return(const struct data_dir *data_dir)
 
 static const char *why_no_init(const struct config *config)
 {
-    if (config->invitation.number)
+    if (config->join_token.number)
         return "this machine is configured to join a cluster; to start one instead, remove the "
                "join token from the options of lockfsd";
     return config->no_mount
@@ -130,7 +130,7 @@ static int prepare_join(struct daemon *daemon)
     if (daemon->data_dir.is_replacing) {
         /* A forced join skips `--prepare leave`, which normally sets this. */
         daemon->data_dir.is_invited = true;
-        fencing_end_old_cluster(daemon->config, daemon->data_dir.directory);
+        fencer_link_end_old_cluster(daemon->config, daemon->data_dir.directory);
     }
     return loop__start_membership(daemon, only_tries ? MEMBERSHIP_TRY_JOIN : MEMBERSHIP_JOIN);
 }

@@ -48,9 +48,9 @@ static void report_limits_without_root(const struct daemon *daemon)
  * because exit(3) would wait for libuv's threads. */
 static enum exit_code end(struct daemon *daemon, enum exit_code code)
 {
-    const bool joins_anew = membership_joins_anew(daemon->membership);
+    const bool rejoins = membership_rejoins(daemon->membership);
     loop__finish(daemon);
-    if (joins_anew && membership_is_stored(daemon->membership)) {
+    if (rejoins && membership_is_stored(daemon->membership)) {
         report_info("starting over, to join again with the join token");
         code = LOOP_TRY_AGAIN;
     } else if (membership_starts_over(daemon->membership) && daemon->drain == DRAIN_NONE) {
@@ -92,9 +92,9 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
         loop__leave_if_asked(&daemon);
         if (daemon.inherits && !daemon.stopping)
             supervised_starts_over();
-        const bool was_told = daemon.stopping && daemon.exit_code == EXIT_DONE;
-        return end(&daemon, was_told || daemon.exit_code == EXIT_REMOVED ? daemon.exit_code
-                                                                         : EXIT_UNAVAILABLE);
+        const bool was_asked = daemon.stopping && daemon.exit_code == EXIT_DONE;
+        return end(&daemon, was_asked || daemon.exit_code == EXIT_REMOVED ? daemon.exit_code
+                                                                          : EXIT_UNAVAILABLE);
     }
     daemon.serves = true;
     supervised_next_step(daemon.timer_at_ms);

@@ -12,7 +12,7 @@
 #include <sys/param.h>
 
 #include "fs/os/array.h"
-#include "fs/os/worker.h"
+#include "fs/os/background.h"
 #include "loop_internal.h"
 
 /* The maximum number of queued messages per node: a full Raft window, plus the heartbeats in
@@ -115,18 +115,18 @@ static void on_read(void *context)
     while (queue->first && !needs_disk(queue->first));
     daemon->turn_end_wanted = true;
     if (queue->first)
-        worker_begin(queue->reader);
+        runner_begin(queue->reader);
 }
 
 int loop__open_send_queue(struct daemon *daemon)
 {
-    return worker_open(&daemon->loop, read_first, on_read, daemon, &daemon->send_queue.reader);
+    return runner_open(&daemon->loop, read_first, on_read, daemon, &daemon->send_queue.reader);
 }
 
 void loop__close_send_queue(struct daemon *daemon)
 {
     struct send_queue *queue = &daemon->send_queue;
-    worker_close(queue->reader);
+    runner_close(queue->reader);
     queue->reader = NULL;
     while (queue->first) {
         struct queued_message *queued = queue->first;
@@ -241,7 +241,7 @@ void loop__send_raft(void *context, const struct raft_message *message)
     }
     *end = queued;
     if (queued == queue->first)
-        worker_begin(queue->reader);
+        runner_begin(queue->reader);
 }
 
 void loop__send_ping(void *context, uint64_t to, const struct peer_ping *ping)

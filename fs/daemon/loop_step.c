@@ -84,7 +84,7 @@ static void carry_out(void *context, const struct node_action *action)
         daemon->replay_last = action->replay.last;
         break;
     case NODE_ACTION_REPLY:
-        fuse_edge_reply(daemon->fuse, &action->reply);
+        fuse_io_reply(daemon->fuse, &action->reply);
         break;
     case NODE_ACTION_READY:
         membership_act(daemon->membership, action, daemon->step_ns / 1000000);
@@ -92,21 +92,21 @@ static void carry_out(void *context, const struct node_action *action)
         uv_stop(&daemon->loop);
         break;
     case NODE_ACTION_TRIM:
-        fuse_edge_trim(daemon->fuse, &daemon->loop);
+        fuse_io_trim(daemon->fuse, &daemon->loop);
         break;
     case NODE_ACTION_ANNOUNCE:
-        fuse_edge_announce(daemon->fuse, &action->announcement);
+        fuse_io_announce(daemon->fuse, &action->announcement);
         break;
     case NODE_ACTION_PRUNE:
-        fuse_edge_prune(daemon->fuse, action->pruned);
+        fuse_io_prune(daemon->fuse, action->pruned);
         break;
     case NODE_ACTION_LOST:
-        fuse_edge_lost(daemon->fuse, action->lost.handle);
+        fuse_io_lost(daemon->fuse, action->lost.handle);
         break;
     case NODE_ACTION_SIGNAL:
         if (!supervised_has_signalled(action->signal.handle_slot))
-            fuse_edge_signal(daemon->fuse, &action->signal.process, action->signal.number,
-                             action->signal.sender);
+            fuse_io_signal(daemon->fuse, &action->signal.process, action->signal.number,
+                           action->signal.sender);
         break;
     case NODE_ACTION_ON_LOSS:
         supervised_signal_on_loss(action);
@@ -118,11 +118,11 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_FORGET_PROMISES:
     case NODE_ACTION_NOTE_REMOVAL:
     case NODE_ACTION_FORGET_REMOVALS:
-        fencing_carry_out(daemon->fencing, action);
+        fencer_link_carry_out(daemon->fencer_link, action);
         break;
     case NODE_ACTION_TOOK_OVER:
-        fencing_carry_out(daemon->fencing, action);
-        fuse_edge_took_over(daemon->fuse);
+        fencer_link_carry_out(daemon->fencer_link, action);
+        fuse_io_took_over(daemon->fuse);
         supervised_withdraw_signals();
         assert(daemon->sharing == SHARING_INHERITED);
         daemon->sharing = SHARING_OWN;
@@ -189,11 +189,11 @@ static void commit_step(struct daemon *daemon)
     if (daemon->sharing != SHARING_INHERITED) {
         const struct node_lease lease = node_lease(daemon->node);
         supervised_lease(&lease);
-        fencing_end_step(daemon->fencing, &lease, daemon->step_ns / 1000000);
+        fencer_link_end_step(daemon->fencer_link, &lease, daemon->step_ns / 1000000);
     }
     if (daemon->serves && !daemon->stopping)
         supervised_next_step(MAX(daemon->step_ns / 1000000, daemon->timer_at_ms));
-    fuse_edge_commit(daemon->fuse);
+    fuse_io_commit(daemon->fuse);
 }
 
 void loop__step_once(struct daemon *daemon, struct node_event *event)

@@ -267,7 +267,7 @@ void fence_file_load(int directory, struct fence_table *table)
     table->has_all_promises = header.has_all_promises && number == header.rows_end;
     DIR *processes = fence_table_has_live_claims(table) ? opendir("/proc") : NULL;
     for (uint32_t pid; proc_next(processes, &pid);)
-        proc_has_descriptor(pid, LIMIT_HEIR_DESCRIPTORS, drop_claims_if_reused, table);
+        proc_has_descriptor(pid, LIMIT_INHERITED_DESCRIPTORS, drop_claims_if_reused, table);
 }
 
 bool fence_file_is_superseded(const struct fence_table *table)

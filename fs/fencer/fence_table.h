@@ -77,7 +77,7 @@ struct fence_table {
     _Atomic uint64_t removals_begin;
     _Atomic uint64_t removals_end;
     _Atomic uint64_t killed_end;
-    struct process_id server;
+    struct process_id worker;
     struct process_id supervisor;
     char mount_point[PATH_MAX];
     char data[PATH_MAX];

@@ -51,19 +51,19 @@ static void watch_rounds(struct fencer_watch *watch, pid_t fencer, uint64_t now_
     const uint32_t rounds = watch->table->rounds;
 
     if (fencer == watch->watched && rounds == watch->rounds)
-        watch->silent_ms += MIN(now_ms - watch->checked_ms, LIMIT_FENCER_SILENCE_MS / 4);
+        watch->stalled_ms += MIN(now_ms - watch->checked_ms, LIMIT_FENCER_TIMEOUT_MS / 4);
     else
-        watch->silent_ms = 0;
+        watch->stalled_ms = 0;
     watch->watched = fencer;
     watch->rounds = rounds;
     watch->checked_ms = now_ms;
-    if (!fencer || watch->silent_ms < LIMIT_FENCER_SILENCE_MS ||
-        (watch->silent_ms < LIMIT_HANG_MS && process_is_busy((uint32_t)fencer)))
+    if (!fencer || watch->stalled_ms < LIMIT_FENCER_TIMEOUT_MS ||
+        (watch->stalled_ms < LIMIT_HANG_MS && process_is_busy((uint32_t)fencer)))
         return;
     kill(fencer, SIGKILL);
     report_error("the fencer, process %d, has hung for %.1f s, and is killed", (int)fencer,
-                 (double)watch->silent_ms / 1000);
-    watch->silent_ms = 0;
+                 (double)watch->stalled_ms / 1000);
+    watch->stalled_ms = 0;
 }
 
 bool fencer_watch_check(struct fencer_watch *watch)
@@ -86,7 +86,7 @@ bool fencer_watch_check(struct fencer_watch *watch)
     return watch->watched || is_missing;
 }
 
-static bool has_jobs_to_kill(const struct fence_table *table)
+static bool has_trees_to_kill(const struct fence_table *table)
 {
     struct fence fence;
 
@@ -109,7 +109,7 @@ void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause)
      * yet that the mount has ended. */
     const uint32_t rounds = watch->table->rounds;
     while (fencer_watch_check(watch) &&
-           (watch->table->rounds - rounds < 2 || has_jobs_to_kill(watch->table))) {
+           (watch->table->rounds - rounds < 2 || has_trees_to_kill(watch->table))) {
         if (clock_ms() > end_ms) {
             report_error(
                 "programs may keep running without their locks: the fencer has not killed them");

@@ -16,7 +16,7 @@ struct fencer_watch {
     pid_t watched;
     uint32_t rounds; /* the fencer's round counter at the last check */
     uint64_t checked_ms;
-    uint64_t silent_ms; /* how long the round counter has not advanced */
+    uint64_t stalled_ms; /* how long the round counter has not advanced */
 };
 
 /* Starts or kills the fencer if necessary. Returns true if the caller should check again within

@@ -47,7 +47,7 @@ static void publish(struct fencing *fencing, uint32_t row)
 
 static bool is_unused(const struct fence_record *record)
 {
-    return !record->uses && record->job != JOB_BEING_KILLED;
+    return !record->uses && record->state != HOLDER_KILLING;
 }
 
 static void list_if_unused(struct fencing *fencing, uint32_t row)
@@ -144,7 +144,7 @@ void fencing_inherit(struct fencing *fencing, const struct fence *fence)
         return;
     const uint32_t row = add(fencing, fence);
     if (row && fence->cause)
-        fencing__set_job_state(fencing, row, JOB_BEING_KILLED);
+        fencing__set_state(fencing, row, HOLDER_KILLING);
 }
 
 void fencing_pass_on(struct fencing *fencing, uint32_t row, const struct fence *wanted)
@@ -154,10 +154,10 @@ void fencing_pass_on(struct fencing *fencing, uint32_t row, const struct fence *
     size_t same = 0;
     for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
         same += is_same_process(record->fence.processes[i], wanted->processes[i]);
-    if (same == LIMIT_HOLDER_PROCESSES || record->job == JOB_BEING_KILLED)
+    if (same == LIMIT_HOLDER_PROCESSES || record->state == HOLDER_KILLING)
         return;
     record->fence = *wanted;
-    record->job = JOB_RUNS;
+    record->state = HOLDER_RUNNING;
     publish_as_new(fencing, row);
 }
 
@@ -184,17 +184,18 @@ void fencing_leave(struct fencing *fencing, uint32_t *row)
     session_review_claims(fencing->session);
 }
 
-void fencing__set_job_state(struct fencing *fencing, uint32_t row, enum job_state state)
+void fencing__set_state(struct fencing *fencing, uint32_t row, enum fence_state state)
 {
     struct fence_record *record = fencing__at(fencing, row);
     assert(record->fence.id); /* the row is in use */
-    assert(record->job < JOB_BEING_KILLED || (state == JOB_KILLED && record->job != JOB_KILLED));
-    assert(record->job != JOB_BEING_KILLED || fencing->killing);
+    assert(record->state < HOLDER_KILLING ||
+           (state == HOLDER_KILLED && record->state != HOLDER_KILLED));
+    assert(record->state != HOLDER_KILLING || fencing->killing);
     unlist_if_unused(fencing, row);
-    fencing->killing -= record->job == JOB_BEING_KILLED;
-    record->job = state;
+    fencing->killing -= record->state == HOLDER_KILLING;
+    record->state = state;
     record->heard_ms = session_heard_ms(fencing->session);
-    fencing->killing += state == JOB_BEING_KILLED;
+    fencing->killing += state == HOLDER_KILLING;
     list_if_unused(fencing, row);
 }
 
@@ -202,7 +203,7 @@ void fencing_set_breaker(struct fencing *fencing, uint32_t row, uint32_t uid)
 {
     struct fence_record *record = fencing__at(fencing, row);
     assert(record->uses && record->fence.kind == FENCE_LOCKFILE);
-    if (record->job < JOB_BEING_KILLED)
+    if (record->state < HOLDER_KILLING)
         record->fence.users[FENCE_FILE_OWNER_AT] = uid;
 }
 
@@ -210,14 +211,14 @@ void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause)
 {
     struct fence_record *record = fencing__at(fencing, row);
     struct lock_view lock;
-    if (record->job >= JOB_BEING_KILLED)
+    if (record->state >= HOLDER_KILLING)
         return;
     /* The lock's owner may have changed, and the new owner may have caused the loss. Only processes
      * that this user may signal are killed. */
     if (lock_table_get_lock(fencing->table, record->fence.lock, &lock) && lock.uid)
         record->fence.users[FENCE_LOCK_OWNER_AT] = lock.uid;
     record->fence.cause = cause;
-    fencing__set_job_state(fencing, row, JOB_BEING_KILLED);
+    fencing__set_state(fencing, row, HOLDER_KILLING);
     publish(fencing, row);
 }
 

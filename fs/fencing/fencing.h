@@ -17,25 +17,25 @@
 
 struct fencing;
 
-/* What this node knows about the process tree of a fence. fencing__set_job_state() asserts the
+/* What this node knows about the process tree of a fence. fencing__set_state() asserts the
  * transitions. */
-enum job_state {
-    JOB_RUNS = 0,
+enum fence_state {
+    HOLDER_RUNNING = 0,
     /* The next three states are valid only until the lease is renewed. */
-    JOB_BEING_PAUSED, /* the lease has run out, and the fencer has not reported yet */
-    JOB_PAUSED,
-    JOB_NOT_FOUND, /* the fencer has found no process that it may pause */
-    JOB_BEING_KILLED,
-    JOB_KILLED,
+    HOLDER_PAUSING, /* the lease has run out, and the fencer has not reported yet */
+    HOLDER_PAUSED,
+    HOLDER_NOT_FOUND, /* the fencer has found no process that it may pause */
+    HOLDER_KILLING,
+    HOLDER_KILLED,
 };
 
 /* One row of the table. Other modules can read it through fencing_at(). */
 struct fence_record {
     uint32_t uses; /* the number of claims or lockfiles that use this fence */
-    enum job_state job;
+    enum fence_state state;
     struct fence fence;
     int64_t heard_ms; /* the start of the node's lease at the latest change of state */
-    /* In JOB_BEING_PAUSED, the node waits for the fencer's report in several intervals. These are
+    /* In HOLDER_PAUSING, the node waits for the fencer's report in several intervals. These are
      * the end of the current interval and the number of intervals left. */
     uint64_t report_due_ms;
     uint32_t report_steps;
@@ -64,7 +64,7 @@ struct fencing *fencing_layout(struct arena *arena, const struct node_limits *li
 void fencing_init(struct fencing *fencing, struct step *step, const struct lock_table *table,
                   struct session *session);
 /* Registers the state that must survive a live restart with the checkpoint. */
-void fencing_mirror(struct fencing *fencing, struct mirror *mirror);
+void fencing_checkpoint(struct fencing *fencing, struct checkpoint *checkpoint);
 /* The number of entries in a cache of recently killed processes or recently dropped fences. */
 uint32_t fencing_recent_max(const struct node_limits *limits);
 /* Adopts the fence of a lockfile that the previous daemon has left behind. This implements

@@ -38,7 +38,7 @@ struct fence_note {
 struct fence_notes {
     struct slab slots;
     struct index by_fence;
-    struct quota shares;
+    struct quota quota;
     struct list paused;
     struct list due;
     struct list logged;
@@ -55,7 +55,7 @@ struct fencing {
     struct slab records; /* struct fence_record; the slot is the `row` in NODE_ACTION_FENCE */
     struct index by_key;
     struct list unused;
-    uint32_t killing; /* the number of fences in JOB_BEING_KILLED */
+    uint32_t killing; /* the number of fences in HOLDER_KILLING */
     uint64_t made;
     int64_t published_ms; /* the heartbeat time in the last NODE_ACTION_FENCE_LEASE */
     struct recent_table killed_processes;
@@ -72,7 +72,7 @@ static inline struct fence_record *fencing__at(const struct fencing *fencing, ui
  * none. */
 uint32_t fencing__find(const struct fencing *fencing, const struct fence *like);
 /* Changes the state of a row's process tree, and asserts that the transition is allowed. */
-void fencing__set_job_state(struct fencing *fencing, uint32_t row, enum job_state state);
+void fencing__set_state(struct fencing *fencing, uint32_t row, enum fence_state state);
 /* Queues a report of the fencer for the cluster's history, even if its fence no longer exists. */
 void fencing__note_report(struct fencing *fencing, const struct fence_report *report);
 

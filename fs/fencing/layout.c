@@ -28,7 +28,7 @@ struct fencing *fencing_layout(struct arena *arena, const struct node_limits *li
     const uint32_t most = limits->handles < LIMIT_FENCE_NOTES ? limits->handles : LIMIT_FENCE_NOTES;
     slab_layout(&notes->slots, arena, sizeof(struct fence_note), most);
     index_layout(&notes->by_fence, arena, &notes->slots, offsetof(struct fence_note, by_fence));
-    quota_layout(&notes->shares, arena, most);
+    quota_layout(&notes->quota, arena, most);
     return taken;
 }
 
@@ -40,10 +40,10 @@ void fencing_init(struct fencing *fencing, struct step *step, const struct lock_
     fencing->session = session;
 }
 
-/* These names are part of the checkpoint's format: see fs/requests/takeover.c. */
+/* These names are part of the checkpoint's format: see fs/requests/live_restart.c. */
 /* clang-format off */
 #define FENCE_RECORD(X, T) \
-    X(T, uses) X(T, job) X(T, fence) X(T, heard_ms) X(T, report_due_ms) X(T, report_steps) \
+    X(T, uses) X(T, state) X(T, fence) X(T, heard_ms) X(T, report_due_ms) X(T, report_steps) \
     X(T, by_key) X(T, in_unused)
 #define FENCE_NOTE(X, T) \
     X(T, state) X(T, outcome) X(T, fence) X(T, holder) X(T, why_spared) X(T, spared) \
@@ -51,19 +51,21 @@ void fencing_init(struct fencing *fencing, struct step *step, const struct lock_
     X(T, processes)
 /* clang-format on */
 
-void fencing_mirror(struct fencing *fencing, struct mirror *mirror)
+void fencing_checkpoint(struct fencing *fencing, struct checkpoint *checkpoint)
 {
-    MIRROR_SLAB(mirror, "fencing.records", &fencing->records, struct fence_record, FENCE_RECORD);
-    MIRROR_SLAB(mirror, "fencing.notes", &fencing->notes.slots, struct fence_note, FENCE_NOTE);
-    mirror_add_index(mirror, "fencing.by_key", &fencing->by_key);
-    mirror_add_index(mirror, "fencing.notes.by_fence", &fencing->notes.by_fence);
-    QUOTA_MIRROR(&fencing->notes.shares, mirror, "fencing.notes.quota");
-    RECENT_MIRROR(&fencing->killed_processes, mirror, "fencing.killed_processes");
-    MIRROR_VALUE(mirror, "fencing", fencing, unused);
-    MIRROR_VALUE(mirror, "fencing", fencing, killing);
-    MIRROR_VALUE(mirror, "fencing", fencing, made);
-    MIRROR_VALUE(mirror, "fencing", fencing, notes.paused);
-    MIRROR_VALUE(mirror, "fencing", fencing, notes.due);
-    MIRROR_VALUE(mirror, "fencing", fencing, notes.logged);
-    MIRROR_VALUE(mirror, "fencing", fencing, notes.paused_count);
+    CHECKPOINT_SLAB(checkpoint, "fencing.records", &fencing->records, struct fence_record,
+                    FENCE_RECORD);
+    CHECKPOINT_SLAB(checkpoint, "fencing.notes", &fencing->notes.slots, struct fence_note,
+                    FENCE_NOTE);
+    checkpoint_add_index(checkpoint, "fencing.by_key", &fencing->by_key);
+    checkpoint_add_index(checkpoint, "fencing.notes.by_fence", &fencing->notes.by_fence);
+    QUOTA_CHECKPOINT(&fencing->notes.quota, checkpoint, "fencing.notes.quota");
+    RECENT_CHECKPOINT(&fencing->killed_processes, checkpoint, "fencing.killed_processes");
+    CHECKPOINT_VALUE(checkpoint, "fencing", fencing, unused);
+    CHECKPOINT_VALUE(checkpoint, "fencing", fencing, killing);
+    CHECKPOINT_VALUE(checkpoint, "fencing", fencing, made);
+    CHECKPOINT_VALUE(checkpoint, "fencing", fencing, notes.paused);
+    CHECKPOINT_VALUE(checkpoint, "fencing", fencing, notes.due);
+    CHECKPOINT_VALUE(checkpoint, "fencing", fencing, notes.logged);
+    CHECKPOINT_VALUE(checkpoint, "fencing", fencing, notes.paused_count);
 }

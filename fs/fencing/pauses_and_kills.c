@@ -28,15 +28,15 @@ static uint32_t report_steps(const struct fencing *fencing)
 uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row)
 {
     struct fence_record *record = fencing__at(fencing, row);
-    if (record->job >= JOB_BEING_KILLED)
+    if (record->state >= HOLDER_KILLING)
         return 0;
-    if (record->job == JOB_RUNS || record->heard_ms != session_heard_ms(fencing->session)) {
-        fencing__set_job_state(fencing, row, JOB_BEING_PAUSED);
+    if (record->state == HOLDER_RUNNING || record->heard_ms != session_heard_ms(fencing->session)) {
+        fencing__set_state(fencing, row, HOLDER_PAUSING);
         record->report_steps = report_steps(fencing);
         record->report_due_ms = 0;
     }
-    if (record->job != JOB_BEING_PAUSED)
-        return record->job == JOB_PAUSED ? WHILE_PAUSED_MS : 0;
+    if (record->state != HOLDER_PAUSING)
+        return record->state == HOLDER_PAUSED ? WHILE_PAUSED_MS : 0;
     if (record->report_steps && record->report_due_ms <= fencing->step->now_ms) {
         record->report_steps--;
         record->report_due_ms = fencing->step->now_ms + REPORT_STEP_MS;
@@ -44,12 +44,12 @@ uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row)
     return record->report_due_ms;
 }
 
-static void job_paused(struct fencing *fencing, const struct fence_report *report)
+static void holder_paused(struct fencing *fencing, const struct fence_report *report)
 {
     const struct fence_record *record = fencing__at(fencing, report->row);
-    if (record->job >= JOB_BEING_KILLED || report->heard_ms != session_heard_ms(fencing->session))
+    if (record->state >= HOLDER_KILLING || report->heard_ms != session_heard_ms(fencing->session))
         return;
-    fencing__set_job_state(fencing, report->row, report->count ? JOB_PAUSED : JOB_NOT_FOUND);
+    fencing__set_state(fencing, report->row, report->count ? HOLDER_PAUSED : HOLDER_NOT_FOUND);
     if (!report->count)
         session_review_claims(fencing->session);
 }
@@ -62,12 +62,12 @@ bool fencing_take_report(struct fencing *fencing, const struct fence_report *rep
         fencing_add_killed(fencing, process_id_of(&report->processes[i]));
     const struct fence_record *record = fencing_at(fencing, report->row);
     if (!record || !record->fence.id || record->fence.id != report->fence.id ||
-        record->job == JOB_KILLED)
+        record->state == HOLDER_KILLED)
         return false;
     if (report->outcome == FENCE_PAUSED)
-        job_paused(fencing, report);
+        holder_paused(fencing, report);
     else if (is_killed)
-        fencing__set_job_state(fencing, report->row, JOB_KILLED);
+        fencing__set_state(fencing, report->row, HOLDER_KILLED);
     return is_killed && record->uses;
 }
 

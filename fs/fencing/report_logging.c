@@ -33,12 +33,12 @@ static void set_state(struct fence_notes *notes, uint32_t slot, enum fence_note_
     if (note->state != NOTE_FREE)
         list_remove(&notes->slots, in_list, list_of(notes, note->state), slot);
     if (note->state == NOTE_PAUSED || note->state == NOTE_DUE)
-        quota_give(&notes->shares, note->fence.account, 1);
+        quota_give(&notes->quota, note->fence.account, 1);
     notes->paused_count -= note->state == NOTE_PAUSED;
     notes->paused_count += state == NOTE_PAUSED;
     note->state = state;
     if (state == NOTE_PAUSED || state == NOTE_DUE)
-        quota_take(&notes->shares, note->fence.account, 1);
+        quota_take(&notes->quota, note->fence.account, 1);
     if (state != NOTE_FREE) {
         list_append(&notes->slots, in_list, list_of(notes, state), slot);
         return;
@@ -64,7 +64,7 @@ static uint32_t find(const struct fence_notes *notes, uint64_t id)
 static uint32_t make(struct fencing *fencing, const struct fence *fence)
 {
     struct fence_notes *notes = &fencing->notes;
-    if (!quota_allows(&notes->shares, fence->account, 1)) {
+    if (!quota_allows(&notes->quota, fence->account, 1)) {
         notes->dropped++;
         return 0;
     }
@@ -224,7 +224,7 @@ static void forget_old_pauses(struct fencing *fencing)
     }
 }
 
-static bool is_under_way(const struct fencing *fencing, const struct fence_note *note)
+static bool is_in_flight(const struct fencing *fencing, const struct fence_note *note)
 {
     return note->incarnation == session_incarnation(fencing->session) &&
            note->seq > session_applied_seq(fencing->session);
@@ -236,7 +236,7 @@ bool fencing_tick(struct fencing *fencing)
     forget_old_pauses(fencing);
     if (!notes->due.head || !session_has_begun(fencing->session) ||
         session_state_is_wrong(fencing->session) ||
-        is_under_way(fencing, note_at(notes, notes->due.head)))
+        is_in_flight(fencing, note_at(notes, notes->due.head)))
         return false;
     const bool is_due = notes->retry_ms <= fencing->step->now_ms;
     if (is_due)
@@ -250,7 +250,7 @@ void fencing_propose_reports(struct fencing *fencing)
     uint32_t slot = fencing->notes.due.head;
     for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {
         struct fence_note *note = note_at(&fencing->notes, slot);
-        if (!is_under_way(fencing, note) && propose(fencing, note))
+        if (!is_in_flight(fencing, note) && propose(fencing, note))
             break;
         slot = note->in_list.next;
     }

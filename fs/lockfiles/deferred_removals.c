@@ -94,7 +94,7 @@ static bool remember(struct requests *requests, const struct node_removal *what)
     *removal_at(requests, slot) = (struct removal){.what = *what};
     index_add(&lockfiles->removals_by_name, hash_number(what->name_id), slot);
     list_append(&lockfiles->removals, in_order, &lockfiles->removals_in_order, slot);
-    quota_take(&lockfiles->removal_shares, what->account, 1);
+    quota_take(&lockfiles->removal_quota, what->account, 1);
     /* The program believes that it has unlocked, so it must no longer be paused or killed. */
     const uint64_t key = lock_table_fence_of_name(requests->table, what->name_id);
     uint32_t row = fencing_lockfile_row(requests->fencing, key);
@@ -114,7 +114,7 @@ static void forget(struct requests *requests, uint32_t slot)
 {
     struct lockfiles *lockfiles = requests->lockfiles;
     const struct node_removal *what = &removal_at(requests, slot)->what;
-    quota_give(&lockfiles->removal_shares, what->account, 1);
+    quota_give(&lockfiles->removal_quota, what->account, 1);
     index_remove(&lockfiles->removals_by_name, hash_number(what->name_id), slot);
     list_remove(&lockfiles->removals, in_order, &lockfiles->removals_in_order, slot);
     slab_give(&lockfiles->removals, slot);
@@ -272,7 +272,7 @@ static bool defer(struct requests *requests, const struct command *command, uint
         return false;
     if (find(requests, what.name_id))
         return true;
-    if (!quota_allows(&requests->lockfiles->removal_shares, what.account, 1) ||
+    if (!quota_allows(&requests->lockfiles->removal_quota, what.account, 1) ||
         !remember(requests, &what))
         return false;
     step_emit(requests->step,

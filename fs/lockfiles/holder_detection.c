@@ -20,26 +20,26 @@ static uint64_t destination_of(const struct requests *requests, const struct nod
 
 static bool makes_lockfile(const struct requests *requests, const struct node_request *request)
 {
-    struct pid_namespace makers;
+    struct pid_namespace creators;
     if (!node_makes_new_name(request))
         return false;
     if (!lockfile_has_bare_name(request->name))
         return lockfile_has_name(request->name) &&
                !(request->op == NODE_OP_MKDIR && request->inode == NODE_ROOT_INODE);
     return request->op != NODE_OP_MKDIR &&
-           !lock_table_get_lockfile_maker(requests->table,
-                                          view__ordinary_inode(requests, request->inode),
-                                          requests->step->config.id, &makers);
+           !lock_table_get_lockfile_creator(requests->table,
+                                            view__ordinary_inode(requests, request->inode),
+                                            requests->step->config.id, &creators);
 }
 
 /* Returns the number, presumably a PID, with which the file's content will begin after the
  * request. */
 static uint32_t number_after(const struct requests *requests, const struct node_request *request)
 {
-    char text[LIMIT_SIGNATURE_BYTES] = {0};
+    char text[LIMIT_PID_TEXT_BYTES] = {0};
     uint64_t id = view__ordinary_inode(requests, request->inode);
     if (request->op == NODE_OP_SYMLINK)
-        return lockfile_first_number(request->symlink.target);
+        return lockfile_parse_pid(request->symlink.target);
     if (request->op == NODE_OP_LINK)
         id = view__ordinary_inode(requests, request->link.inode);
     if (request->op == NODE_OP_RENAME)
@@ -50,22 +50,22 @@ static uint32_t number_after(const struct requests *requests, const struct node_
         for (size_t i = 0; i < request->write.data.len && offset + i < sizeof text; i++)
             text[offset + i] = request->write.data.data[i];
     }
-    return lockfile_first_number((struct span){text, sizeof text});
+    return lockfile_parse_pid((struct span){text, sizeof text});
 }
 
 bool lockfiles_needs_lineage(const struct requests *requests, const struct node_request *request,
                              uint32_t *ret_number)
 {
     struct holder_view holder = {.number = 0};
-    struct pid_namespace makers;
+    struct pid_namespace creators;
     struct span name;
     if (!node_makes_new_name(request) && request->op != NODE_OP_WRITE &&
         request->op != NODE_OP_RENAME)
         return false;
     const uint64_t id = destination_of(requests, request, &name);
-    if (!id ||
-        (!makes_lockfile(requests, request) &&
-         !lock_table_get_lockfile_maker(requests->table, id, requests->step->config.id, &makers)))
+    if (!id || (!makes_lockfile(requests, request) &&
+                !lock_table_get_lockfile_creator(requests->table, id, requests->step->config.id,
+                                                 &creators)))
         return false;
     lock_table_get_holder_of(requests->table, id, &holder);
     *ret_number = number_after(requests, request);
@@ -91,7 +91,7 @@ static void presume(const struct node_request *request, struct process_id *ret_p
 /* Whether the number in the lockfile is accepted as its holder's PID. A 1 is accepted only if it
  * names a presumed holder, because much data begins with a 1, and in a container PID 1 is an
  * ancestor of nearly every writer. */
-static bool is_signature(const struct lineage *lineage, const struct process_id *presumed)
+static bool is_holder_pid(const struct lineage *lineage, const struct process_id *presumed)
 {
     const struct relative *named = &lineage->named;
     if (!named->process.pid || !lineage->may_signal)
@@ -166,16 +166,16 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
     else
         lock_table_get_holder_of(requests->table, destination_of(requests, request, &name),
                                  &present);
-    if (!is_signature(lineage,
-                      makes_lockfile(requests, request) ? verdict.processes : present.processes))
+    if (!is_holder_pid(lineage,
+                       makes_lockfile(requests, request) ? verdict.processes : present.processes))
         return verdict;
-    const struct process *signer = &lineage->named.process;
+    const struct process *named = &lineage->named.process;
     struct process_id instead = {0};
-    if (!is_fenced_already(&present, signer))
+    if (!is_fenced_already(&present, named))
         instead = fenced_instead(request);
     return (struct holder_verdict){.number = lineage->number,
-                                   .processes = {{signer->pid, signer->start}, instead},
-                                   .comm = {signer->comm, strlen(signer->comm)}};
+                                   .processes = {{named->pid, named->start}, instead},
+                                   .comm = {named->comm, strlen(named->comm)}};
 }
 
 unsigned lockfiles_find_loss(const struct requests *requests, const struct node_request *request)

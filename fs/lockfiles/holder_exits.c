@@ -155,7 +155,7 @@ static bool may_report(const struct requests *requests, const struct holder_view
 {
     const uint32_t row = fencing_lockfile_row(requests->fencing, holder->fence_key);
     if (how == ENDING_STOPPED)
-        return !row || fencing_at(requests->fencing, row)->job == JOB_KILLED;
+        return !row || fencing_at(requests->fencing, row)->state == HOLDER_KILLED;
     return !is_kept_open(requests, holder) && (how == ENDING_KILLED || !holder->has_lockfile ||
                                                !fencing_may_kill_be_unreported(requests->fencing));
 }
@@ -209,7 +209,7 @@ void lockfiles_holders_tick(struct requests *requests)
     step_arm_timer(requests->step, watches->report_ms);
 }
 
-void lockfiles_watch_holders_anew(struct requests *requests)
+void lockfiles_watch_holders_again(struct requests *requests)
 {
     struct holder_watches *watches = &requests->lockfiles->watches;
     for (uint32_t slot = 1; slot <= watches->slots.used; slot++)

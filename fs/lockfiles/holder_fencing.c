@@ -183,15 +183,15 @@ int64_t lockfiles_update_fences(struct requests *requests)
 
 /* Local events that affect fences but are not in the lock table */
 
-void lockfiles_note_signature(struct requests *requests, const struct command *command,
-                              bool is_told)
+void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
+                              bool is_reported)
 {
     struct holder_view holder;
     if (!command->file.holder.number ||
         !lock_table_get_holder_of(requests->table, command->inode, &holder) || !holder.fence_key ||
         holder.number != command->file.holder.number)
         return;
-    if (is_told)
+    if (is_reported)
         recent_forget(&requests->lockfiles->given_up, holder.fence_key);
     else if (!fencing_lockfile_row(requests->fencing, holder.fence_key))
         recent_put(&requests->lockfiles->given_up, holder.fence_key);
@@ -210,11 +210,11 @@ void lockfiles_note_incarnation(struct requests *requests, bool is_new_member)
 
 /* Shutting down the daemon */
 
-static bool is_of_running_job(const struct requests *requests, uint32_t row)
+static bool has_live_holder(const struct requests *requests, uint32_t row)
 {
     const struct fence_record *record = fencing_at(requests->fencing, row);
     return record->fence.id && record->uses && record->fence.kind == FENCE_LOCKFILE &&
-           record->job != JOB_KILLED;
+           record->state != HOLDER_KILLED;
 }
 
 void lockfiles_kill_holders(struct requests *requests)
@@ -225,7 +225,7 @@ void lockfiles_kill_holders(struct requests *requests)
     /* The daemon may exit after this step, so order the kills now instead of waiting for a
      * sweep. */
     for (uint32_t row = 1; fencing_at(requests->fencing, row); row++)
-        if (is_of_running_job(requests, row))
+        if (has_live_holder(requests, row))
             fencing_kill(requests->fencing, row, FENCE_DAEMON_STOPS);
 }
 
@@ -235,7 +235,7 @@ uint32_t lockfiles_count_fenced(const struct requests *requests, uint32_t most)
     if (raft_is_only_voter(replica_raft(requests->replica)))
         return 0;
     for (uint32_t row = 1; fencing_at(requests->fencing, row) && count < most; row++)
-        count += is_of_running_job(requests, row);
+        count += has_live_holder(requests, row);
     return count;
 }
 

@@ -18,23 +18,24 @@ struct lockfiles *lockfiles_layout(struct arena *arena, const struct node_limits
     slab_layout(&lockfiles->removals, arena, sizeof(struct removal), most);
     index_layout(&lockfiles->removals_by_name, arena, &lockfiles->removals,
                  offsetof(struct removal, by_name));
-    quota_layout(&lockfiles->removal_shares, arena, most);
+    quota_layout(&lockfiles->removal_quota, arena, most);
     recent_layout(&lockfiles->changed_lockfiles, arena, sizeof(struct recent), most);
     recent_layout(&lockfiles->given_up, arena, sizeof(struct recent), fencing_recent_max(limits));
     return taken;
 }
 
-/* These names are part of the checkpoint's format: see fs/requests/takeover.c. */
+/* These names are part of the checkpoint's format: see fs/requests/live_restart.c. */
 #define REMOVAL(X, T) X(T, what) X(T, seq) X(T, by_name) X(T, in_order)
 
-void lockfiles_mirror(struct lockfiles *lockfiles, struct mirror *mirror)
+void lockfiles_checkpoint(struct lockfiles *lockfiles, struct checkpoint *checkpoint)
 {
-    MIRROR_SLAB(mirror, "lockfiles.removals", &lockfiles->removals, struct removal, REMOVAL);
-    mirror_add_index(mirror, "lockfiles.removals_by_name", &lockfiles->removals_by_name);
-    QUOTA_MIRROR(&lockfiles->removal_shares, mirror, "lockfiles.removal_quota");
-    RECENT_MIRROR(&lockfiles->changed_lockfiles, mirror, "lockfiles.changed");
-    RECENT_MIRROR(&lockfiles->given_up, mirror, "lockfiles.given_up");
-    RECENT_MIRROR(&lockfiles->dotlockers, mirror, "lockfiles.dotlockers");
-    MIRROR_VALUE(mirror, "lockfiles", lockfiles, removals_in_order);
-    MIRROR_VALUE(mirror, "lockfiles", lockfiles, removals_due_ms);
+    CHECKPOINT_SLAB(checkpoint, "lockfiles.removals", &lockfiles->removals, struct removal,
+                    REMOVAL);
+    checkpoint_add_index(checkpoint, "lockfiles.removals_by_name", &lockfiles->removals_by_name);
+    QUOTA_CHECKPOINT(&lockfiles->removal_quota, checkpoint, "lockfiles.removal_quota");
+    RECENT_CHECKPOINT(&lockfiles->changed_lockfiles, checkpoint, "lockfiles.changed");
+    RECENT_CHECKPOINT(&lockfiles->given_up, checkpoint, "lockfiles.given_up");
+    RECENT_CHECKPOINT(&lockfiles->dotlockers, checkpoint, "lockfiles.dotlockers");
+    CHECKPOINT_VALUE(checkpoint, "lockfiles", lockfiles, removals_in_order);
+    CHECKPOINT_VALUE(checkpoint, "lockfiles", lockfiles, removals_due_ms);
 }

@@ -13,7 +13,7 @@
 #ifndef FS_LOCKFILES_H
 #define FS_LOCKFILES_H
 
-#include "fs/base/mirror.h"
+#include "fs/base/checkpoint.h"
 #include "fs/state/files/own_lockfiles.h"
 #include "fs/step/events.h"
 
@@ -23,7 +23,7 @@ struct requests;
 /* Allocates the module from the arena. Returns NULL if the arena only measures the size. */
 struct lockfiles *lockfiles_layout(struct arena *arena, const struct node_limits *limits);
 /* Registers the state that must survive a live restart with the checkpoint. */
-void lockfiles_mirror(struct lockfiles *lockfiles, struct mirror *mirror);
+void lockfiles_checkpoint(struct lockfiles *lockfiles, struct checkpoint *checkpoint);
 
 /* holder_detection.c */
 /* Whether a request creates a lockfile or may put a PID into one, so that the node needs the
@@ -47,8 +47,8 @@ int64_t lockfiles_update_fences(struct requests *requests);
 void lockfiles_sweep_fences(struct requests *requests);
 /* Call this when a FILE_WRITE has been applied. If it put a PID into a lockfile but the caller gets
  * no success reply, the lockfile is not fenced because of it. */
-void lockfiles_note_signature(struct requests *requests, const struct command *command,
-                              bool is_told);
+void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
+                              bool is_reported);
 /* Call this when the holder of a lockfile has been killed. If another process wrote its PID into
  * the lockfile in the meantime, that process is fenced now. */
 void lockfiles_holder_killed(struct requests *requests, uint64_t key);
@@ -78,7 +78,7 @@ void lockfiles_holder_ended(struct requests *requests, const struct process *pro
 bool lockfiles_is_reporting_holders(const struct requests *requests);
 /* Drops all watches, so that they are rebuilt from the lock table. Call it for a new session, and
  * when a snapshot has replaced the table. */
-void lockfiles_watch_holders_anew(struct requests *requests);
+void lockfiles_watch_holders_again(struct requests *requests);
 
 /* deferred_removals.c */
 /* Finds the lockfile of this node that is, or contains, the inode `id`. Returns false unless there

@@ -75,7 +75,7 @@ struct lockfiles {
     struct slab removals;
     struct index removals_by_name;
     struct list removals_in_order;
-    struct quota removal_shares;
+    struct quota removal_quota;
     uint64_t removals_due_ms; /* when to retry the removals for which there was no room, or 0 */
     bool has_inherited_removals;
     /* Lockfile inodes with a change whose outcome is unknown. */

@@ -153,7 +153,7 @@ static bool touches_paused_lockfile(struct requests *requests, const struct node
         !lockfiles_get_own(requests, subject_of(requests, request), &lockfile))
         return false;
     const uint32_t row = lockfiles_protected_fence(requests, &lockfile);
-    return row && fencing_at(requests->fencing, row)->job == JOB_PAUSED &&
+    return row && fencing_at(requests->fencing, row)->state == HOLDER_PAUSED &&
            fencing_at(requests->fencing, row)->heard_ms == session_heard_ms(requests->session);
 }
 

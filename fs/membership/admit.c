@@ -25,9 +25,8 @@ static void answer_with_cluster(struct membership *membership, const struct memb
             theirs->members[theirs->members_count++] = *member->stored;
     theirs->members[theirs->members_count++] = (struct cluster_member){
         .id = record->id, .identity = record->identity, .learner = record->learner};
-    if (record->learner &&
-        !peer_keys_of_learner(&ours->keys, record->id, membership->edge->derive_learner_key,
-                              &theirs->keys))
+    if (record->learner && !peer_keys_of_learner(&ours->keys, record->id,
+                                                 membership->io->derive_learner_key, &theirs->keys))
         return; /* the node will ask again */
     answer->refusal = PEER_WELCOME;
     answer->welcome.identity = data_of(membership).identity;
@@ -73,7 +72,7 @@ static void probe_port(const struct membership *membership, const struct peer_he
     answer->refusal = PEER_REFUSED_UNREACHED;
     snprintf(answer->reason, sizeof answer->reason, "%.*s", LIMIT_PEER_REASON_BYTES, address);
     if (address[0])
-        membership->edge->send_probe(membership->context, address, hello->identity);
+        membership->io->send_probe(membership->context, address, hello->identity);
 }
 
 /* A member that has never run can repeat its request at will, so repeated log messages are
@@ -113,13 +112,13 @@ static void admit(struct membership *membership, const char *from, const struct 
         (!is_learner && address[0] && !membership__address_of(address, from, address)))
         error = -EINVAL;
     else if (lock_table_find_member(table, hello->identity, &record) &&
-             (record.invitation != hello->credential || has_run(membership, record.id)))
+             (record.join_token != hello->credential || has_run(membership, record.id)))
         error = -EEXIST;
     if ((!error || error == -EALREADY) && !is_learner && !(address[0] && hello->was_reached)) {
         probe_port(membership, hello, address, answer);
     } else if (!error) {
         const struct command command = {.type = COMMAND_JOIN,
-                                        .member.invitation = hello->credential,
+                                        .member.join_token = hello->credential,
                                         .member.identity = hello->identity,
                                         .member.address = {address, strlen(address)}};
         step_node(membership, (struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
@@ -128,7 +127,7 @@ static void admit(struct membership *membership, const char *from, const struct 
         report_admission(membership, record.id, address);
         answer_with_cluster(membership, &record, answer);
     } else if (error != -EBUSY) {
-        answer->refusal = PEER_REFUSED_INVITATION;
+        answer->refusal = PEER_REFUSED_JOIN_TOKEN;
         snprintf(answer->reason, sizeof answer->reason, "%s", explain_refusal(error));
     }
 }

@@ -175,7 +175,7 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
         .session_boot = cluster->session_boot,
         .is_new = cluster->is_new,
         .outdated = cluster->outdated,
-        .is_copy = cluster->is_copy,
+        .is_clone = cluster->is_clone,
         .term = cluster->view.term,
         .voters = cluster->view.voters,
         .number = cluster->number,
@@ -273,7 +273,7 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
     cluster->session_boot = message.session_boot;
     cluster->is_new = message.is_new;
     cluster->outdated = message.outdated;
-    cluster->is_copy = message.is_copy;
+    cluster->is_clone = message.is_clone;
     cluster->view = (struct cluster_view){message.term, message.voters};
     cluster->number = message.number;
     cluster->names.member_changes = message.member_changes;

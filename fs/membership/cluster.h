@@ -76,7 +76,7 @@ struct cluster {
     char address[CLUSTER_ADDRESS_BYTES]; /* the advertised address; if empty, `listen` is used */
     /* On a learner, the addresses in its latest join token, which it tries if no known member
      * answers. */
-    char invited_at[LIMIT_INVITATION_ADDRESSES][CLUSTER_ADDRESS_BYTES];
+    char invited_at[LIMIT_JOIN_TOKEN_ADDRESSES][CLUSTER_ADDRESS_BYTES];
     size_t invited_at_count;
     uint64_t session_boot; /* hash of the boot ID when a session last began; 0 if unknown */
     bool is_new;           /* the log was not created yet, so its absence is no data loss */
@@ -84,7 +84,7 @@ struct cluster {
     /* This data directory lacks data that the node has acknowledged to others, so it must not be
      * used. */
     bool outdated;
-    bool is_copy;             /* the data directory is a clone; detected again at each start */
+    bool is_clone;            /* the data directory is a clone; detected again at each start */
     struct cluster_view view; /* used only in hellos */
     size_t members_count;
     /* The members, including this node, sorted by id. The arrays come last, so that their unused
@@ -154,7 +154,7 @@ enum cluster_verdict {
     /* The other node's data directory is outdated. The refusal must say so, because that node may
      * have no other way to find out. */
     CLUSTER_REFUSED_OUTDATED,
-    CLUSTER_REFUSED_COPY, /* the other node is a clone, and its original is running */
+    CLUSTER_REFUSED_CLONE, /* the other node is a clone, and its original is running */
     /* The other node claims to know of a later start of this node, which would mean that this
      * node's data directory is outdated. participation.h decides what follows. */
     CLUSTER_OUTDATED,
@@ -163,7 +163,7 @@ enum cluster_verdict {
 /* How a node describes itself in a hello. */
 struct cluster_sender {
     struct cluster_member member;
-    bool is_copy;
+    bool is_clone;
     struct cluster_view view;
     bool knows_generation; /* the sender has stored the receiver's generation */
     /* The log position that the sender has recorded for the receiver. */

@@ -16,7 +16,7 @@ size_t cluster_encode_hello(struct cluster *scratch, const struct cluster *clust
 {
     struct cluster *description = scratch;
     cluster_begin_excerpt(cluster, cluster->id, description);
-    description->is_copy = cluster->is_copy;
+    description->is_clone = cluster->is_clone;
     description->view = view;
     for (size_t i = 0; i < cluster->members_count; i++)
         if (cluster->members[i].id == cluster->id || cluster->members[i].id == to)
@@ -69,7 +69,7 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
     }
     *ret_sender = (struct cluster_sender){
         .member = *other,
-        .is_copy = theirs->is_copy,
+        .is_clone = theirs->is_clone,
         .view = theirs->view,
         .knows_generation = self_as_known && self_as_known->generation == self->generation};
     if (self_as_known)
@@ -87,7 +87,7 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
     }
     /* Clones cannot vouch for each other: two that were made at the same moment agree however old
      * they are. */
-    if (cluster->is_copy && theirs->is_copy) {
+    if (cluster->is_clone && theirs->is_clone) {
         snprintf(message, size,
                  "the data directories of nodes %s and %s are both copies, and may be out of date; "
                  "see 'Move a node' in the lockfs guide",
@@ -96,14 +96,14 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
     }
     /* A clone and its original have the same start count, and would keep displacing each other's
      * connections. */
-    if (theirs->is_copy && original_runs) {
+    if (theirs->is_clone && original_runs) {
         snprintf(message, size, "node %s is still running, so its clone is refused", its.text);
-        return CLUSTER_REFUSED_COPY;
+        return CLUSTER_REFUSED_CLONE;
     }
     /* The clone may still fail. A learner that had stored its generation would then refuse the
      * original for ever, and no leader yields to a learner. The clone needs only the voters. */
     const struct cluster_member *known = cluster_member(cluster, from);
-    if (theirs->is_copy && self->learner && known && other->generation != known->generation) {
+    if (theirs->is_clone && self->learner && known && other->generation != known->generation) {
         snprintf(message, size, "node %s is a clone that has not replaced its original yet",
                  its.text);
         return CLUSTER_REFUSED;

@@ -63,12 +63,12 @@ bool peer_keys_adopt(struct peer_keys *keys, uint64_t number)
     return true;
 }
 
-bool invitation_add_address(struct invitation *invitation, const char *text)
+bool join_token_add_address(struct join_token *join_token, const char *text)
 {
     struct peer_address address;
-    if (invitation->addresses_count == LIMIT_INVITATION_ADDRESSES ||
+    if (join_token->addresses_count == LIMIT_JOIN_TOKEN_ADDRESSES ||
         peer_address_parse(text, &address, NULL, 0) != 0 || !address.port)
         return false;
-    invitation->addresses[invitation->addresses_count++] = address;
+    join_token->addresses[join_token->addresses_count++] = address;
     return true;
 }

@@ -60,13 +60,13 @@ void peer_keys_drop(struct peer_keys *keys, size_t at);
 bool peer_keys_adopt(struct peer_keys *keys, uint64_t number);
 
 enum {
-    INVITATION_CODE_CHARS = 64,
+    JOIN_TOKEN_CODE_CHARS = 64,
     /* The maximum size of a join token as text, including the terminating NUL. */
-    INVITATION_BYTES = LIMIT_INVITATION_ADDRESSES * PEER_ADDRESS_BYTES + 1 + INVITATION_CODE_CHARS,
+    JOIN_TOKEN_BYTES = LIMIT_JOIN_TOKEN_ADDRESSES * PEER_ADDRESS_BYTES + 1 + JOIN_TOKEN_CODE_CHARS,
 };
 
-struct invitation {
-    struct peer_address addresses[LIMIT_INVITATION_ADDRESSES]; /* members to contact */
+struct join_token {
+    struct peer_address addresses[LIMIT_JOIN_TOKEN_ADDRESSES]; /* members to contact */
     size_t addresses_count;
     uint64_t cluster; /* the cluster's number */
     uint64_t number;  /* identifies the join token; never 0 */
@@ -75,6 +75,6 @@ struct invitation {
 
 /* Adds a member's address to a join token. Returns false if `text` is not HOST:PORT or there is no
  * room. */
-bool invitation_add_address(struct invitation *invitation, const char *text);
+bool join_token_add_address(struct join_token *join_token, const char *text);
 
 #endif

@@ -42,12 +42,12 @@ static void add_entry(struct inquiry *inquiry, const struct peer_address *addres
  * members that it knew, newest first. */
 static void choose_entries(struct membership *membership)
 {
-    const struct invitation *invitation = membership->config.invitation;
+    const struct join_token *join_token = membership->config.join_token;
     const struct cluster *known = &membership->cluster;
     struct peer_address address;
-    for (size_t i = 0; i < invitation->addresses_count; i++)
-        add_entry(&membership->inquiry, &invitation->addresses[i]);
-    if (invitation->number && known->number != invitation->cluster)
+    for (size_t i = 0; i < join_token->addresses_count; i++)
+        add_entry(&membership->inquiry, &join_token->addresses[i]);
+    if (join_token->number && known->number != join_token->cluster)
         return;
     for (size_t i = known->members_count; i-- > 0;)
         if (!known->members[i].learner && known->members[i].id != known->id &&
@@ -67,7 +67,7 @@ void membership__begin_join(struct membership *membership)
     *inquiry = (struct inquiry){.kind = INQUIRY_JOIN, .answer = ANSWER_FAILED};
     if (change_data(membership, MEMBERSHIP_BEGIN_JOIN) != 0)
         return;
-    if (!membership->config.invitation->number) {
+    if (!membership->config.join_token->number) {
         membership__report(membership, MEMBERSHIP_ANSWER,
                            "cannot join: the join token%s%s is missing or incomplete; get one with "
                            "'lockfs member add' on a node of the cluster",
@@ -79,7 +79,7 @@ void membership__begin_join(struct membership *membership)
     /* When rejoining the same cluster, delete the old data, so that it does not pile up on a
      * machine that comes and goes. */
     inquiry->discards_old_data =
-        membership->cluster.number == membership->config.invitation->cluster;
+        membership->cluster.number == membership->config.join_token->cluster;
     /* A learner that seemed locked out may have a valid key after all. Only its next start can find
      * that out, so this attempt has a time limit. */
     if (inquiry->discards_old_data && !membership->cluster.removed)
@@ -121,7 +121,7 @@ static void resolve_next_entry(struct membership *membership)
     const struct peer_address *entry = &inquiry->entries[inquiry->next_entry++];
     const char *why = "";
     inquiry->resolved_count =
-        membership->edge->resolve(membership->context, entry, inquiry->resolved, &why);
+        membership->io->resolve(membership->context, entry, inquiry->resolved, &why);
     inquiry->next_resolved = 0;
     if (!inquiry->resolved_count) {
         peer_address_format(entry, inquiry->member);
@@ -146,7 +146,7 @@ static struct peers_options options_of_question(const struct membership *members
     const struct cluster *cluster = &membership->cluster;
     if (membership->inquiry.kind == INQUIRY_JOIN)
         return (struct peers_options){.id = PEER_JOINING,
-                                      .invitation = membership->config.invitation,
+                                      .join_token = membership->config.join_token,
                                       .election_ms = DEFAULT_ELECTION_MS,
                                       .heartbeat_ms = DEFAULT_HEARTBEAT_MS,
                                       .seed = data_of(membership).identity};
@@ -174,7 +174,7 @@ static bool ask(struct membership *membership, const struct peer_address *addres
     peer_address_format(address, inquiry->member);
     inquiry->probe_due_ms = 0;
     choose_port(membership, *address);
-    if (membership->edge->open(membership->context, &options, why, sizeof why, &peers) == 0)
+    if (membership->io->open(membership->context, &options, why, sizeof why, &peers) == 0)
         return true;
     if (joins) {
         membership__report(membership, MEMBERSHIP_ANSWER, "cannot join: %s", why);
@@ -239,7 +239,7 @@ int membership__inquire(struct membership *membership)
 static void hang_up(struct membership *membership, enum answer answer)
 {
     note_answer(&membership->inquiry, answer);
-    membership->edge->hang_up(membership->context);
+    membership->io->hang_up(membership->context);
 }
 
 void membership__make_question(struct membership *membership, struct peer_hello *hello)
@@ -256,7 +256,7 @@ void membership__make_question(struct membership *membership, struct peer_hello 
         membership->config.address[0] ? membership->config.address : membership->inquiry.listen;
     const bool listens = membership->inquiry.probe_due_ms != 0;
     hello->carried = (struct span){said, listens ? strlen(said) : 0};
-    hello->was_reached = listens && membership->edge->was_probed(membership->context);
+    hello->was_reached = listens && membership->io->was_probed(membership->context);
 }
 
 /* Replaces the known address of the member by the dialled one, which works even if the operator had
@@ -326,7 +326,7 @@ static bool await_probe(struct membership *membership, const char *address)
     struct inquiry *inquiry = &membership->inquiry;
     if (!inquiry->probe_due_ms) {
         const char *why_not =
-            membership->edge->listen_for_probe(membership->context, inquiry->listen);
+            membership->io->listen_for_probe(membership->context, inquiry->listen);
         if (why_not)
             membership__report(membership, MEMBERSHIP_ANSWER,
                                "%s; choose another address with --listen", why_not);
@@ -334,7 +334,7 @@ static bool await_probe(struct membership *membership, const char *address)
             inquiry->probe_due_ms = read_clock_ms(membership) + LIMIT_PEER_PROBE_MS;
         return !why_not;
     }
-    if (membership->edge->was_probed(membership->context) ||
+    if (membership->io->was_probed(membership->context) ||
         read_clock_ms(membership) < inquiry->probe_due_ms)
         return true;
     membership__report(membership, MEMBERSHIP_ANSWER,

@@ -13,8 +13,8 @@ struct peer_key membership__offer_for(const struct membership *membership, const
     if (!offer.number || membership->rekey.stage == REKEY_STORES_KEY)
         return none;
     if (to->stored->learner)
-        return membership->edge->derive_learner_key(&membership->rekey.key, to->id, &offer) ? offer
-                                                                                            : none;
+        return membership->io->derive_learner_key(&membership->rekey.key, to->id, &offer) ? offer
+                                                                                          : none;
     /* A member that was removed stays connected for a moment, and must not learn a new key then. */
     return lock_table_get_member(node_table(membership->node), to->id, &record) && record.leaves
                ? none
@@ -74,5 +74,5 @@ void membership__adopt_key(struct membership *membership, uint64_t number)
     membership__store_later(membership);
     membership__report(membership, MEMBERSHIP_INFO, "the cluster has a new key");
     if (membership->peers)
-        membership->edge->key_changed(membership->peers);
+        membership->io->key_changed(membership->peers);
 }

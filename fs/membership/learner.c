@@ -16,7 +16,7 @@
 /* The time since a peer's last heartbeat counts from when a connection is first expected. Learners
  * connect only to voters, so a newly promoted spare would otherwise think that they have all been
  * down for long. */
-static void expect(struct node_edge_peer *peer, bool is_expected, uint64_t now_ms)
+static void expect(struct node_io_peer *peer, bool is_expected, uint64_t now_ms)
 {
     if (is_expected && !peer->heard_ms)
         peer->heard_ms = now_ms;
@@ -39,7 +39,7 @@ void membership__choose_connections(struct membership *membership)
         if (is_learner) {
             is_expected =
                 wants_all || now_ms < member->named_until_ms || is_voter(membership, member->id);
-            membership->edge->set_wanted(membership->peers, member->id, is_expected);
+            membership->io->set_wanted(membership->peers, member->id, is_expected);
         }
         expect(member->peer, is_expected, now_ms);
     }
@@ -54,7 +54,7 @@ void membership__dial_voter(struct membership *membership, uint64_t id)
      * timeout. */
     member->named_until_ms = read_clock_ms(membership) + LIMIT_SILENT_MS +
                              3 * (uint64_t)membership->cluster.settings.election_ms;
-    membership->edge->set_wanted(membership->peers, id, true);
+    membership->io->set_wanted(membership->peers, id, true);
 }
 
 void membership__postpone_search(struct membership *membership)
@@ -107,7 +107,7 @@ static void doubt_key(struct membership *membership)
         membership->drain != DRAIN_NOT_BEGUN)
         return;
     membership->search.key = KEY_REPORTED;
-    if (!membership->config.invitation->number ||
+    if (!membership->config.join_token->number ||
         change_data(membership, MEMBERSHIP_MARK_INVITED) != 0) {
         membership__report(membership, MEMBERSHIP_ERROR, "%s", membership__lacks_key);
         return;
@@ -142,7 +142,7 @@ void membership__search_leader(struct membership *membership)
     for (; search->next < cluster->invited_at_count + cluster->members_count; search->next++) {
         const char *text = address_at(membership, search->next);
         if (text && peer_address_parse(text, &address, NULL, 0) == 0) {
-            search->next += membership->edge->ask(membership->peers, &address);
+            search->next += membership->io->ask(membership->peers, &address);
             return;
         }
     }

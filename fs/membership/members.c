@@ -16,14 +16,14 @@ void membership__link_members(struct membership *membership)
     for (size_t i = 0; i < count; i++) {
         struct member *member = &membership->members[i];
         member->stored = &membership->cluster.members[i];
-        member->peer = &membership->edge_peers[i];
+        member->peer = &membership->io_peers[i];
         member->id = member->peer->id = member->stored->id;
         member->peer->address = member->stored->address;
         member->peer->identity = member->stored->identity;
         member->peer->learner = member->stored->learner;
     }
-    for (size_t i = count; i < LIMIT_MEMBERS && membership->edge_peers[i].id; i++)
-        membership->edge_peers[i] = (struct node_edge_peer){.id = 0};
+    for (size_t i = count; i < LIMIT_MEMBERS && membership->io_peers[i].id; i++)
+        membership->io_peers[i] = (struct node_io_peer){.id = 0};
 }
 
 struct member *membership__find(struct membership *membership, uint64_t id)
@@ -43,7 +43,7 @@ uint32_t membership__count_voters(const struct membership *membership)
 
 static void name_peer(const struct membership *membership, uint64_t id)
 {
-    membership->edge->set_name(membership->peers, id, cluster_name(&membership->cluster, id).text);
+    membership->io->set_name(membership->peers, id, cluster_name(&membership->cluster, id).text);
 }
 
 void membership__name_peers(const struct membership *membership)
@@ -62,7 +62,7 @@ static void shift(struct membership *membership, size_t to, size_t from)
     const size_t count = membership->cluster.members_count - from;
     SHIFT(membership->members, to, from, count);
     SHIFT(membership->cluster.members, to, from, count);
-    SHIFT(membership->edge_peers, to, from, count);
+    SHIFT(membership->io_peers, to, from, count);
     membership->cluster.members_count = to + count;
 }
 
@@ -73,13 +73,13 @@ void membership__add_member(struct membership *membership, const struct cluster_
     const size_t at = cluster_lower_bound(&membership->cluster, stored->id);
     if (membership->cluster.members_count == LIMIT_MEMBERS ||
         membership__endpoint_of(stored, &endpoint, NULL, 0) != 0 ||
-        membership->edge->connect(membership->peers, &endpoint) != 0)
+        membership->io->connect(membership->peers, &endpoint) != 0)
         return;
     name_peer(membership, stored->id);
     shift(membership, at + 1, at);
     membership->members[at] = (struct member){.id = stored->id};
     membership->cluster.members[at] = *stored;
-    membership->edge_peers[at] = (struct node_edge_peer){.id = stored->id};
+    membership->io_peers[at] = (struct node_io_peer){.id = stored->id};
     membership__link_members(membership);
     membership__store_later(membership);
 }
@@ -89,7 +89,7 @@ void membership__forget_member(struct membership *membership, const struct membe
     const size_t at = (size_t)(member - membership->members);
     membership__report(membership, MEMBERSHIP_INFO, "node %s is no longer a member",
                        cluster_name(&membership->cluster, member->id).text);
-    membership->edge->disconnect(membership->peers, member->id);
+    membership->io->disconnect(membership->peers, member->id);
     shift(membership, at, at + 1);
     membership__link_members(membership);
     membership__store_later(membership);
@@ -110,7 +110,7 @@ void membership__move_member(struct membership *membership, const struct member 
                        cluster_name(&membership->cluster, member->id).text, stored->address,
                        address);
     peer_address_format(&endpoint.address, stored->address);
-    membership->edge->move(membership->peers, &endpoint);
+    membership->io->move(membership->peers, &endpoint);
     membership__store_later(membership);
 }
 
@@ -168,6 +168,6 @@ void membership__note_own_address(struct membership *membership)
     }
     peer_address_parse(membership->cluster.listen, &listen, NULL, 0);
     if (peer_address_is_any(&listen))
-        membership->edge->guess_host(&listen);
+        membership->io->guess_host(&listen);
     peer_address_format(&listen, own);
 }

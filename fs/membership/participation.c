@@ -61,21 +61,21 @@ void participation_update(struct participation *participation, const struct asse
                           size_t count)
 {
     const struct tally tally = count_assessments(voters, count);
-    const bool is_copy = participation->state != PARTICIPATION_ORIGINAL;
+    const bool is_clone = participation->state != PARTICIPATION_ORIGINAL;
 
     /* One voter may be wrong, so it takes two to exclude an original permanently. But that voter
      * may also be right, so the original abstains from elections meanwhile. For a clone, one
      * objection is enough. */
     participation->abstains_until_ms =
         tally.call_outdated ? tally.accused_ms + LIMIT_ABSTAIN_MS : 0;
-    if (tally.call_outdated >= 2 || (is_copy && (tally.call_outdated || tally.hear_original))) {
+    if (tally.call_outdated >= 2 || (is_clone && (tally.call_outdated || tally.hear_original))) {
         participation->state = PARTICIPATION_REFUSED;
-    } else if (participation->state == PARTICIPATION_COPY_ASKS &&
+    } else if (participation->state == PARTICIPATION_CLONE_ASKS &&
                is_in_each_majority(tally.accept, tally.voters)) {
-        participation->state = PARTICIPATION_COPY_ACCEPTED;
-    } else if (participation->state == PARTICIPATION_COPY_ANNOUNCES &&
+        participation->state = PARTICIPATION_CLONE_ACCEPTED;
+    } else if (participation->state == PARTICIPATION_CLONE_ANNOUNCES &&
                is_in_each_majority(tally.know, tally.voters)) {
-        participation->state = PARTICIPATION_COPY_CATCHES_UP;
+        participation->state = PARTICIPATION_CLONE_CATCHES_UP;
         participation->term_min = tally.term;
     }
 }
@@ -95,16 +95,16 @@ static bool is_of_election(const struct raft_message *message)
 bool participation_begin_announcing(struct participation *participation,
                                     const struct raft_message *message)
 {
-    if (participation->state != PARTICIPATION_COPY_ACCEPTED || is_of_election(message))
+    if (participation->state != PARTICIPATION_CLONE_ACCEPTED || is_of_election(message))
         return false;
-    participation->state = PARTICIPATION_COPY_ANNOUNCES;
+    participation->state = PARTICIPATION_CLONE_ANNOUNCES;
     return true;
 }
 
 bool participation_is_allowed(const struct participation *participation)
 {
     return participation->state == PARTICIPATION_ORIGINAL ||
-           participation->state == PARTICIPATION_COPY_CATCHES_UP;
+           participation->state == PARTICIPATION_CLONE_CATCHES_UP;
 }
 
 bool participation_may_send(const struct participation *participation,
@@ -113,7 +113,7 @@ bool participation_may_send(const struct participation *participation,
     const bool elects = is_of_election(message);
     /* A clone stays out of elections. It may lack entries that its original has acknowledged, and
      * could help to elect a leader that lacks them too. */
-    if (participation->state == PARTICIPATION_COPY_CATCHES_UP)
+    if (participation->state == PARTICIPATION_CLONE_CATCHES_UP)
         return !elects && message->term >= participation->term_min;
     return participation->state == PARTICIPATION_ORIGINAL &&
            !(elects && now_ms < participation->abstains_until_ms);

@@ -6,8 +6,8 @@
  * A clone is a node that runs on a copy of a member's data directory. It replaces its original by
  * announcing a higher generation number, and passes through these states:
  *
- *     PARTICIPATION_COPY_ASKS -> PARTICIPATION_COPY_ACCEPTED -> PARTICIPATION_COPY_ANNOUNCES
- *         -> PARTICIPATION_COPY_CATCHES_UP -> PARTICIPATION_ORIGINAL
+ *     PARTICIPATION_CLONE_ASKS -> PARTICIPATION_CLONE_ACCEPTED -> PARTICIPATION_CLONE_ANNOUNCES
+ *         -> PARTICIPATION_CLONE_CATCHES_UP -> PARTICIPATION_ORIGINAL
  *
  * To leave the first and the third state, the clone needs the consent of so many voters that the
  * rest, together with the original, are not a quorum. An original that comes back therefore cannot
@@ -25,11 +25,11 @@
 
 enum participation_state {
     PARTICIPATION_ORIGINAL,
-    PARTICIPATION_COPY_ASKS,       /* asks whether it is outdated or its original is running */
-    PARTICIPATION_COPY_ACCEPTED,   /* waits for a leader, which may know of entries that it lacks */
-    PARTICIPATION_COPY_ANNOUNCES,  /* sends a new generation, so voters refuse the original */
-    PARTICIPATION_COPY_CATCHES_UP, /* follows a leader, but takes no part in elections */
-    PARTICIPATION_REFUSED,         /* permanently excluded */
+    PARTICIPATION_CLONE_ASKS,      /* asks whether it is outdated or its original is running */
+    PARTICIPATION_CLONE_ACCEPTED,  /* waits for a leader, which may know of entries that it lacks */
+    PARTICIPATION_CLONE_ANNOUNCES, /* sends a new generation, so voters refuse the original */
+    PARTICIPATION_CLONE_CATCHES_UP, /* follows a leader, but takes no part in elections */
+    PARTICIPATION_REFUSED,          /* permanently excluded */
 };
 
 /* The latest assessment of this node's data directory by one voter. */
@@ -75,7 +75,7 @@ void participation_update(struct participation *participation, const struct asse
 void participation_doubt_only_voter(struct participation *participation, bool spare_has_later_term);
 
 /* Call this for each message that Raft wants to send. Returns true when the state changes to
- * PARTICIPATION_COPY_ANNOUNCES. The caller must then store a new generation, forget all
+ * PARTICIPATION_CLONE_ANNOUNCES. The caller must then store a new generation, forget all
  * assessments, and send new hellos. */
 bool participation_begin_announcing(struct participation *participation,
                                     const struct raft_message *message);

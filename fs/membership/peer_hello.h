@@ -37,12 +37,12 @@ enum peer_refusal {
     PEER_REFUSED_NOT_ME = 2,     /* `to` is another node */
     PEER_REFUSED_UNKNOWN = 3,    /* `from` is not a node that this one knows */
     PEER_REFUSED_CLUSTER = 4,    /* the payload does not match this cluster */
-    PEER_REFUSED_INVITATION = 5, /* the sender cannot join with this join token */
+    PEER_REFUSED_JOIN_TOKEN = 5, /* the sender cannot join with this join token */
     PEER_REFUSED_OUTDATED = 6,   /* the sender's data directory is outdated */
     PEER_REFUSED_KEY = 7,        /* the keys seem to differ; local only, and not authenticated */
     PEER_REFUSED_REMOVED = 8,    /* the sender is no longer a member */
     PEER_REFUSED_YET = 9,        /* the sender is being admitted, and should retry */
-    PEER_REFUSED_COPY = 10,      /* the sender is a clone of a running member */
+    PEER_REFUSED_CLONE = 10,     /* the sender is a clone of a running member */
     /* The sender wants to join as a possible voter, but no probe has reached its port yet
      * (fs/net/peer_probe.h). The reason text is the address being probed, or empty if the hello
      * names none. */

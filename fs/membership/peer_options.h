@@ -37,7 +37,7 @@ struct peers_options {
     /* Set exactly one of these credentials, and keep it valid. After switching to another key, call
      * peers_key_changed(). */
     const struct peer_keys *keys;
-    const struct invitation *invitation; /* for a joining node */
+    const struct join_token *join_token; /* for a joining node */
 };
 
 #endif

@@ -67,7 +67,7 @@ void membership__begin_rekey(struct membership *membership, uint64_t handle)
     const char *problem = why_not_now(membership);
     if (!problem && !membership__has_room_for_key(membership))
         problem = KEYS_ARE_OPEN;
-    if (!problem && membership->edge->random(membership->context, &random, sizeof random) != 0)
+    if (!problem && membership->io->random(membership->context, &random, sizeof random) != 0)
         problem = "there are no random numbers for a new key";
     if (problem) {
         answer_task(membership, handle, true, problem);
@@ -89,7 +89,7 @@ static void end_rekey(struct membership *membership, bool failed, const char *te
 
 void membership__own_key_stored(struct membership *membership, int error)
 {
-    static const struct command withdraw_invitations = {.type = COMMAND_INVITE};
+    static const struct command withdraw_join_tokens = {.type = COMMAND_INVITE};
     if (error) {
         end_rekey(membership, true, "a new key cannot be written to the data directory");
         return;
@@ -98,7 +98,7 @@ void membership__own_key_stored(struct membership *membership, int error)
      * the end of the change could also revoke a token that another voter has already created with
      * the new key. */
     step_node(membership, (struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
-                                              .member_command = &withdraw_invitations});
+                                              .member_command = &withdraw_join_tokens});
     membership->rekey.stage = REKEY_OFFERS_KEY;
     membership->rekey.end_ms = read_clock_ms(membership) + CONFIRM_MS;
 }

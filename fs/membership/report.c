@@ -15,5 +15,5 @@ void membership__report(const struct membership *membership, enum membership_lev
     va_start(arguments, format);
     vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
-    membership->edge->report(membership->context, level, text);
+    membership->io->report(membership->context, level, text);
 }

@@ -33,16 +33,16 @@ static void add_voters(const struct membership *membership, struct voters *voter
     voters->names[text.len] = '\0';
 }
 
-void membership__watch_majority(struct membership *membership)
+void membership__watch_quorum(struct membership *membership)
 {
-    struct majority_watch *watch = &membership->majority;
+    struct quorum_watch *watch = &membership->quorum;
     const uint64_t now_ms = read_clock_ms(membership);
     struct voters voters = {.count = 0};
     add_voters(membership, &voters);
-    if (node_reaches_majority(membership->node)) {
+    if (node_reaches_quorum(membership->node)) {
         if (watch->voters_hash && voters.hash != watch->voters_hash)
             membership__report(membership, MEMBERSHIP_INFO, "the voters are now %s", voters.names);
-        *watch = (struct majority_watch){.reached_ms = now_ms, .voters_hash = voters.hash};
+        *watch = (struct quorum_watch){.reached_ms = now_ms, .voters_hash = voters.hash};
         return;
     }
     if (!watch->reached_ms)

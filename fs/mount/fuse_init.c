@@ -40,20 +40,20 @@ static const char max_timeout[] = "fs.fuse.max_request_timeout";
 
 /* libfuse's callback for FUSE_INIT. To reject an unsuitable kernel, it asks for capabilities that
  * were not offered. libfuse then fails the handshake, so the mount never serves a request. */
-void fuse_edge__init(void *userdata, struct fuse_conn_info *conn)
+void fuse_io__init(void *userdata, struct fuse_conn_info *conn)
 {
-    struct fuse_edge *edge = userdata;
+    struct fuse_io *io = userdata;
     const unsigned needed = FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_POSIX_LOCKS;
 
-    edge->init_seen = true;
-    edge->init_refused = (conn->capable & needed) != needed || conn->proto_major != 7 ||
-                         conn->proto_minor < FUSE_EDGE_PROTOCOL_MINOR;
-    edge->caches_names = conn->proto_minor >= FUSE_EDGE_FORGETS_SIZE_MINOR;
+    io->init_seen = true;
+    io->init_refused = (conn->capable & needed) != needed || conn->proto_major != 7 ||
+                       conn->proto_minor < FUSE_IO_PROTOCOL_MINOR;
+    io->caches_names = conn->proto_minor >= FUSE_IO_FORGETS_SIZE_MINOR;
     conn->want = needed | (conn->capable & FUSE_CAP_ATOMIC_O_TRUNC);
-    if (edge->init_refused)
+    if (io->init_refused)
         conn->want |= ~conn->capable;
 
-    conn->max_write = FUSE_EDGE_WRITE_BYTES;
+    conn->max_write = FUSE_IO_WRITE_BYTES;
     conn->max_background = LIMIT_MAX_BACKGROUND;
     conn->congestion_threshold = LIMIT_MAX_BACKGROUND;
 }
@@ -66,7 +66,7 @@ static uint32_t flags_at(const char *bytes, size_t offset)
     return flags;
 }
 
-static void read_offer(struct fuse_edge *edge, const char *request, size_t size)
+static void read_offer(struct fuse_io *io, const char *request, size_t size)
 {
     char init[OFFER_FLAGS2_AT + sizeof(uint32_t)] = {0};
     const size_t head = sizeof(struct fuse_in_header);
@@ -75,9 +75,9 @@ static void read_offer(struct fuse_edge *edge, const char *request, size_t size)
         return;
     size -= head;
     memcpy(init, request + head, size < sizeof init ? size : sizeof init);
-    edge->offered = flags_at(init, offsetof(struct fuse_init_in, flags));
-    if (edge->offered & OFFER_MORE_FLAGS)
-        edge->offered |= (uint64_t)flags_at(init, OFFER_FLAGS2_AT) << 32;
+    io->offered = flags_at(init, offsetof(struct fuse_init_in, flags));
+    if (io->offered & OFFER_MORE_FLAGS)
+        io->offered |= (uint64_t)flags_at(init, OFFER_FLAGS2_AT) << 32;
 }
 
 /* Returns the value of a sysctl, or 0 if this kernel does not have it. */
@@ -108,21 +108,21 @@ static struct fuse_request_timeout agree_on_timeout(uint32_t default_s, uint32_t
 }
 
 /* Fills in the parts of the FUSE_INIT reply that libfuse leaves out. */
-static void complete_answer(struct fuse_edge *edge, struct fuse_init_out *answer)
+static void complete_answer(struct fuse_io *io, struct fuse_init_out *answer)
 {
     char *bytes = (char *)answer;
-    uint64_t flags = edge->offered & FUSE_PARALLEL_DIROPS;
+    uint64_t flags = io->offered & FUSE_PARALLEL_DIROPS;
     bool ask;
 
     /* Claiming the maximum stack depth keeps overlayfs from being mounted on top of lockfs. It
      * would grant flock and fcntl locks locally. */
-    if (edge->offered & OFFER_PASSTHROUGH) {
+    if (io->offered & OFFER_PASSTHROUGH) {
         const uint32_t depth = STACK_DEPTH_MAX;
         flags |= OFFER_PASSTHROUGH;
         memcpy(bytes + ANSWER_STACK_DEPTH_AT, &depth, sizeof depth);
     }
-    if (edge->offered & OFFER_REQUEST_TIMEOUT) {
-        edge->request_timeout =
+    if (io->offered & OFFER_REQUEST_TIMEOUT) {
+        io->request_timeout =
             agree_on_timeout(read_sysctl(default_timeout), read_sysctl(max_timeout), &ask);
         if (ask) {
             const uint16_t timeout_s = REQUEST_TIMEOUT_MAX;
@@ -145,10 +145,10 @@ struct init_reply {
 
 /* Passes FUSE_INIT to libfuse and captures the reply, by temporarily replacing libfuse's /dev/fuse
  * descriptor with a pipe. Returns 0 or a negative errno. */
-static int capture_reply(struct fuse_edge *edge, const struct fuse_buf *request,
+static int capture_reply(struct fuse_io *io, const struct fuse_buf *request,
                          struct init_reply *ret_reply)
 {
-    const int fd = fuse_session_fd(edge->session);
+    const int fd = fuse_session_fd(io->session);
     int ends[2];
 
     if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) == -1)
@@ -156,7 +156,7 @@ static int capture_reply(struct fuse_edge *edge, const struct fuse_buf *request,
     const int device = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     int error = device == -1 || dup3(ends[1], fd, O_CLOEXEC) == -1 ? -errno : 0;
     if (error == 0) {
-        fuse_session_process_buf(edge->session, request);
+        fuse_session_process_buf(io->session, request);
         const ssize_t got = read(ends[0], ret_reply, sizeof *ret_reply);
         if (dup3(device, fd, O_CLOEXEC) == -1)
             error = -errno;
@@ -170,29 +170,29 @@ static int capture_reply(struct fuse_edge *edge, const struct fuse_buf *request,
     return error;
 }
 
-int fuse_edge__answer_init(struct fuse_edge *edge)
+int fuse_io__answer_init(struct fuse_io *io)
 {
     struct init_reply reply = {.head.len = 0};
-    const int error = capture_reply(edge, &edge->buffer, &reply);
+    const int error = capture_reply(io, &io->buffer, &reply);
 
     if (error != 0)
         return error;
-    read_offer(edge, edge->buffer.mem, edge->buffer.size);
+    read_offer(io, io->buffer.mem, io->buffer.size);
     if (reply.head.len == sizeof reply)
-        complete_answer(edge, &reply.answer);
-    fuse_edge__write(edge, &(struct iovec){&reply, reply.head.len}, 1, FUSE_NO_SLOT);
+        complete_answer(io, &reply.answer);
+    fuse_io__write(io, &(struct iovec){&reply, reply.head.len}, 1, FUSE_NO_SLOT);
     return 0;
 }
 
-int fuse_edge__repeat_init(struct fuse_edge *edge)
+int fuse_io__repeat_init(struct fuse_io *io)
 {
-    struct shared_mount *mount = &edge->shared->header->mount;
+    struct shared_mount *mount = &io->shared->header->mount;
     struct fuse_in_header init;
     struct init_reply unused;
 
     memcpy(&init, mount->init, sizeof init);
-    snprintf(edge->mount_point, PATH_MAX, "%s", mount->point);
-    edge->mount_id = mount->id;
-    edge->request_timeout = (struct fuse_request_timeout){mount->timeout_s, mount->timeout_sysctl};
-    return capture_reply(edge, &(struct fuse_buf){.mem = mount->init, .size = init.len}, &unused);
+    snprintf(io->mount_point, PATH_MAX, "%s", mount->point);
+    io->mount_id = mount->id;
+    io->request_timeout = (struct fuse_request_timeout){mount->timeout_s, mount->timeout_sysctl};
+    return capture_reply(io, &(struct fuse_buf){.mem = mount->init, .size = init.len}, &unused);
 }

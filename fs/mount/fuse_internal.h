@@ -16,9 +16,9 @@
 
 #include "accounts.h"
 #include "announcer.h"
+#include "flock_blocker.h"
 #include "fs/base/quota.h"
-#include "fuse_edge.h"
-#include "gatekeeper.h"
+#include "fuse_io.h"
 #include "process.h"
 #include "submounts.h"
 
@@ -26,24 +26,24 @@ enum {
     /* The kernel splits longer reads and writes into requests of this size, and never sends more
      * than 256 pages at once. A write can be rejected as a whole only if it arrives as one
      * request. */
-    FUSE_EDGE_WRITE_BYTES = LIMIT_FILE_BYTES,
+    FUSE_IO_WRITE_BYTES = LIMIT_FILE_BYTES,
     /* The oldest supported FUSE protocol is 7.31 (Linux 5.2). */
-    FUSE_EDGE_PROTOCOL_MINOR = 31,
+    FUSE_IO_PROTOCOL_MINOR = 31,
     /* Since protocol 7.35 (Linux 5.16), an empty FUSE_NOTIFY_STORE invalidates the kernel's cached
      * size of a file without changing it. */
-    FUSE_EDGE_FORGETS_SIZE_MINOR = 35,
+    FUSE_IO_FORGETS_SIZE_MINOR = 35,
     /* At most this many of a caller's groups are considered. */
-    FUSE_EDGE_GROUPS = 1024,
+    FUSE_IO_GROUPS = 1024,
     /* The largest reply to READDIR. */
-    FUSE_EDGE_DIRENTS_BYTES = 32 << 10,
+    FUSE_IO_DIRENTS_BYTES = 32 << 10,
     /* The size that a directory entry with the longest name takes in a reply to READDIR. */
-    FUSE_EDGE_DIRENT_BYTES = 24 + LIMIT_NAME_BYTES + 7,
+    FUSE_IO_DIRENT_BYTES = 24 + LIMIT_NAME_BYTES + 7,
     /* Stands for an unknown mount ID. */
     FUSE_NO_MOUNT = -1,
 };
 
-static_assert((int)FUSE_EDGE_WRITE_BYTES > (int)LIMIT_CONTENT_BYTES, "EFBIG comes before any byte");
-static_assert((int)FUSE_EDGE_DIRENTS_BYTES >= (int)LIMIT_DIRENTS * (int)FUSE_EDGE_DIRENT_BYTES,
+static_assert((int)FUSE_IO_WRITE_BYTES > (int)LIMIT_CONTENT_BYTES, "EFBIG comes before any byte");
+static_assert((int)FUSE_IO_DIRENTS_BYTES >= (int)LIMIT_DIRENTS * (int)FUSE_IO_DIRENT_BYTES,
               "what the node lists at once fits");
 
 #define FUSE_NO_SLOT UINT32_MAX
@@ -54,7 +54,7 @@ enum fuse_slot_state {
     FUSE_SLOT_ANSWERED, /* the answer is on its way to the kernel */
     FUSE_SLOT_REFUSED,  /* the reply reached nobody, so its grant must be undone */
     FUSE_SLOT_KEPT,     /* waits for facts about the caller, or was deferred by the node */
-    FUSE_SLOT_GATED,    /* a successful OPENDIR that waits for the flock blocker */
+    FUSE_SLOT_BLOCKER,  /* a successful OPENDIR that waits for the flock blocker */
 };
 
 /* A request from its admission until its reply has reached the kernel. */
@@ -89,10 +89,10 @@ struct fuse_slot {
 };
 
 /* Whether the caller of a slot waits for an answer. */
-static inline bool fuse_edge__is_unanswered(const struct fuse_slot *slot)
+static inline bool fuse_io__is_unanswered(const struct fuse_slot *slot)
 {
     return slot->state == FUSE_SLOT_ASKED || slot->state == FUSE_SLOT_KEPT ||
-           slot->state == FUSE_SLOT_GATED;
+           slot->state == FUSE_SLOT_BLOCKER;
 }
 
 /* Per-handle state for notifications to the kernel. */
@@ -103,24 +103,24 @@ struct fuse_poller {
 };
 
 /* The worker's connection to the flock blocker, and the directories that need a blocking flock. */
-struct fuse_gates {
+struct fuse_blocker {
     uint32_t timeout_ms; /* how long to wait for an answer from the flock blocker */
-    bool are_possible;
-    bool need_paths;
+    bool is_enabled;
+    bool needs_paths;
     uint64_t device;  /* device number of the mount; 0 if unknown */
     uint64_t address; /* random part of the flock blocker's socket name; 0 if not chosen yet */
     /* Indexed by the low 32 bits of a handle. For an open directory that has or awaits a blocking
      * flock, this is its inode. For other handles it is 0. */
     uint64_t *directories;
-    struct mirror_array *mirrored;
+    struct checkpoint_array *checkpointed;
     uint32_t directories_end;
     uint32_t open;         /* number of nonzero items in `directories` */
     uint32_t awaited;      /* number of OPENDIR requests that wait for the flock blocker */
     uv_pipe_t *connection; /* NULL if not connected */
     uv_timer_t timer;
-    struct gate_message received;
+    struct blocker_message received;
     pid_t child; /* the flock blocker that this worker has started and not yet reaped */
-    uint32_t silent_ms;
+    uint32_t stalled_ms;
     uint32_t breaks; /* how often the connection has broken since the last answer */
     int last_error;  /* errno of the last attempt to take a blocking flock; 0 on success */
 };
@@ -135,8 +135,8 @@ struct fuse_group {
     unsigned handled;
 };
 
-struct fuse_edge {
-    const struct fuse_edge_handler *handler;
+struct fuse_io {
+    const struct fuse_io_handler *handler;
     void *context;
 
     struct fuse_session *session;
@@ -146,7 +146,7 @@ struct fuse_edge {
     struct accounts accounts;
     struct submounts submounts;
     struct announcer announcer;
-    gid_t groups[FUSE_EDGE_GROUPS];
+    gid_t groups[FUSE_IO_GROUPS];
     struct process ancestors[LIMIT_ANCESTORS];
     struct lineage lineage;
     char *mount_point; /* resolved path, without symlinks */
@@ -188,12 +188,12 @@ struct fuse_edge {
 
     struct fuse_poller *pollers; /* indexed by the low 32 bits of the handle */
     uint32_t handle_slots;
-    struct fuse_gates gates;
+    struct fuse_blocker blocker;
 
-    /* fuse_takeover.c */
+    /* fuse_live_restart.c */
     struct shared_file *shared; /* NULL if live restarts are not possible */
-    struct mirror_array *slots_mirrored;
-    struct mirror_array *pollers_mirrored;
+    struct checkpoint_array *slots_checkpointed;
+    struct checkpoint_array *pollers_checkpointed;
     uint64_t requests_handled;
     uint32_t group_requests; /* number of requests read so far in the current group */
     size_t group_words;      /* size of those requests in the shared file, in 8-byte words */
@@ -203,140 +203,136 @@ struct fuse_edge {
     bool in_group;   /* some handled requests are not committed to the checkpoint yet */
     bool catches_up; /* a live restart is in progress, and the checkpoint is not loaded yet */
 
-    char dirents[FUSE_EDGE_DIRENTS_BYTES];
+    char dirents[FUSE_IO_DIRENTS_BYTES];
 };
 
 /* fuse_ops.c */
 
-extern const struct fuse_lowlevel_ops fuse_edge__ops;
+extern const struct fuse_lowlevel_ops fuse_io__ops;
 
 /* fuse_init.c */
 
-void fuse_edge__init(void *userdata, struct fuse_conn_info *conn);
+void fuse_io__init(void *userdata, struct fuse_conn_info *conn);
 /* Answers the FUSE_INIT in `buffer`. Returns 0 or a negative errno. */
-int fuse_edge__answer_init(struct fuse_edge *edge);
+int fuse_io__answer_init(struct fuse_io *io);
 /* After a live restart, replays the saved FUSE_INIT to libfuse, and restores the settings that the
  * first worker negotiated with the kernel. Returns 0 or a negative errno. */
-int fuse_edge__repeat_init(struct fuse_edge *edge);
+int fuse_io__repeat_init(struct fuse_io *io);
 
 /* fuse_requests.c */
 
 /* Passes an event to the node, through the owner's `event` callback. */
-void fuse_edge__deliver(struct fuse_edge *edge, struct node_event *event);
+void fuse_io__deliver(struct fuse_io *io, struct node_event *event);
 
 /* Allocates a slot for the request and passes it to the node. `size` is the size of the caller's
  * buffer, for operations that return data. */
-void fuse_edge__submit(struct fuse_edge *edge, fuse_req_t request, struct node_event *event,
-                       size_t size);
+void fuse_io__submit(struct fuse_io *io, fuse_req_t request, struct node_event *event, size_t size);
 
-/* Like fuse_edge__submit(), for a READ that fills the page cache. The READ fails with EINVAL if the
+/* Like fuse_io__submit(), for a READ that fills the page cache. The READ fails with EINVAL if the
  * caller could later get stale data from that cache. */
-void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
-                                   struct node_event *event);
+void fuse_io__submit_cached_read(struct fuse_io *io, fuse_req_t request, struct node_event *event);
 /* Looks up the facts about the caller that `needs` asks for, and adds them to the request. For
  * ancestors or the PID namespace, `asked->process` must already be filled in. */
-void fuse_edge__add_facts(fuse_req_t request, struct node_request *asked,
-                          const struct node_needs *needs);
+void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
+                        const struct node_needs *needs);
 
 /* Remembers how to wake processes that poll `handle`, replacing any earlier poll handle. NULL
  * clears it. Takes ownership of `pollhandle`. */
-void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,
-                           struct fuse_pollhandle *pollhandle);
+void fuse_io__set_poller(struct fuse_io *io, uint64_t handle, struct fuse_pollhandle *pollhandle);
 
 /* Makes the kernel ask again for the size and times of a file that was opened under a cached name.
  * This happens at the first request through the handle, when open(2) is complete. */
-void fuse_edge__forget_size(struct fuse_edge *edge, uint64_t handle);
+void fuse_io__forget_size(struct fuse_io *io, uint64_t handle);
 
 /* Whether `handle` is within the range of valid handles. */
-static inline bool fuse_edge__is_handle(const struct fuse_edge *edge, uint64_t handle)
+static inline bool fuse_io__is_handle(const struct fuse_io *io, uint64_t handle)
 {
-    return (uint32_t)handle != 0 && (uint32_t)handle <= edge->handle_slots;
+    return (uint32_t)handle != 0 && (uint32_t)handle <= io->handle_slots;
 }
 
 /* Processes the queued slots: reports interrupts to the node, retries deferred requests, and undoes
  * grants whose reply reached nobody. */
-void fuse_edge__serve_due_slots(struct fuse_edge *edge);
-/* An idle callback that runs fuse_edge__serve_due_slots() for slots that were queued from outside
+void fuse_io__serve_due_slots(struct fuse_io *io);
+/* An idle callback that runs fuse_io__serve_due_slots() for slots that were queued from outside
  * this layer's own callbacks. */
-void fuse_edge__on_giving_back(uv_idle_t *giving_back);
+void fuse_io__on_giving_back(uv_idle_t *giving_back);
 /* Schedules another check of interrupted and deferred requests, at most `ms` from now. */
-void fuse_edge__recheck_in(struct fuse_edge *edge, uint64_t ms);
+void fuse_io__recheck_in(struct fuse_io *io, uint64_t ms);
 
 /* fuse_unmount.c */
 
-/* Does the work of fuse_edge_unmount(). No callback of this layer may be running. */
-void fuse_edge__unmount_now(struct fuse_edge *edge);
-void fuse_edge__close_session(struct fuse_edge *edge);
-void fuse_edge__deallocate(struct fuse_edge *edge);
+/* Does the work of fuse_io_unmount(). No callback of this layer may be running. */
+void fuse_io__unmount_now(struct fuse_io *io);
+void fuse_io__close_session(struct fuse_io *io);
+void fuse_io__deallocate(struct fuse_io *io);
 
-/* fuse_gates.c */
+/* fuse_blocker.c */
 
-void fuse_edge__begin_gates(struct fuse_edge *edge, uv_loop_t *loop);
+void fuse_io__begin_blocker(struct fuse_io *io, uv_loop_t *loop);
 /* Reconnects to the flock blocker after a live restart. Call this before handling the first
  * request. */
-void fuse_edge__resume_gates(struct fuse_edge *edge);
+void fuse_io__resume_blocker(struct fuse_io *io);
 /* Disconnects from the flock blocker, which keeps its locks for as long as they are needed.
  * `on_closed` is called once, for the timer's libuv handle. */
-void fuse_edge__end_gates(struct fuse_edge *edge, uv_close_cb on_closed);
+void fuse_io__end_blocker(struct fuse_io *io, uv_close_cb on_closed);
 /* Asks the flock blocker to lock a directory that the node has opened as `handle`, and answers the
  * OPENDIR once it has done so. */
-void fuse_edge__shut_gate(struct fuse_edge *edge, struct fuse_slot *slot, uint64_t handle);
-void fuse_edge__release_gate(struct fuse_edge *edge, uint64_t handle);
+void fuse_io__block_flock(struct fuse_io *io, struct fuse_slot *slot, uint64_t handle);
+void fuse_io__unblock_flock(struct fuse_io *io, uint64_t handle);
 /* Decides an OPENDIR when no blocking flock could be taken, and logs the cause, the errno `why`.
  * Returns 0 if the open `flags` suggest that the caller will not flock the directory, and otherwise
  * the errno to fail with. */
-int fuse_edge__refusal_without_gate(struct fuse_edge *edge, int why, uint32_t flags, uint32_t tid);
+int fuse_io__refuse_unblocked(struct fuse_io *io, int why, uint32_t flags, uint32_t tid);
 
 /* fuse_reply.c */
 
 /* Converts the node's negative error into the positive errno for the caller. For fcntl(2), ENOLCK
  * becomes ETIMEDOUT, because some programs, such as apt, take ENOLCK to mean that the filesystem
  * has no locks, and continue without one. */
-int fuse_edge__errno(enum node_op op, int error);
+int fuse_io__errno(enum node_op op, int error);
 
 /* Sends the answer and ends the request. The slot may be free afterwards. */
-void fuse_edge__send(struct fuse_edge *edge, struct fuse_slot *slot,
-                     const struct node_reply *reply);
+void fuse_io__send(struct fuse_io *io, struct fuse_slot *slot, const struct node_reply *reply);
 /* Answers the request in `buffer`, which has no slot, with 0 or a positive errno. */
-void fuse_edge__send_status(fuse_req_t request, int error);
+void fuse_io__send_status(fuse_req_t request, int error);
 /* Answers the OPENDIR in `buffer`, which has no slot, with the handle 0. */
-void fuse_edge__send_no_handle(fuse_req_t request);
+void fuse_io__send_no_handle(fuse_req_t request);
 /* Sends a notification. `code` is an enum fuse_notify_code. */
-void fuse_edge__notify(struct fuse_edge *edge, int code, void *notice, size_t len);
+void fuse_io__notify(struct fuse_io *io, int code, void *notice, size_t len);
 
-/* fuse_takeover.c */
+/* fuse_live_restart.c */
 
-void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror);
-void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared);
+void fuse_io__checkpoint(struct fuse_io *io, struct checkpoint *checkpoint);
+void fuse_io__use_shared(struct fuse_io *io, struct shared_file *shared);
 /* Sends the replies that were held back, and stops using the shared file. From now on replies go
  * straight to the kernel, and no live restart is possible. */
-void fuse_edge__end_sharing(struct fuse_edge *edge);
+void fuse_io__end_sharing(struct fuse_io *io);
 /* Starts a new group of requests at the beginning of the shared file's request buffer. All earlier
  * requests must be committed. */
-void fuse_edge__begin_group(struct fuse_edge *edge);
+void fuse_io__begin_group(struct fuse_io *io);
 /* Reads the next request from `fd` directly into the shared file. Returns what read(2) returns. */
-ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd);
+ssize_t fuse_io__read_shared(struct fuse_io *io, int fd);
 /* Whether one more request may be read before the next checkpoint commit. */
-bool fuse_edge__group_has_room(const struct fuse_edge *edge);
-/* Writes to the kernel, and then calls fuse_edge__answered() unless `slot` is FUSE_NO_SLOT. With a
+bool fuse_io__group_has_room(const struct fuse_io *io);
+/* Writes to the kernel, and then calls fuse_io__answered() unless `slot` is FUSE_NO_SLOT. With a
  * shared file, both wait for the next checkpoint commit. */
-void fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count, uint32_t slot);
+void fuse_io__write(struct fuse_io *io, const struct iovec *parts, int count, uint32_t slot);
 /* After a live restart, finds the next request that the previous worker read but did not handle,
  * and points `buffer` at it. Returns false if none is left. */
-bool fuse_edge__find_unhandled(struct fuse_edge *edge);
+bool fuse_io__find_unhandled(struct fuse_io *io);
 
 /* fuse_slots.c */
 
 /* Changes a slot's state, and asserts that the transition is allowed. */
-void fuse_edge__set_state(struct fuse_slot *slot, enum fuse_slot_state state);
+void fuse_io__set_state(struct fuse_slot *slot, enum fuse_slot_state state);
 /* Allocates a slot and charges it to `account`. Returns NULL if all slots are in use. */
-struct fuse_slot *fuse_edge__take_slot(struct fuse_edge *edge, uint32_t account);
-void fuse_edge__free_slot(struct fuse_edge *edge, struct fuse_slot *slot);
-/* Queues a slot for fuse_edge__serve_due_slots(), unless it is queued already. */
-void fuse_edge__queue_slot(struct fuse_edge *edge, struct fuse_slot *slot);
+struct fuse_slot *fuse_io__take_slot(struct fuse_io *io, uint32_t account);
+void fuse_io__free_slot(struct fuse_io *io, struct fuse_slot *slot);
+/* Queues a slot for fuse_io__serve_due_slots(), unless it is queued already. */
+void fuse_io__queue_slot(struct fuse_io *io, struct fuse_slot *slot);
 /* Call this after writing a slot's reply. `arrived` says whether the kernel accepted it. Frees the
  * slot, or queues it if an undelivered grant must be undone. */
-void fuse_edge__answered(struct fuse_edge *edge, struct fuse_slot *slot, bool arrived);
-void fuse_edge__on_interrupt(fuse_req_t request, void *data);
+void fuse_io__answered(struct fuse_io *io, struct fuse_slot *slot, bool arrived);
+void fuse_io__on_interrupt(fuse_req_t request, void *data);
 
 #endif

@@ -7,80 +7,80 @@
 #define TO(state) (1u << FUSE_SLOT_##state)
 
 static const unsigned transitions[] = {
-    [FUSE_SLOT_FREE] = TO(ASKED),   [FUSE_SLOT_ASKED] = TO(KEPT) | TO(GATED) | TO(ANSWERED),
+    [FUSE_SLOT_FREE] = TO(ASKED),   [FUSE_SLOT_ASKED] = TO(KEPT) | TO(BLOCKER) | TO(ANSWERED),
     [FUSE_SLOT_KEPT] = TO(ASKED),   [FUSE_SLOT_ANSWERED] = TO(FREE) | TO(REFUSED),
-    [FUSE_SLOT_REFUSED] = TO(FREE), [FUSE_SLOT_GATED] = TO(ANSWERED),
+    [FUSE_SLOT_REFUSED] = TO(FREE), [FUSE_SLOT_BLOCKER] = TO(ANSWERED),
 };
 
-void fuse_edge__set_state(struct fuse_slot *slot, enum fuse_slot_state state)
+void fuse_io__set_state(struct fuse_slot *slot, enum fuse_slot_state state)
 {
     assert(transitions[slot->state] & 1u << state);
     slot->state = (uint8_t)state;
 }
 
-struct fuse_slot *fuse_edge__take_slot(struct fuse_edge *edge, uint32_t account)
+struct fuse_slot *fuse_io__take_slot(struct fuse_io *io, uint32_t account)
 {
     uint32_t index;
 
-    if (edge->slots_free != FUSE_NO_SLOT) {
-        index = edge->slots_free;
-        edge->slots_free = edge->slots[index].next;
-    } else if (edge->slots_touched < edge->slots_max) {
-        index = edge->slots_touched++;
+    if (io->slots_free != FUSE_NO_SLOT) {
+        index = io->slots_free;
+        io->slots_free = io->slots[index].next;
+    } else if (io->slots_touched < io->slots_max) {
+        index = io->slots_touched++;
     } else {
         return NULL;
     }
-    mirror_mark(edge->slots_mirrored, index);
-    edge->slots_used++;
-    quota_take(&edge->requests, account, 1);
-    edge->slots[index].account = account;
-    assert(edge->slots[index].state == FUSE_SLOT_FREE && !edge->slots[index].due);
-    return &edge->slots[index];
+    checkpoint_mark(io->slots_checkpointed, index);
+    io->slots_used++;
+    quota_take(&io->requests, account, 1);
+    io->slots[index].account = account;
+    assert(io->slots[index].state == FUSE_SLOT_FREE && !io->slots[index].due);
+    return &io->slots[index];
 }
 
-void fuse_edge__free_slot(struct fuse_edge *edge, struct fuse_slot *slot)
+void fuse_io__free_slot(struct fuse_io *io, struct fuse_slot *slot)
 {
-    fuse_edge__set_state(slot, FUSE_SLOT_FREE);
-    slot->next = edge->slots_free;
-    edge->slots_free = (uint32_t)(slot - edge->slots);
-    edge->slots_used--;
-    quota_give(&edge->requests, slot->account, 1);
-    assert(edge->requests.used == edge->slots_used);
+    fuse_io__set_state(slot, FUSE_SLOT_FREE);
+    slot->next = io->slots_free;
+    io->slots_free = (uint32_t)(slot - io->slots);
+    io->slots_used--;
+    quota_give(&io->requests, slot->account, 1);
+    assert(io->requests.used == io->slots_used);
 }
 
-void fuse_edge__queue_slot(struct fuse_edge *edge, struct fuse_slot *slot)
+void fuse_io__queue_slot(struct fuse_io *io, struct fuse_slot *slot)
 {
-    uint32_t index = (uint32_t)(slot - edge->slots);
+    uint32_t index = (uint32_t)(slot - io->slots);
 
     if (slot->due)
         return;
     slot->due = true;
     slot->next_due = FUSE_NO_SLOT;
-    if (edge->due_head == FUSE_NO_SLOT)
-        edge->due_head = index;
+    if (io->due_head == FUSE_NO_SLOT)
+        io->due_head = index;
     else
-        edge->slots[edge->due_tail].next_due = index;
-    edge->due_tail = index;
+        io->slots[io->due_tail].next_due = index;
+    io->due_tail = index;
 }
 
-void fuse_edge__on_interrupt(fuse_req_t request, void *data)
+void fuse_io__on_interrupt(fuse_req_t request, void *data)
 {
-    struct fuse_edge *edge = fuse_req_userdata(request);
+    struct fuse_io *io = fuse_req_userdata(request);
     struct fuse_slot *slot = data;
 
-    mirror_mark(edge->slots_mirrored, (uint32_t)(slot - edge->slots));
+    checkpoint_mark(io->slots_checkpointed, (uint32_t)(slot - io->slots));
     slot->interrupted = true;
-    fuse_edge__queue_slot(edge, slot);
+    fuse_io__queue_slot(io, slot);
 }
 
-void fuse_edge__answered(struct fuse_edge *edge, struct fuse_slot *slot, bool arrived)
+void fuse_io__answered(struct fuse_io *io, struct fuse_slot *slot, bool arrived)
 {
     if (arrived || !slot->gives) {
-        fuse_edge__free_slot(edge, slot);
+        fuse_io__free_slot(io, slot);
         return;
     }
-    fuse_edge__set_state(slot, FUSE_SLOT_REFUSED);
-    fuse_edge__queue_slot(edge, slot);
-    if (!edge->working)
-        uv_idle_start(&edge->giving_back, edge->on_giving_back);
+    fuse_io__set_state(slot, FUSE_SLOT_REFUSED);
+    fuse_io__queue_slot(io, slot);
+    if (!io->working)
+        uv_idle_start(&io->giving_back, io->on_giving_back);
 }

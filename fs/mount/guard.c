@@ -323,7 +323,7 @@ static int close_directory(int directory, const char *path, char *message, size_
     return error;
 }
 
-int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_t message_size)
+int guard_install(const char *mount_point, bool *ret_immutable, char *message, size_t message_size)
 {
     char path[PATH_MAX];
     struct mount_stack stack;
@@ -454,13 +454,13 @@ static void mark_early(const char *mount_point, bool is_early)
         close(turn);
 }
 
-int guard_lay_early(const char *mount_point, char *message, size_t message_size)
+int guard_install_early(const char *mount_point, char *message, size_t message_size)
 {
     bool immutable;
 
     if (!guard_is_there(mount_point))
         mark_early(mount_point, true);
-    return guard_lay(mount_point, &immutable, message, message_size);
+    return guard_install(mount_point, &immutable, message, message_size);
 }
 
 void guard_note_serving(const char *mount_point)

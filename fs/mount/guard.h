@@ -30,11 +30,11 @@ int mount_point_prepare(const char *mount_point, char *message, size_t message_s
 /* Installs the guard, or keeps an existing one. `ret_immutable` says whether the directory is also
  * immutable. Returns -EPERM if the caller may neither mount nor change the directory's mode, and
  * -EBUSY if something else is mounted. */
-int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_t message_size);
+int guard_install(const char *mount_point, bool *ret_immutable, char *message, size_t message_size);
 
-/* Like guard_lay(), for a machine that is not in a cluster yet. If this call creates the guard,
+/* Like guard_install(), for a machine that is not in a cluster yet. If this call creates the guard,
  * guard_has_served() returns false until guard_note_serving() is called. */
-int guard_lay_early(const char *mount_point, char *message, size_t message_size);
+int guard_install_early(const char *mount_point, char *message, size_t message_size);
 void guard_note_serving(const char *mount_point);
 /* Reverts guard_note_serving(), unless a lockfs is mounted there. */
 void guard_note_unserved(const char *mount_point);

@@ -10,7 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fs/os/worker.h"
+#include "fs/os/background.h"
 #include "fs/proc/proc.h"
 
 /* A helper thread. Once started, it runs until the process exits. */
@@ -52,7 +52,7 @@ static struct reader *add_reader(void)
     uv_thread_t thread;
 
     if (reader && uv_sem_init(&reader->wanted, 0) == 0 && uv_mutex_init(&reader->mutex) == 0 &&
-        uv_cond_init(&reader->ended) == 0 && worker_thread(&thread, serve, reader) == 0)
+        uv_cond_init(&reader->ended) == 0 && thread_start(&thread, serve, reader) == 0)
         return readers[readers_count++] = reader;
     free(reader);
     return NULL;

@@ -3,16 +3,16 @@
  * worker in a live restart (rule C18).
  *
  * It starts with struct shared_header, followed by space for two images of the checkpoint
- * (fs/base/mirror.h). A new worker loads one image and writes to the other, so that a valid image
- * exists at all times.
+ * (fs/base/checkpoint.h). A new worker loads one image and writes to the other, so that a valid
+ * image exists at all times.
  */
 #ifndef FS_MOUNT_SHARED_FILE_H
 #define FS_MOUNT_SHARED_FILE_H
 
 #include <limits.h>
 
+#include "fs/base/checkpoint.h"
 #include "fs/base/limits.h"
-#include "fs/base/mirror.h"
 #include "fs/step/events.h"
 
 /* SHARED_REQUEST_BYTES is the buffer size that the kernel requires for reading one request.
@@ -54,11 +54,11 @@ struct shared_header {
 struct shared_file {
     int fd;
     struct shared_header *header; /* NULL: the file is not open */
-    struct mirror *mirror;
+    struct checkpoint *checkpoint;
     /* The previous worker's image until the first commit; otherwise NULL. */
-    struct mirror_image *inherited;
+    struct checkpoint_image *inherited;
     size_t inherited_bytes;
-    struct mirror_image *image;
+    struct checkpoint_image *image;
     uint64_t own; /* which image this worker writes, 1 or 2 */
 };
 

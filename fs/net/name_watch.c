@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "fs/base/limits.h"
+#include "fs/os/background.h"
 #include "fs/os/report.h"
-#include "fs/os/worker.h"
 #include "listener.h"
 
 /* The thread and the loop share no memory, so either can end first. The thread sends this over a
@@ -77,7 +77,7 @@ static int start_resolver(const struct peer_address *name)
     if (resolver &&
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends) == 0) {
         *resolver = (struct resolver){*name, ends[1]};
-        if (worker_thread(&thread, run_resolver, resolver) == 0) {
+        if (thread_start(&thread, run_resolver, resolver) == 0) {
             pthread_detach(thread);
             return ends[0];
         }

@@ -48,7 +48,7 @@ int peers_open(uv_loop_t *loop, const struct peers_options *options,
     peers->heartbeat_ms = options->heartbeat_ms;
     peers->random = options->seed;
     peers->learners_room = LIMIT_LEARNERS_QUEUE_BYTES;
-    peers->tls = peer__tls_context_new(options->id, options->keys, options->invitation);
+    peers->tls = peer__tls_context_new(options->id, options->keys, options->join_token);
     if (!peers->tls) {
         snprintf(message, size, "OpenSSL cannot do TLS 1.3 with ChaCha20-Poly1305 and X25519");
         free(peers);

@@ -28,7 +28,7 @@
 #include "fs/membership/peer_hello.h"
 #include "fs/membership/peer_options.h"
 #include "fs/membership/peer_ping.h"
-#include "invitation.h"
+#include "join_token.h"
 #include "round_trip.h"
 
 enum { PEERS_BACKLOG = 256 };

@@ -615,7 +615,7 @@ static const char *take_proof(const struct peer__connection *connection, struct 
     hello->credential = peer__tls_credential(connection->tls);
     hello->learner = learner != 0;
     if (is_invited)
-        hello->identity = invitation_identity(hello->secret);
+        hello->identity = join_token_identity(hello->secret);
     return NULL;
 }
 

@@ -163,7 +163,7 @@ struct peers {
     int64_t learners_room; /* the unused part of LIMIT_LEARNERS_QUEUE_BYTES */
     struct stranger_counts counts;
     struct peer_counts former_counts; /* totals of the peers that were removed */
-    struct peer__reported reported[LIMIT_PEER_TOLD];
+    struct peer__reported reported[LIMIT_PEER_LOGGED];
     struct peer__source sources[PEER__SOURCES];
     struct report_limit accept_limit;
     /* The message that is being built. */
@@ -205,7 +205,7 @@ void peer__buffer_clear(struct peer__buffer *buffer);
  * peers_options. The TLS functions work on buffers, and do no I/O. Returns NULL if there is no
  * memory or OpenSSL lacks a required algorithm. */
 struct peer__tls_context *peer__tls_context_new(uint64_t id, const struct peer_keys *keys,
-                                                const struct invitation *invitation);
+                                                const struct join_token *join_token);
 void peer__tls_context_free(struct peer__tls_context *context);
 /* Creates the TLS state of a connection to the node `to`, or of an accepted one if `to` is 0. Bytes
  * to send are appended to `out`, which must outlive the state. */

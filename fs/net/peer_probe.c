@@ -19,7 +19,7 @@
 
 #include "fs/base/limits.h"
 #include "fs/membership/peer_address.h"
-#include "fs/os/worker.h"
+#include "fs/os/background.h"
 #include "listener.h"
 
 enum { PAYLOAD_BYTES = 32, BACKLOG = 64 };
@@ -86,7 +86,7 @@ void peer_probe_send(const char *address, uint64_t identity)
         return;
     make_payload(identity, probe->payload);
     if (peer_address_parse(address, &probe->address, NULL, 0) != 0 ||
-        worker_thread(&thread, run_probe, probe) != 0) {
+        thread_start(&thread, run_probe, probe) != 0) {
         free(probe);
         return;
     }

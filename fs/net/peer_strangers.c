@@ -26,11 +26,11 @@ static struct peer__reported *find_slot(struct peers *peers, const char *address
 {
     const uint64_t now_ms = clock_ms();
     struct peer__reported *free = NULL;
-    for (size_t i = 0; i < LIMIT_PEER_TOLD; i++) {
+    for (size_t i = 0; i < LIMIT_PEER_LOGGED; i++) {
         struct peer__reported *reported = &peers->reported[i];
         if (reported->reported_ms && strcmp(reported->address, address) == 0)
             return reported;
-        if (!reported->reported_ms || now_ms - reported->reported_ms >= LIMIT_PEER_TOLD_MS)
+        if (!reported->reported_ms || now_ms - reported->reported_ms >= LIMIT_PEER_LOGGED_MS)
             free = free && free->reported_ms <= reported->reported_ms ? free : reported;
     }
     if (free) {
@@ -49,7 +49,7 @@ void peer__report_stranger(const struct peer__connection *connection, const char
     va_list args;
     if (!reported)
         return;
-    if (reported->reported_ms && now_ms - reported->reported_ms < LIMIT_PEER_TOLD_MS) {
+    if (reported->reported_ms && now_ms - reported->reported_ms < LIMIT_PEER_LOGGED_MS) {
         reported->left_out++;
         return;
     }

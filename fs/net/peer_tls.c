@@ -6,7 +6,7 @@
  * The dialling node sends a PSK identity that names both nodes, and the PSK is the HMAC of that
  * identity under the cluster key. So a recorded or intercepted handshake cannot be redirected to
  * another node or reflected to its sender (RFC 9257, 5.1). A joining node has no key; its join
- * token contains the PSK for a single identity (invitation.h).
+ * token contains the PSK for a single identity (join_token.h).
  *
  * If the dialling node is a learner, the identity says so, and the learner's own key is used
  * instead of the cluster key. The handshake then proves the learner's id and role, and proves to
@@ -33,7 +33,7 @@ struct peer__tls_context {
     BIO_METHOD *buffers;
     uint64_t id;
     const struct peer_keys *keys;
-    const struct invitation *invitation;
+    const struct join_token *join_token;
 };
 
 struct peer__tls {
@@ -44,7 +44,7 @@ struct peer__tls {
     uint64_t from; /* the id that the dialling side has, or claims to have */
     uint64_t to;
     uint64_t learner;    /* the learner's id if one side is a learner, otherwise 0 */
-    uint64_t invitation; /* the number of the dialling side's join token, or 0 */
+    uint64_t join_token; /* the number of the dialling side's join token, or 0 */
     uint64_t key;        /* the number of the key from which the PSK is derived */
     size_t handshake_bytes;
     struct span in; /* received bytes that OpenSSL has not read yet */
@@ -101,8 +101,8 @@ static long control(BIO *bio, int command, long number, void *pointer)
 static bool get_secret(const struct peer__tls *tls, unsigned char ret_secret[PEER_KEY_BYTES])
 {
     const struct peer__tls_context *context = tls->context;
-    if (context->invitation) {
-        memcpy(ret_secret, context->invitation->secret, PEER_KEY_BYTES);
+    if (context->join_token) {
+        memcpy(ret_secret, context->join_token->secret, PEER_KEY_BYTES);
         return true;
     }
     const struct peer_key *key = peer_keys_find(context->keys, tls->key);
@@ -117,8 +117,8 @@ static bool get_secret(const struct peer__tls *tls, unsigned char ret_secret[PEE
 
 static void format_identity(const struct peer__tls *tls, char ret_identity[IDENTITY_BYTES])
 {
-    if (tls->invitation)
-        snprintf(ret_identity, IDENTITY_BYTES, INVITATION_IDENTITY, tls->invitation);
+    if (tls->join_token)
+        snprintf(ret_identity, IDENTITY_BYTES, JOIN_TOKEN_IDENTITY, tls->join_token);
     else if (tls->learner)
         snprintf(ret_identity, IDENTITY_BYTES, IDENTITY " learner %" PRIu64, tls->key, tls->from,
                  tls->to, tls->learner);
@@ -167,7 +167,7 @@ static uint64_t number_after(const char *identity, const char *word)
 static bool parse_identity(struct peer__tls *tls)
 {
     char expected[IDENTITY_BYTES];
-    tls->invitation = number_after(tls->identity, " join ");
+    tls->join_token = number_after(tls->identity, " join ");
     tls->key = number_after(tls->identity, " key ");
     tls->from = number_after(tls->identity, " from ");
     tls->to = number_after(tls->identity, " to ");
@@ -195,7 +195,7 @@ static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
     tls->identity[len] = '\0';
     if (!tls->context->keys || !parse_identity(tls))
         return 1;
-    if (!tls->invitation && tls->to != tls->context->id &&
+    if (!tls->join_token && tls->to != tls->context->id &&
         !(tls->learner && tls->to == PEER_ANYONE)) {
         snprintf(tls->fault, sizeof tls->fault,
                  "looks for node %" PRIu64 " here, and this is node %" PRIu64, tls->to,
@@ -208,7 +208,7 @@ static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
     }
     /* Use the current key for a join token, and also for an unknown key number. The latter then
      * fails like a wrong key, which both sides report. */
-    if (tls->invitation || !peer_keys_find(tls->context->keys, tls->key))
+    if (tls->join_token || !peer_keys_find(tls->context->keys, tls->key))
         tls->key = tls->context->keys->items[0].number;
     *ret_session = make_session(tls);
     return *ret_session != NULL;
@@ -241,15 +241,15 @@ static bool set_up(struct peer__tls_context *context)
 }
 
 struct peer__tls_context *peer__tls_context_new(uint64_t id, const struct peer_keys *keys,
-                                                const struct invitation *invitation)
+                                                const struct join_token *join_token)
 {
-    assert(!keys != !invitation);
+    assert(!keys != !join_token);
     struct peer__tls_context *context = calloc(1, sizeof *context);
     if (!context)
         return NULL;
     context->id = id;
     context->keys = keys;
-    context->invitation = invitation;
+    context->join_token = join_token;
     if (set_up(context))
         return context;
     peer__tls_context_free(context);
@@ -306,7 +306,7 @@ void peer__tls_choose_key(struct peer__tls *tls, size_t refused)
 {
     const struct peer_keys *keys = tls->context->keys;
     if (!keys) {
-        tls->invitation = tls->context->invitation->number;
+        tls->join_token = tls->context->join_token->number;
     } else if (keys->learner) {
         tls->learner = keys->learner;
         tls->key = keys->items[keys->count - 1 - refused % keys->count].number;
@@ -336,12 +336,12 @@ bool peer__tls_is_ready(const struct peer__tls *tls)
 
 bool peer__tls_is_invited(const struct peer__tls *tls)
 {
-    return tls->invitation != 0;
+    return tls->join_token != 0;
 }
 
 uint64_t peer__tls_credential(const struct peer__tls *tls)
 {
-    return tls->invitation ? tls->invitation : tls->key;
+    return tls->join_token ? tls->join_token : tls->key;
 }
 
 uint64_t peer__tls_learner(const struct peer__tls *tls)
@@ -371,7 +371,7 @@ static void explain(struct peer__tls *tls)
     char fault[sizeof tls->fault];
     switch (ERR_GET_REASON(ERR_peek_error())) {
     case SSL_R_BINDER_DOES_NOT_VERIFY:
-        if (tls->invitation)
+        if (tls->join_token)
             snprintf(fault, sizeof fault, "has a join token that was not made with this key");
         else
             snprintf(fault, sizeof fault, "has another key, and says that it is node %" PRIu64,

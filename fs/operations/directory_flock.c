@@ -20,7 +20,7 @@
 
 #include "operations.h"
 
-static const struct span stand_in = {NAMES_STAND_IN, sizeof NAMES_STAND_IN - 1};
+static const struct span flock_name = {NAMES_LOCK_FILE, sizeof NAMES_LOCK_FILE - 1};
 
 /* A redirect identifies its lock by name rather than by id, because the lock may be recreated
  * before the kernel resolves the path again. */
@@ -30,39 +30,43 @@ static uint64_t name_hash(uint64_t parent, struct span name)
 }
 
 /* Returns the thread's redirect if it is in this state, and NULL otherwise. */
-static struct swap *find_swap(struct requests *requests, uint32_t thread, enum swap_state state)
+static struct redirect *find_redirect(struct requests *requests, uint32_t thread,
+                                      enum redirect_state state)
 {
-    struct recent_table *swaps = &requests->operations->swaps;
-    struct swap *swap = recent_has(swaps, thread) ? recent_put(swaps, thread) : NULL;
-    return swap && swap->state == state ? swap : NULL;
+    struct recent_table *redirects = &requests->operations->redirects;
+    struct redirect *redirect =
+        recent_has(redirects, thread) ? recent_put(redirects, thread) : NULL;
+    return redirect && redirect->state == state ? redirect : NULL;
 }
 
-static void note_deadline(struct operations_part *part, const struct swap *swap)
+static void note_deadline(struct operations_part *part, const struct redirect *redirect)
 {
-    if (!part->swaps_due_ms || swap->until_ms < part->swaps_due_ms)
-        part->swaps_due_ms = swap->until_ms;
+    if (!part->redirects_due_ms || redirect->until_ms < part->redirects_due_ms)
+        part->redirects_due_ms = redirect->until_ms;
 }
 
 /* Restarts the timeout of a redirect. Until the file has been found, the timeout includes the time
  * that a lookup may have to wait. */
-static void renew(struct requests *requests, struct swap *swap)
+static void renew(struct requests *requests, struct redirect *redirect)
 {
-    swap->until_ms = requests->step->now_ms + LIMIT_SWAP_IDLE_MS +
-                     (swap->state == SWAP_FOUND ? 0 : requests->step->config.op_timeout_ms);
-    note_deadline(requests->operations, swap);
-    step_arm_timer(requests->step, swap->until_ms);
+    redirect->until_ms =
+        requests->step->now_ms + LIMIT_REDIRECT_IDLE_MS +
+        (redirect->state == REDIRECT_FOUND ? 0 : requests->step->config.op_timeout_ms);
+    note_deadline(requests->operations, redirect);
+    step_arm_timer(requests->step, redirect->until_ms);
 }
 
-static void advance(struct requests *requests, struct swap *swap, enum swap_state state)
+static void advance(struct requests *requests, struct redirect *redirect, enum redirect_state state)
 {
-    assert(state == swap->state + 1);
-    swap->state = state;
-    renew(requests, swap);
+    assert(state == redirect->state + 1);
+    redirect->state = state;
+    renew(requests, redirect);
 }
 
-static bool has_stand_in(const struct requests *requests, const struct lock_view *lock)
+static bool can_redirect(const struct requests *requests, const struct lock_view *lock)
 {
-    return lock->release != RELEASE_NEVER && !lock_table_find(requests->table, lock->id, stand_in);
+    return lock->release != RELEASE_NEVER &&
+           !lock_table_find(requests->table, lock->id, flock_name);
 }
 
 /* Whether a path in `submounts` begins with that of the lock. */
@@ -81,9 +85,9 @@ int operations__open_to_flock(struct requests *requests, const struct node_reque
 {
     /* A second OPENDIR means that the redirect has failed. A path such as "." or the top of a bind
      * mount reaches the directory without a lookup. */
-    const bool has_failed = find_swap(requests, request->thread, SWAP_SHOWS_LINK) != NULL;
-    recent_forget(&requests->operations->swaps, request->thread);
-    if (has_failed || !has_stand_in(requests, lock))
+    const bool has_failed = find_redirect(requests, request->thread, REDIRECT_LINK) != NULL;
+    recent_forget(&requests->operations->redirects, request->thread);
+    if (has_failed || !can_redirect(requests, lock))
         return view__refuse_directory_lock(requests, request, lock->id, (struct span){NULL, 0});
     if (!view__may_claim(lock, request))
         return -EACCES;
@@ -95,96 +99,98 @@ int operations__open_to_flock(struct requests *requests, const struct node_reque
         view__notice(requests, &notice, lock->id, (struct span){NULL, 0});
         return -EBUSY;
     }
-    struct swap *swap = recent_put(&requests->operations->swaps, request->thread);
-    swap->name = name_hash(lock->parent, (struct span){lock->name, lock->name_len});
-    swap->process = request->process;
-    advance(requests, swap, SWAP_SHOWS_LINK);
+    struct redirect *redirect = recent_put(&requests->operations->redirects, request->thread);
+    redirect->name = name_hash(lock->parent, (struct span){lock->name, lock->name_len});
+    redirect->process = request->process;
+    advance(requests, redirect, REDIRECT_LINK);
     return -ESTALE;
 }
 
 bool operations__shows_link(struct requests *requests, const struct node_request *request,
                             uint64_t lock)
 {
-    const struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_LINK);
+    const struct redirect *redirect = find_redirect(requests, request->thread, REDIRECT_LINK);
     struct lock_view view;
-    return swap && lock_table_get_lock(requests->table, lock, &view) &&
-           swap->name == name_hash(view.parent, request->name) && has_stand_in(requests, &view);
+    return redirect && lock_table_get_lock(requests->table, lock, &view) &&
+           redirect->name == name_hash(view.parent, request->name) && can_redirect(requests, &view);
 }
 
-int operations__readlink_to_stand_in(struct requests *requests, const struct node_request *request)
+int operations__readlink_redirect(struct requests *requests, const struct node_request *request)
 {
     struct text target = {.data = requests->data, .size = NODE_DATA_BYTES};
-    struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_LINK);
+    struct redirect *redirect = find_redirect(requests, request->thread, REDIRECT_LINK);
     struct lock_view lock;
     if (!(request->inode & TREE_LINK))
         return -EINVAL;
     if (!lock_table_get_lock(requests->table, tree_inode(&requests->tree, request->inode)->lock,
                              &lock))
         return -ENOENT;
-    if (swap) {
-        swap->lock = lock.id;
-        advance(requests, swap, SWAP_SHOWS_FILE);
+    if (redirect) {
+        redirect->lock = lock.id;
+        advance(requests, redirect, REDIRECT_FILE);
     }
     text_add(&target, (struct span){lock.name, lock.name_len});
-    text_string(&target, "/" NAMES_STAND_IN);
+    text_string(&target, "/" NAMES_LOCK_FILE);
     return view__reply_data(requests, request->slot, (struct span){target.data, target.len});
 }
 
-bool operations__shows_stand_in(struct requests *requests, const struct node_request *request,
-                                uint64_t lock)
+bool operations__shows_lock_file(struct requests *requests, const struct node_request *request,
+                                 uint64_t lock)
 {
-    struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_FILE);
+    struct redirect *redirect = find_redirect(requests, request->thread, REDIRECT_FILE);
     /* The kernel looks a name up again if the first answer contradicts its cache. */
-    if (!swap)
-        swap = find_swap(requests, request->thread, SWAP_FOUND);
-    if (!swap || swap->lock != lock || !text_equals(request->name, NAMES_STAND_IN))
+    if (!redirect)
+        redirect = find_redirect(requests, request->thread, REDIRECT_FOUND);
+    if (!redirect || redirect->lock != lock || !text_equals(request->name, NAMES_LOCK_FILE))
         return false;
-    if (swap->state == SWAP_SHOWS_FILE)
-        advance(requests, swap, SWAP_FOUND);
+    if (redirect->state == REDIRECT_FILE)
+        advance(requests, redirect, REDIRECT_FOUND);
     return true;
 }
 
-void operations__follow_swap(struct requests *requests, const struct node_request *request)
+void operations__follow_redirect(struct requests *requests, const struct node_request *request)
 {
-    const struct kernel_inode *inode = find_swap(requests, request->thread, SWAP_FOUND)
+    const struct kernel_inode *inode = find_redirect(requests, request->thread, REDIRECT_FOUND)
                                            ? tree_inode(&requests->tree, request->inode)
                                            : NULL;
     if (inode && inode->is_file)
-        recent_forget(&requests->operations->swaps, request->thread);
+        recent_forget(&requests->operations->redirects, request->thread);
 }
 
 /* Drops a redirect that has timed out, and logs a notice if the file was found but never opened.
  * That happens if the path ends with a slash, because the kernel then rejects a regular file
  * without a further request. */
-static void give_up(struct requests *requests, const struct swap *swap)
+static void give_up(struct requests *requests, const struct redirect *redirect)
 {
     const struct node_notice notice = {.type = NODE_NOTICE_DIRECTORY_LOCK,
-                                       .process = swap->process};
+                                       .process = redirect->process};
     struct lock_view lock;
-    if (swap->state == SWAP_FOUND && lock_table_get_lock(requests->table, swap->lock, &lock))
+    if (redirect->state == REDIRECT_FOUND &&
+        lock_table_get_lock(requests->table, redirect->lock, &lock))
         view__notice(requests, &notice, lock.id, (struct span){NULL, 0});
-    recent_forget(&requests->operations->swaps, swap->recent.key);
+    recent_forget(&requests->operations->redirects, redirect->recent.key);
 }
 
-void operations__swaps_tick(struct requests *requests)
+void operations__redirects_tick(struct requests *requests)
 {
     struct operations_part *part = requests->operations;
-    if (part->swaps_due_ms && part->swaps_due_ms <= requests->step->now_ms) {
-        part->swaps_due_ms = 0;
-        EACH_IN_LIST (struct swap, swap, &part->swaps.items, part->swaps.in_order,
+    if (part->redirects_due_ms && part->redirects_due_ms <= requests->step->now_ms) {
+        part->redirects_due_ms = 0;
+        EACH_IN_LIST (struct redirect, redirect, &part->redirects.items, part->redirects.in_order,
                       recent.in_order) {
-            if (swap->until_ms <= requests->step->now_ms)
-                give_up(requests, swap);
+            if (redirect->until_ms <= requests->step->now_ms)
+                give_up(requests, redirect);
             else
-                note_deadline(part, swap);
+                note_deadline(part, redirect);
         }
     }
-    step_arm_timer(requests->step, part->swaps_due_ms);
+    step_arm_timer(requests->step, part->redirects_due_ms);
 }
 
-void operations__resume_swaps(struct requests *requests)
+void operations__resume_redirects(struct requests *requests)
 {
-    struct recent_table *swaps = &requests->operations->swaps;
-    EACH_IN_LIST (struct swap, swap, &swaps->items, swaps->in_order, recent.in_order)
-        renew(requests, swap);
+    struct recent_table *redirects = &requests->operations->redirects;
+    EACH_IN_LIST (struct redirect, redirect, &redirects->items, redirects->in_order,
+                  recent.in_order)
+        renew(requests, redirect);
 }

@@ -17,18 +17,18 @@
 #include "fs/lockfiles/lockfiles.h"
 
 /* A redirect goes through these states in order. */
-enum swap_state {
-    SWAP_NEW = 0,
-    SWAP_SHOWS_LINK, /* the lock's name appears as a symbolic link to its file `flock` */
-    SWAP_SHOWS_FILE, /* the kernel has read the symbolic link */
-    SWAP_FOUND,      /* the kernel has looked up `flock`, but has not used it yet */
+enum redirect_state {
+    REDIRECT_NEW = 0,
+    REDIRECT_LINK,  /* the lock's name appears as a symbolic link to its file `flock` */
+    REDIRECT_FILE,  /* the kernel has read the symbolic link */
+    REDIRECT_FOUND, /* the kernel has looked up `flock`, but has not used it yet */
 };
 
 /* A redirect in progress. For one thread, the name of a lock directory leads to the file `flock` in
  * it. */
-struct swap {
+struct redirect {
     struct recent recent;
-    enum swap_state state;
+    enum redirect_state state;
     uint64_t name; /* a hash of the parent's id and the lock's name */
     uint64_t lock; /* the lock's id, once the symbolic link has been read */
     uint64_t until_ms;
@@ -36,8 +36,8 @@ struct swap {
 };
 
 struct operations_part {
-    struct recent_table swaps;
-    uint64_t swaps_due_ms;       /* no redirect times out before this; 0 if there is none */
+    struct recent_table redirects;
+    uint64_t redirects_due_ms;   /* no redirect times out before this; 0 if there is none */
     struct node_dirent *dirents; /* buffer for a READDIR reply of up to LIMIT_DIRENTS entries */
     char (*dirent_names)[LIMIT_NAME_BYTES];
 };
@@ -124,18 +124,18 @@ int operations__open_to_flock(struct requests *requests, const struct node_reque
 bool operations__shows_link(struct requests *requests, const struct node_request *request,
                             uint64_t lock);
 /* Serves READLINK for the symbolic link of a redirect. Any other inode gets EINVAL. */
-operation_in_lock operations__readlink_to_stand_in;
+operation_in_lock operations__readlink_redirect;
 /* Whether a LOOKUP in `lock` is a redirected thread's lookup of `flock`, which must succeed even if
  * nobody holds that name. */
-bool operations__shows_stand_in(struct requests *requests, const struct node_request *request,
-                                uint64_t lock);
+bool operations__shows_lock_file(struct requests *requests, const struct node_request *request,
+                                 uint64_t lock);
 /* Call this for each request that arrives. It ends the thread's redirect once that has reached its
  * file. */
-void operations__follow_swap(struct requests *requests, const struct node_request *request);
-void operations__swaps_tick(struct requests *requests);
+void operations__follow_redirect(struct requests *requests, const struct node_request *request);
+void operations__redirects_tick(struct requests *requests);
 /* Restarts the timeouts of all redirects after a live restart, whose duration must not count
  * against them. */
-void operations__resume_swaps(struct requests *requests);
+void operations__resume_redirects(struct requests *requests);
 
 /* operations/nesting.c */
 operation_in_lock operations__nesting;

@@ -19,11 +19,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "background.h"
 #include "clock.h"
 #include "compat.h"
 #include "fs/base/json.h"
 #include "fs/base/limits.h"
-#include "worker.h"
 
 /* Buffer sizes for a message before and after escaping. They are large enough for a path of
  * PATH_MAX bytes. */
@@ -158,7 +158,7 @@ static int outlet_open(struct outlet *outlet)
     if (!error)
         error = uv_cond_init(&outlet->changed);
     if (!error)
-        error = worker_thread(&thread, run, outlet);
+        error = thread_start(&thread, run, outlet);
     outlet->is_open = !error;
     return error;
 }

@@ -15,8 +15,8 @@
 
 static int check_written(const struct requests *requests, const struct handle *handle)
 {
-    const struct node_edge_counts *edge = requests->step->config.edge_counts;
-    return edge && handle->promise.number > edge->promises_written ? -ERESTART : 0;
+    const struct node_io_counts *io = requests->step->config.io_counts;
+    return io && handle->promise.number > io->promises_written ? -ERESTART : 0;
 }
 
 /* Records a promise. Only the first process that asks is recorded by its PID. Once a second one has
@@ -38,8 +38,8 @@ static void note(struct requests *requests, struct handle *handle, const struct 
                                                     {{is_only_asker ? asker->pid : 0, asker->start},
                                                      {handle->opener.pid, handle->opener.start}}}}};
     step_emit(requests->step, &action);
-    if (requests->step->config.edge_counts)
-        handle->promise.number = requests->step->config.edge_counts->promises_queued;
+    if (requests->step->config.io_counts)
+        handle->promise.number = requests->step->config.io_counts->promises_queued;
 }
 
 static void note_for_requests_of(struct requests *requests, struct handle *holder, uint64_t owner)

@@ -63,21 +63,21 @@ static int compare_rows(const void *left, const void *right)
 static bool collect_rows(struct finder *finder, const struct finder_mount *mount)
 {
     struct row *rows =
-        reallocarray(finder->rows, finder->job_count + mount->file_count, sizeof *rows);
+        reallocarray(finder->rows, finder->tree_count + mount->file_count, sizeof *rows);
     size_t count = 0;
 
     finder->row_count = 0;
     if (!rows)
         return false;
     finder->rows = rows;
-    for (size_t i = 0; i < finder->job_count; i++) {
-        const struct finder_job *job = &finder->jobs[i].shown;
-        const struct fence *fence = &job->fence;
-        if (is_about_file(fence) && job->state != FINDER_KILLED)
+    for (size_t i = 0; i < finder->tree_count; i++) {
+        const struct finder_tree *tree = &finder->trees[i].shown;
+        const struct fence *fence = &tree->fence;
+        if (is_about_file(fence) && tree->state != FINDER_KILLED)
             rows[count++] = (struct row){.file = {fence->handle, fence->inode,
                                                   fence->processes[FENCE_OPENER_AT],
                                                   fence->processes[FENCE_LOCKER_AT]},
-                                         .verdict = job->verdict};
+                                         .verdict = tree->verdict};
     }
     qsort(rows, count, sizeof *rows, compare_rows);
     finder->row_count = count;
@@ -158,14 +158,14 @@ static void note(struct finder *finder, size_t sorted, struct entry *entry, uint
     if (!found.inode || (sorted && bsearch(&found, all, sorted, sizeof found, compare_descriptors)))
         return;
     const bool counts = is_counted(finder, found.inode);
-    all = !counts || finder->payer->descriptors < LIMIT_FINDER_DESCRIPTORS
+    all = !counts || finder->charged_user->descriptors < LIMIT_FINDER_DESCRIPTORS
               ? array_grow(all, finder->descriptor_count, sizeof found)
               : NULL;
     if (!all) {
         entry->is_opaque = entry->has_missed = true;
         return;
     }
-    finder->payer->descriptors += counts;
+    finder->charged_user->descriptors += counts;
     finder->descriptors = all;
     all[finder->descriptor_count++] = found;
 }
@@ -222,8 +222,8 @@ static void review(struct finder *finder)
             !finder__is_wanted(finder, descriptor.inode))
             continue;
         finder__may_work(finder, descriptor.entry->status.real);
-        finder->payer->descriptors += is_counted(finder, descriptor.inode);
-        finder->payer = NULL;
+        finder->charged_user->descriptors += is_counted(finder, descriptor.inode);
+        finder->charged_user = NULL;
         finder->descriptors[kept++] = descriptor;
     }
     finder->descriptor_count = kept;
@@ -236,32 +236,32 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
     uint64_t wanted_round = 0;
 
     finder->is_listed &= collect_rows(finder, mount);
-    for (size_t i = 0; i < finder->job_count; i++) {
-        const struct job *job = &finder->jobs[i];
-        if (!job->is_active)
+    for (size_t i = 0; i < finder->tree_count; i++) {
+        const struct proc_tree *tree = &finder->trees[i];
+        if (!tree->is_active)
             continue;
-        needed_round = MAX(needed_round, job->first_round);
-        wanted_round = MAX(wanted_round, job->verdict_round);
-        if (job->wide_round)
+        needed_round = MAX(needed_round, tree->first_round);
+        wanted_round = MAX(wanted_round, tree->verdict_round);
+        if (tree->wide_round)
             oldest_start = 0;
-        else if (finder__needs_descriptors(&job->shown.fence))
-            oldest_start = MIN(oldest_start, job->shown.fence.processes[FENCE_OPENER_AT].start);
+        else if (finder__needs_descriptors(&tree->shown.fence))
+            oldest_start = MIN(oldest_start, tree->shown.fence.processes[FENCE_OPENER_AT].start);
     }
-    finder__renew_shares(finder);
+    finder__renew_budgets(finder);
     review(finder);
     const size_t sorted = finder->descriptor_count;
     /* Start with the processes that opened or locked the files: first those of the fenced holders,
      * then those of the waiters. */
-    for (int of_jobs = 1; of_jobs >= 0; of_jobs--)
+    for (int of_trees = 1; of_trees >= 0; of_trees--)
         for (size_t i = 0; i < 2 * finder->row_count; i++) {
             const struct row *row = &finder->rows[i / 2];
-            if ((row->verdict != FENCE_RUN) != of_jobs)
+            if ((row->verdict != FENCE_RUN) != of_trees)
                 continue;
             struct entry *entry =
                 finder__look_up(finder, i % 2 ? row->file.opener.pid : row->file.locker.pid);
             if (!entry)
                 continue;
-            entry->witness_round = finder->round;
+            entry->named_round = finder->round;
             if (entry->searched_round < wanted_round)
                 search(finder, sorted, entry);
         }

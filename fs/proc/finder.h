@@ -37,7 +37,7 @@ enum finder_state {
 };
 
 /* The request and the result for the process tree of one fence. */
-struct finder_job {
+struct finder_tree {
     /* The caller sets `fence` and `verdict`. finder_round() fills in the other fields. */
     struct fence fence;
     enum fence_verdict verdict;
@@ -60,9 +60,9 @@ void finder_free(struct finder *finder);
 
 /*
  * Runs one round, spending at most a few times LIMIT_FINDER_ROUND_MS on each user. Process trees
- * are identified across rounds by `fence.id` and `fence.inode`. A tree that is no longer in `jobs`,
- * or has the verdict FENCE_RUN, is resumed and forgotten. /proc is read only for trees whose
- * verdict has not been carried out yet.
+ * are identified across rounds by `fence.id` and `fence.inode`. A tree that is no longer in
+ * `trees`, or has the verdict FENCE_RUN, is resumed and forgotten. /proc is read only for trees
+ * whose verdict has not been carried out yet.
  *
  * Returns the number of milliseconds until the next round is due even if no verdict changes, or -1
  * if no further round is needed.
@@ -72,7 +72,7 @@ void finder_free(struct finder *finder);
  * may also start a child, which a later round reaps. Pausing uses SIGALRM and ITIMER_REAL, so other
  * threads must block SIGALRM.
  */
-int finder_round(struct finder *finder, const struct finder_mount *mount, struct finder_job *jobs,
+int finder_round(struct finder *finder, const struct finder_mount *mount, struct finder_tree *trees,
                  size_t count);
 
 #endif

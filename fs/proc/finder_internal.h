@@ -19,7 +19,7 @@ enum hold {
     HOLD_NONE,
     HOLD_STOPPED,
     HOLD_ASLEEP,   /* sleeping in the kernel; will stop before it returns to user space */
-    HOLD_BORROWED, /* already paused by the fencer of another mount */
+    HOLD_BY_OTHER, /* already paused by the fencer of another mount */
     HOLD_STOPPING, /* still running in the kernel, where it may complete a fork */
     HOLD_BLOCKED,  /* ptrace(2) cannot attach to the thread yet */
     HOLD_REFUSED,
@@ -47,7 +47,7 @@ struct entry {
     uint32_t namespace_owner;
     bool is_gone;
     uint64_t listed_round, read_round;
-    uint64_t witness_round; /* last round in which it was the opener or locker of a fenced file */
+    uint64_t named_round; /* last round in which it was the opener or locker of a fenced file */
 
     /* The rounds in which the last complete scan of its descriptors and the current scan began.
      * `position` is where the current scan resumes. */
@@ -78,8 +78,8 @@ struct descriptor {
 
 /* The search state for the process tree of one fence. `members` are the processes stopped for
  * it. */
-struct job {
-    struct finder_job shown;
+struct proc_tree {
+    struct finder_tree shown;
     uint64_t asked_round;
     uint64_t first_round, verdict_round;
     uint64_t verdict_ms, round_ms; /* when the verdict was given, and when this round began */
@@ -109,7 +109,7 @@ struct row {
 };
 
 /* How much of the finder's time and descriptor quotas one user has consumed. */
-struct share {
+struct budget {
     uint32_t uid;
     uint32_t descriptors;
     uint64_t spent_ns;
@@ -135,8 +135,8 @@ struct finder {
     struct entry *buckets[FINDER_BUCKETS];
     bool is_listed; /* /proc could be listed in this round */
 
-    struct job *jobs; /* sorted by inode and fence ID */
-    size_t job_count;
+    struct proc_tree *trees; /* sorted by inode and fence ID */
+    size_t tree_count;
     size_t first_turn;
     size_t member_count;
 
@@ -146,19 +146,19 @@ struct finder {
     size_t descriptor_count;
     struct scanner scanner;
 
-    struct share shares[LIMIT_FINDER_USERS + 1];
-    size_t share_count;
-    struct share *payer;
-    uint64_t paid_ns;
+    struct budget budgets[LIMIT_FINDER_USERS + 1];
+    size_t budget_count;
+    struct budget *charged_user;
+    uint64_t charged_ns;
     bool is_behind; /* some user's time quota ran out in this round */
 };
 
 #define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
 
-/* census.c */
+/* process_table.c */
 
 /* Resets the quotas of all users. */
-void finder__renew_shares(struct finder *finder);
+void finder__renew_budgets(struct finder *finder);
 /* Charges the time from now until the next call to the user `uid`. Returns false if that user's
  * time quota is used up. */
 bool finder__may_work(struct finder *finder, uint32_t uid);
@@ -171,7 +171,7 @@ bool finder__read(const struct finder *finder, struct entry *entry);
 bool finder__refresh(const struct finder *finder, struct entry *entry);
 /* Lists /proc, reads the new processes, and links each process to its parent and its group
  * leader. */
-void finder__take_census(struct finder *finder);
+void finder__scan_processes(struct finder *finder);
 /* Frees the entries of processes that have exited, or of all processes if `all` is set. Processes
  * that are still traced are kept. */
 void finder__sweep(struct finder *finder, bool all);
@@ -224,8 +224,8 @@ struct walk {
 
 void finder__reach(struct walk *walk, struct entry *entry);
 /* Adds the holders to the walk. False if the search should be repeated. */
-bool finder__reach_holders(struct finder *finder, const struct job *job, struct matching *matching,
-                           struct walk *walk);
+bool finder__reach_holders(struct finder *finder, const struct proc_tree *tree,
+                           struct matching *matching, struct walk *walk);
 /* Whether the locked file is still open, in which case some process must be holding the lock. */
 bool finder__is_file_open(const struct finder *finder, const struct fence *fence);
 

@@ -125,15 +125,15 @@ void finder__stop_scanner(struct finder *finder)
     finder->scanner = (struct scanner){.pid = 0};
 }
 
-static void add_mapper(struct job *job, const struct entry *entry)
+static void add_mapper(struct proc_tree *tree, const struct entry *entry)
 {
-    if (job->mapper_count && job->mappers[job->mapper_count - 1].pid == entry->pid)
+    if (tree->mapper_count && tree->mappers[tree->mapper_count - 1].pid == entry->pid)
         return;
-    struct process_id *mappers = array_grow(job->mappers, job->mapper_count, sizeof *mappers);
+    struct process_id *mappers = array_grow(tree->mappers, tree->mapper_count, sizeof *mappers);
     if (!mappers)
         return;
-    job->mappers = mappers;
-    mappers[job->mapper_count++] = (struct process_id){entry->pid, entry->stat.process.start};
+    tree->mappers = mappers;
+    mappers[tree->mapper_count++] = (struct process_id){entry->pid, entry->stat.process.start};
 }
 
 static void take_finding(struct finder *finder, const struct finding *finding)
@@ -144,11 +144,11 @@ static void take_finding(struct finder *finder, const struct finding *finding)
     if (!entry)
         return;
     entry->mapped_round = MAX(entry->mapped_round, finder->scanner.round);
-    for (size_t i = 0; finding->inode && i < finder->job_count; i++) {
-        struct job *job = &finder->jobs[i];
-        if (job->shown.fence.inode == finding->inode && job->wide_round &&
-            job->wide_round <= finder->scanner.round)
-            add_mapper(job, entry);
+    for (size_t i = 0; finding->inode && i < finder->tree_count; i++) {
+        struct proc_tree *tree = &finder->trees[i];
+        if (tree->shown.fence.inode == finding->inode && tree->wide_round &&
+            tree->wide_round <= finder->scanner.round)
+            add_mapper(tree, entry);
     }
 }
 
@@ -157,9 +157,9 @@ void finder__search_mappings(struct finder *finder)
     uint64_t wanted_round = 0;
     struct finding findings[LIMIT_FINDER_FINDINGS];
 
-    for (size_t i = 0; i < finder->job_count; i++)
-        if (finder->jobs[i].due_ms != UINT64_MAX)
-            wanted_round = MAX(wanted_round, finder->jobs[i].wide_round);
+    for (size_t i = 0; i < finder->tree_count; i++)
+        if (finder->trees[i].due_ms != UINT64_MAX)
+            wanted_round = MAX(wanted_round, finder->trees[i].wide_round);
     if (finder->scanner.pid) {
         const ssize_t len = read(finder->scanner.pipe, findings, sizeof findings);
         for (ssize_t i = 0; i < len / (ssize_t)sizeof *findings; i++)

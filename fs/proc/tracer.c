@@ -77,7 +77,7 @@ static enum hold stop_thread(uint32_t pid, uint32_t tid)
             return HOLD_STOPPED;
         if (status.tracer && proc_read_status(status.tracer, &status) == 0 &&
             proc_is_lockfsd(status.name))
-            return HOLD_BORROWED;
+            return HOLD_BY_OTHER;
     }
     return HOLD_REFUSED;
 }

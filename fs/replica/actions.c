@@ -15,7 +15,7 @@ static void send_message(struct replica *replica, const struct raft_action *acti
 
 static void write_snapshot_chunk(struct replica *replica, const struct raft_action *action)
 {
-    assert(replica->message_under_way);
+    assert(replica->message_in_flight);
     struct node_action out = {.type = NODE_ACTION_SNAPSHOT_CHUNK,
                               .snapshot_chunk = {.index = action->snapshot_chunk.index,
                                                  .term = action->snapshot_chunk.term,
@@ -76,7 +76,7 @@ static void persist_entries(struct replica *replica, const struct raft_action *a
     const uint64_t write = action->persist_entries.write;
     const uint64_t first = action->persist_entries.first;
     const uint64_t last = action->persist_entries.last;
-    if (!replica->message_under_way || replica_is_leader(replica)) {
+    if (!replica->message_in_flight || replica_is_leader(replica)) {
         char change[CODEC_CHANGE_BYTES];
         struct proposal own = *proposal;
         const struct raft_entry *entry = &action->persist_entries.entry;

@@ -63,11 +63,11 @@ void replica_take_message(struct replica *replica, size_t len)
      * apply entries and so free room. */
     const bool no_room = message->type == RAFT_MESSAGE_APPEND &&
                          !replica__make_room_for(replica, message->append.count, len);
-    replica->message_under_way = true;
+    replica->message_in_flight = true;
     struct raft_event event = {.type = RAFT_EVENT_MESSAGE,
                                .message = {message, replica->message->entries, no_room}};
     replica_step(replica, &event);
-    replica->message_under_way = false;
+    replica->message_in_flight = false;
 }
 
 bool replica_wants_turn_end(const struct replica *replica)
@@ -160,14 +160,14 @@ void replica_take_event(struct replica *replica, const struct node_event *event)
         out.type = RAFT_EVENT_CONNECTED;
         out.connected.to = event->connected.peer;
         break;
-    case NODE_EVENT_COPIED:
-        out.type = RAFT_EVENT_COPIED;
-        out.copied.to = event->copied.peer;
+    case NODE_EVENT_CLONED:
+        out.type = RAFT_EVENT_CLONED;
+        out.cloned.to = event->cloned.peer;
         break;
-    case NODE_EVENT_WITNESSED:
-        out.type = RAFT_EVENT_WITNESSED;
-        out.witnessed.index = event->witnessed.index;
-        out.witnessed.term = event->witnessed.term;
+    case NODE_EVENT_RECORDED_POSITION:
+        out.type = RAFT_EVENT_RECORDED_POSITION;
+        out.recorded.index = event->recorded.index;
+        out.recorded.term = event->recorded.term;
         break;
     case NODE_EVENT_TIMER:
         out.type = RAFT_EVENT_TICK;

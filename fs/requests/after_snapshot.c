@@ -128,7 +128,7 @@ static void check_handles(struct requests *requests)
         struct handle *handle = view__handle_at(requests, slot);
         const struct losses losses = view__losses_of(requests, handle);
         if (losses.ended)
-            view__kill_jobs_of(requests, handle, FENCE_LOCK_LOST);
+            view__kill_holders(requests, handle, FENCE_LOCK_LOST);
         if (losses.ended || losses.revoked)
             pending__take_claims(requests, handle,
                                  losses.ended ? NODE_NOTICE_LEASE_RAN_OUT : NODE_NOTICE_FORCED);
@@ -329,7 +329,7 @@ static void check_waits(struct requests *requests)
 bool requests_reconcile(struct requests *requests)
 {
     struct session_view session = {0};
-    lockfiles_watch_holders_anew(requests);
+    lockfiles_watch_holders_again(requests);
     view__check_all_watchable(requests);
     lockfiles_sweep_fences(requests);
     lock_table_get_session(requests->table, requests->step->config.id, &session);

@@ -40,7 +40,8 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
                         offsetof(struct handle, by_name));
     index_layout_shared(&requests->lost_by_path, arena, &requests->handles,
                         offsetof(struct handle, by_path));
-    recent_layout(&requests->lookup_rows, arena, sizeof(struct lookup_row), LIMIT_LOOKUP_ROWS);
+    recent_layout(&requests->lookup_sequences, arena, sizeof(struct lookup_sequence),
+                  LIMIT_LOOKUP_SEQUENCES);
     recent_layout(&requests->closed_claims, arena, sizeof(struct recent), LIMIT_CLOSED_CLAIMS);
     requests->data = arena_take(arena, LIMIT_FILE_BYTES);
 }
@@ -86,8 +87,8 @@ static void lay_out_control(struct requests *requests, struct arena *arena)
 static void lay_out_operations(struct requests *requests, struct arena *arena,
                                const struct node_limits *limits)
 {
-    recent_layout(&requests->operations->swaps, arena, sizeof(struct swap),
-                  limits->requests < LIMIT_SWAPS ? limits->requests : LIMIT_SWAPS);
+    recent_layout(&requests->operations->redirects, arena, sizeof(struct redirect),
+                  limits->requests < LIMIT_REDIRECTS ? limits->requests : LIMIT_REDIRECTS);
     requests->operations->dirents =
         arena_take(arena, sizeof *requests->operations->dirents * LIMIT_DIRENTS);
     requests->operations->dirent_names =

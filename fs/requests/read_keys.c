@@ -1,7 +1,7 @@
 /*
  * Determines the keys on which the answer to a read depends, and the keys for which this node
  * requests a read lease (rule C12). A *key* is a hash that stands for a name, a file or a
- * directory's entries (fs/state/footprint.h). A distant node gets read leases only for particular
+ * directory's entries (fs/state/write_set.h). A distant node gets read leases only for particular
  * keys, so that changes to anything else need not wait for it.
  *
  * The node requests the keys of its most recent reads. Keys age with each round trip to the leader
@@ -10,7 +10,7 @@
  */
 #include <assert.h>
 
-#include "fs/state/footprint.h"
+#include "fs/state/write_set.h"
 #include "requests_internal.h"
 
 /* Collecting the keys of a read. Each function returns false if no keys can cover its subject. */

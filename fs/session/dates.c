@@ -8,7 +8,7 @@
 /* How far some members' wall clocks are ahead of this machine's, in ascending order. */
 struct offsets {
     size_t count;
-    int64_t ms[RAFT_VOTERS_MAX + LIMIT_DATE_WITNESSES];
+    int64_t ms[RAFT_VOTERS_MAX + LIMIT_DATE_TIEBREAKERS];
 };
 
 static bool is_error(int64_t offset_ms)
@@ -19,7 +19,7 @@ static bool is_error(int64_t offset_ms)
 /* Returns false if the member has sent no wall-clock time recently. */
 static bool find_offset(const struct step *step, uint64_t id, int64_t *ret_ms)
 {
-    const struct node_edge_peer *peer = step_edge_peer(step, id);
+    const struct node_io_peer *peer = step_io_peer(step, id);
     *ret_ms = 0;
     if (id == step->config.id)
         return true;
@@ -56,12 +56,12 @@ static int64_t median_ms(const struct offsets *offsets)
 
 /* Adds tiebreakers: the spares' dates, and the last known dates of unreachable members. Learners
  * are not trusted, so they are left out (rule C24). */
-static void add_witnesses(const struct session *session, struct offsets *offsets)
+static void add_tiebreakers(const struct session *session, struct offsets *offsets)
 {
     const struct step *step = session->step;
-    const struct node_edge_peer *peers = step->config.edge_peers;
-    const size_t most = offsets->count + LIMIT_DATE_WITNESSES;
-    for (size_t i = 0; i < step->config.edge_peers_count && peers[i].id && offsets->count < most;
+    const struct node_io_peer *peers = step->config.io_peers;
+    const size_t most = offsets->count + LIMIT_DATE_TIEBREAKERS;
+    for (size_t i = 0; i < step->config.io_peers_count && peers[i].id && offsets->count < most;
          i++) {
         int64_t ms;
         if (peers[i].learner)
@@ -80,7 +80,7 @@ static void add_witnesses(const struct session *session, struct offsets *offsets
 static enum date_verdict compare_last_dates(const struct session *session, struct offsets *offsets,
                                             size_t voters_count, int64_t *ret_offset_ms)
 {
-    add_witnesses(session, offsets);
+    add_tiebreakers(session, offsets);
     if (offsets->count <= voters_count / 2 || is_error(middle_gap_ms(offsets)))
         return DATE_UNKNOWN;
     if (!is_error(median_ms(offsets)))
@@ -107,7 +107,7 @@ static enum date_verdict compare_dates(const struct session *session, int64_t *r
     if (offsets.count <= count / 2 && (is_new || !others))
         return is_new ? DATE_UNKNOWN : compare_last_dates(session, &offsets, count, ret_offset_ms);
     if (middle_gap_ms(&offsets) > LIMIT_DATE_SLACK_MS)
-        add_witnesses(session, &offsets);
+        add_tiebreakers(session, &offsets);
     *ret_offset_ms = median_ms(&offsets);
     if (is_error(middle_gap_ms(&offsets)))
         return DATE_DISPUTED;

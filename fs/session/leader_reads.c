@@ -41,11 +41,11 @@ static bool answer_by_lease(struct session *session, const struct lessee *lessee
         return false;
     if (lessee->has_room && !lock_table_member(session->table, lessee->node)->leaves) {
         struct raft_event event = {
-            .type = RAFT_EVENT_LEND,
-            .lend = {lessee->node, !session_trusts(session, lessee->node), &read->keys}};
+            .type = RAFT_EVENT_GRANT_LEASE,
+            .grant_lease = {lessee->node, !session_trusts(session, lessee->node), &read->keys}};
         replica_step(session->replica, &event);
-        message.lent_ms = raft_get_lent_ms(raft, lessee->node);
-        message.keyed_ms = raft_get_keyed_ms(raft, lessee->node, &read->keys, &message.lent_keys);
+        message.leased_ms = raft_get_leased_ms(raft, lessee->node);
+        message.keyed_ms = raft_get_keyed_ms(raft, lessee->node, &read->keys, &message.leased_keys);
         message.term = raft_get_term(raft);
     }
     session__send_to(session, lessee, message);
@@ -139,7 +139,7 @@ static void answer_lessee(struct session *session, struct lessee *lessee)
     for (uint32_t i = 0; i < lessee->acks_count; i++) {
         bool ready = session_leads(session) &&
                      lessee->acks[i].read <= replica_status(session->replica)->read_ready &&
-                     session__is_silence_void(session, lessee) &&
+                     session__is_age_reset(session, lessee) &&
                      is_applied_for_renewal(session, lessee, lessee->acks[i].index);
         if (!ready)
             lessee->acks[kept++] = lessee->acks[i];

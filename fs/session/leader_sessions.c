@@ -90,7 +90,7 @@ bool session__reported_room(const struct session *session, uint64_t id)
 
 bool session__voters_lack_room(const struct session *session)
 {
-    return !session__reaches_majority_of(session, session__reported_room);
+    return !session__reaches_quorum_of(session, session__reported_room);
 }
 
 bool session__has_renewed(const struct session *session, uint64_t id)

@@ -138,7 +138,7 @@ uint64_t session_held_until_ms(const struct session *session)
     return held_ms && session__loss_due_ms(session) ? lease_end_ms(session, held_ms) : 0;
 }
 
-uint64_t session_takeover_due_ms(const struct session *session)
+uint64_t session_live_restart_due_ms(const struct session *session)
 {
     const struct own_session *own = &session->own;
     const uint32_t ttl_ms =
@@ -153,10 +153,10 @@ uint64_t session_shortest_lease_ms(const struct session *session)
     return less_drift_ms(session, held_ms && held_ms < ttl_ms ? held_ms : ttl_ms);
 }
 
-void session_note_told(struct session *session, uint64_t token)
+void session_note_reported(struct session *session, uint64_t token)
 {
-    if (token > session->own.told)
-        session->own.told = token;
+    if (token > session->own.reported)
+        session->own.reported = token;
 }
 
 bool session_lease_is_due(const struct session *session)

@@ -17,8 +17,8 @@ bool session_may_vote(const struct session *session, uint64_t id)
            (lock_table_get_member(session->table, id, &record) && !record.learner);
 }
 
-bool session__reaches_majority_of(const struct session *session,
-                                  bool (*counts)(const struct session *, uint64_t))
+bool session__reaches_quorum_of(const struct session *session,
+                                bool (*counts)(const struct session *, uint64_t))
 {
     uint64_t voters[RAFT_VOTERS_MAX];
     const size_t count = raft_get_voters(replica_raft(session->replica), voters);
@@ -28,14 +28,14 @@ bool session__reaches_majority_of(const struct session *session,
     return up > count / 2;
 }
 
-bool session_reaches_majority(const struct session *session)
+bool session_reaches_quorum(const struct session *session)
 {
-    return session__reaches_majority_of(session, NULL);
+    return session__reaches_quorum_of(session, NULL);
 }
 
 bool session__is_cut_off(const struct session *session)
 {
-    return session->step->config.edge_peers_count && !session_reaches_majority(session);
+    return session->step->config.io_peers_count && !session_reaches_quorum(session);
 }
 
 bool session_member_has_left(const struct session *session, uint64_t id)
@@ -49,6 +49,6 @@ bool session__is_away(const struct session *session, uint64_t id)
 {
     const uint64_t now_ms = session->step->now_ms;
     const uint64_t away_ms = session_settings(session).away_ms;
-    const uint64_t absent_ms = raft_get_silence_ms(replica_raft(session->replica), id, now_ms);
+    const uint64_t absent_ms = raft_get_reply_age_ms(replica_raft(session->replica), id, now_ms);
     return now_ms >= session->leader.awake_ms + away_ms && absent_ms >= away_ms;
 }

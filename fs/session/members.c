@@ -1,8 +1,8 @@
 /*
  * The leader's management of members. The lock table has a record of each member, which says what
  * its role should be. This file changes the Raft configuration, one member at a time, until it
- * matches the records, and votes.c decides which change is next. A spare is a member that may vote
- * but currently does not.
+ * matches the records, and choose_voters.c decides which change is next. A spare is a member that
+ * may vote but currently does not.
  */
 #include "members.h"
 
@@ -16,7 +16,7 @@ enum { STEP_MS = 10 };
 /* A new leader allows this many election timeouts for restarted members to begin their sessions. */
 enum { RESTART_ELECTIONS = 4 };
 
-/* Describing the members for the decision in votes.c */
+/* Describing the members for the decision in choose_voters.c */
 
 /* Whether a leaving member has released all that its removal waits for. If it is down, its claims
  * are not waited for, because their holders are notified of the loss. A lockfile's holder would not
@@ -24,7 +24,7 @@ enum { RESTART_ELECTIONS = 4 };
 static bool is_drained(const struct session *session, uint64_t id)
 {
     const struct held_counts held = lock_table_held_by(session->table, id);
-    return !(step_silent_ms(session->step, id) ? held.lockfiles : held.all);
+    return !(step_unheard_ms(session->step, id) ? held.lockfiles : held.all);
 }
 
 /* Whether a member is marked as leaving, and its removal no longer has to wait, for example for its
@@ -133,7 +133,7 @@ static bool log_records(struct session *session, const struct member *members, s
 {
     bool logged = false;
     for (size_t i = count; i-- > 0;) {
-        const struct node_edge_peer *peer = step_edge_peer(session->step, members[i].id);
+        const struct node_io_peer *peer = step_io_peer(session->step, members[i].id);
         const bool is_self = members[i].id == session->step->config.id;
         struct member_view record;
         if (!peer || !peer->identity ||

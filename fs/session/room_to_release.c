@@ -58,10 +58,10 @@ bool session_disk_is_full(const struct session *session)
 enum disk_health session_disk_health(const struct session *session, uint64_t id)
 {
     const struct node_config *config = &session->step->config;
-    const struct node_edge_peer *peer = step_edge_peer(session->step, id);
+    const struct node_io_peer *peer = step_io_peer(session->step, id);
     if (id != config->id)
         return peer ? peer->disk : DISK_WORKS;
-    if (config->edge_counts && config->edge_counts->log_write_ms > config->op_timeout_ms)
+    if (config->io_counts && config->io_counts->log_write_ms > config->op_timeout_ms)
         return DISK_HANGS;
     return session_disk_is_full(session) ? DISK_FULL : DISK_WORKS;
 }

@@ -127,7 +127,7 @@ static void propose_incarnation(struct session *session)
         .start.file_device = session->step->config.file_device,
         .start.file_inode = session->step->config.file_inode,
         .start.lapsed = own->predecessor && own->predecessor == view.incarnation,
-        .start.last_told_token = own->told_before,
+        .start.last_reported_token = own->reported_before,
     };
     if (!own->predecessor)
         command.start.promised =
@@ -192,7 +192,7 @@ void session_next(struct session *session)
     struct own_session *own = &session->own;
     const struct own_session fresh = {.starts = own->starts + 1,
                                       .predecessor = session->incarnation,
-                                      .told_before = own->told,
+                                      .reported_before = own->reported,
                                       .applied = NODE_NUMBERS_BEGIN,
                                       .sent = NODE_NUMBERS_BEGIN,
                                       .earlier_from_ms = own->lease_from_ms ? own->lease_from_ms

@@ -9,7 +9,7 @@ uint64_t session_incarnation(const struct session *session)
     return session->incarnation;
 }
 
-uint64_t session_predecessor(const struct session *session)
+uint64_t session_previous_incarnation(const struct session *session)
 {
     return session->own.predecessor;
 }
@@ -47,7 +47,7 @@ uint32_t session_claims_held(const struct session *session)
 uint32_t session_claims_hidden(const struct session *session)
 {
     const uint32_t held = session_claims_held(session);
-    return held > session->claims_told ? held - session->claims_told : 0;
+    return held > session->claims_reported ? held - session->claims_reported : 0;
 }
 
 uint32_t session_requests_counted(const struct session *session)

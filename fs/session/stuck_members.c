@@ -86,7 +86,7 @@ void session__find_stuck(struct session *session)
             stuck.ids[stuck.count++] = members[i].id;
     for (size_t i = 0; i < count && stuck.count < LIMIT_STUCK_MEMBERS; i++)
         if (!members[i].voter && stores_nothing(session, members[i].id) &&
-            !step_silent_ms(session->step, members[i].id))
+            !step_unheard_ms(session->step, members[i].id))
             stuck.ids[stuck.count++] = members[i].id;
     session_note_stuck(session, session->step->config.id, &stuck, session->step->now_ms);
 }

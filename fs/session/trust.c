@@ -8,7 +8,7 @@
 /* The I/O layer recognizes a learner by its key, even before its member record is applied here. */
 bool session_trusts(const struct session *session, uint64_t id)
 {
-    const struct node_edge_peer *peer = step_edge_peer(session->step, id);
+    const struct node_io_peer *peer = step_io_peer(session->step, id);
     return !(peer && peer->learner) && !lock_table_member(session->table, id)->learner &&
            !session_member_has_left(session, id);
 }

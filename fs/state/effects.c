@@ -29,7 +29,7 @@ void lock_table__effect_of(const struct lock_table *table, enum effect_type type
     ret_effect->lock = lock_at(table, file->lock)->id;
     ret_effect->name = (struct span){name, file->name_len};
     ret_effect->uid = claim->uid;
-    ret_effect->account = claim->payer.account;
+    ret_effect->account = claim->charged_user.account;
     ret_effect->kind = claim->kind;
     ret_effect->claim_mode = claim->mode;
     ret_effect->process.pid = claim->pid;
@@ -62,7 +62,7 @@ struct effect lock_table__lockfile_effect(const struct lock_table *table, uint32
                            .lock = inode->lock,
                            .name = {path, text.len},
                            .uid = inode->uid,
-                           .account = inode->payer.account,
+                           .account = inode->charged_user.account,
                            .process = dentry->lockfile.process,
                            .since_ms = dentry->lockfile.stamp_ms};
 }

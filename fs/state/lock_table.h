@@ -52,8 +52,8 @@
  * against `waiters`. Together they stay below the sum of both limits, so that every waiter can
  * become a claim. If parts of files are locked on a resource, it takes at most LIMIT_RANGE_WAITERS
  * waiters. A new file also needs room for its name. A flock upgrade that finds no room has lost its
- * claim. Claims are stored as byte ranges (fs/state/locks/pieces.c). There are always enough of
- * these records to lock and unlock whole files, and some are reserved for unlocks that split a
+ * claim. Claims are stored as byte ranges (fs/state/locks/range_storage.c). There are always enough
+ * of these records to lock and unlock whole files, and some are reserved for unlocks that split a
  * range.
  *
  * Granting waiters. A command first ends all the claims and waits that it is going to end. Then it
@@ -90,7 +90,7 @@
  *   stay, as in the last case.
  * - If the same daemon begins a new session because its lease has expired (`lapsed`), the claims
  *   end at once, uncleanly, since the loss has been reported to their holders. Claims with a token
- *   above `last_told_token` end cleanly, because their grants were never reported to a caller.
+ *   above `last_reported_token` end cleanly, because their grants were never reported to a caller.
  * - Otherwise each claim stays until its lease expires. The older session's commands are ignored,
  *   and only FORCE and the commands of a leader affect its claims.
  *
@@ -182,7 +182,7 @@ size_t lock_table_size(const struct lock_table_limits *limits);
 uint64_t lock_table_work(const struct lock_table *table);
 /* Whether a command may be expensive to apply, because its resource has very many ranges, claims or
  * waiters. */
-bool lock_table_may_be_dear(const struct lock_table *table, const struct command *command);
+bool lock_table_may_be_expensive(const struct lock_table *table, const struct command *command);
 /* Returns how many records one command grants or expires at most. This is LIMIT_BATCH unless the
  * table's limits override it. */
 uint32_t lock_table_batch(const struct lock_table *table);

@@ -16,7 +16,7 @@ struct member_view {
     bool ephemeral;      /* a learner that is removed when it stops or is down for `away` */
     bool expired;        /* it is being removed because its heartbeats stopped, not on request */
     uint64_t replaces;   /* id of the member that this one replaces; 0: none */
-    uint64_t invitation; /* number of the join token that it used; 0: none */
+    uint64_t join_token; /* number of the join token that it used; 0: none */
     char address[LIMIT_ADDRESS_BYTES + 1];  /* empty if it listens on no port */
     char name[LIMIT_MEMBER_NAME_BYTES + 1]; /* unique; empty if not known yet */
     char version[LIMIT_VERSION_BYTES + 1];
@@ -27,12 +27,12 @@ struct member_view {
     bool stops;                      /* its daemon is stopping or has stopped */
 };
 
-/* What a join token allows. The token's secret is not stored in the table (fs/net/invitation.h). */
-struct invitation_terms {
+/* What a join token allows. The token's secret is not stored in the table (fs/net/join_token.h). */
+struct join_token_terms {
     uint64_t number;
-    uint64_t expires_ms; /* Unix time, or INVITATION_FOR_EVER */
+    uint64_t expires_ms; /* Unix time, or JOIN_TOKEN_FOR_EVER */
     uint64_t replaces;
-    uint32_t uses; /* remaining uses, or INVITATION_ANY_USES */
+    uint32_t uses; /* remaining uses, or JOIN_TOKEN_ANY_USES */
     bool learner;
     bool ephemeral;
     char only[LIMIT_ONLY_BYTES + 1]; /* path to which the new learner is confined, or empty */
@@ -64,18 +64,18 @@ bool lock_table_next_member(const struct lock_table *table, uint64_t after,
 uint64_t lock_table_last_member(const struct lock_table *table);
 /* Returns the join token at index `place`, oldest first, or NULL after the last one. The token may
  * be used up or expired. */
-const struct invitation_terms *lock_table_invitation(const struct lock_table *table,
+const struct join_token_terms *lock_table_join_token(const struct lock_table *table,
                                                      uint32_t place);
 /* Checks whether the node whose data directory has `identity` can join with this join token at the
  * Unix time `wall_ms`. Returns 0 or a negative errno: EALREADY (it has already joined with this
  * token), ENOKEY (unknown token), EKEYEXPIRED, EKEYREVOKED (the token is used up), ENOSPC (the
  * cluster has LIMIT_MEMBERS members), EBUSY (no member is recorded yet), EEXIST (the token is for
  * learners, and the node is already a member with different rights). */
-int lock_table_check_join(const struct lock_table *table, uint64_t invitation, uint64_t identity,
+int lock_table_check_join(const struct lock_table *table, uint64_t join_token, uint64_t identity,
                           int64_t wall_ms);
 /* Whether the node whose data directory has `identity` is a learner, or would become one by using
  * this join token. */
-bool lock_table_joins_as_learner(const struct lock_table *table, uint64_t invitation,
+bool lock_table_joins_as_learner(const struct lock_table *table, uint64_t join_token,
                                  uint64_t identity);
 /* Whether a member is ephemeral, is not leaving yet, and has neither claims nor lockfiles. */
 bool lock_table_member_can_expire(const struct lock_table *table, uint64_t id);

@@ -209,7 +209,7 @@ struct lock_table_counts {
     uint32_t set_aside; /* expired lockfiles that were renamed to `.lost-NUMBER` */
     uint32_t jobs;
     uint32_t runs;          /* runs of jobs that are in progress */
-    uint32_t pieces;        /* byte range records of claims and waiters */
+    uint32_t ranges;        /* byte range records of claims and waiters */
     uint64_t token;         /* the highest token ever granted */
     uint32_t quarantine_ms; /* remaining time for which a restored cluster grants nothing */
     int64_t backup_ms;      /* when the last backup was saved; 0: never */

@@ -42,7 +42,7 @@ uint64_t lock_table_capacity(const struct lock_table *table, enum table_pool poo
         [POOL_FILE_BYTES] = table->limits.file_bytes,
         [POOL_LABELS] = table->limits.labels,
         [POOL_JOBS] = table->limits.jobs,
-        [POOL_RUNS] = runs_under_way_max(&table->limits),
+        [POOL_RUNS] = runs_in_progress_max(&table->limits),
         [POOL_MANUAL_CLAIMS] = table->manuals.capacity,
         [POOL_HOLDERS] = table->holders.capacity,
     };
@@ -106,17 +106,18 @@ bool lock_table_walk_accounts(const struct lock_table *table, uint32_t *cursor,
     return false;
 }
 
-struct payer lock_table__sender_as(const struct applying *applying, uint32_t account)
+struct charged_user lock_table__sender_as(const struct applying *applying, uint32_t account)
 {
     const struct member_view *learner = applying->learner;
     if (!learner)
-        return (struct payer){.account = account};
-    return (struct payer){.account = account,
-                          .learner = (uint16_t)(1 + learner->id % LIMIT_LEARNER_SHARES),
-                          .invitation = (uint16_t)(1 + learner->invitation % LIMIT_LEARNER_SHARES)};
+        return (struct charged_user){.account = account};
+    return (struct charged_user){.account = account,
+                                 .learner = (uint16_t)(1 + learner->id % LIMIT_LEARNER_QUOTAS),
+                                 .join_token =
+                                     (uint16_t)(1 + learner->join_token % LIMIT_LEARNER_QUOTAS)};
 }
 
-struct payer lock_table__sender(const struct applying *applying)
+struct charged_user lock_table__sender(const struct applying *applying)
 {
     return lock_table__sender_as(applying, applying->command->account);
 }
@@ -132,8 +133,8 @@ bool lock_table__admit_for(struct applying *applying, uint32_t account, enum tab
     const struct lock_table *table = applying->table;
     const uint64_t capacity = lock_table_capacity(table, pool);
     if (!count || (lock_table__leaves_room(applying, account, pool, count) &&
-                   (!account || quota_is_share(capacity, table->used[pool],
-                                               lock_table_used_by(table, account, pool) + count))))
+                   (!account || quota_fits(capacity, table->used[pool],
+                                           lock_table_used_by(table, account, pool) + count))))
         return true;
     applying->over_quota = 1 + pool;
     return false;
@@ -175,29 +176,29 @@ static void subtract(struct lock_table *table, enum usage_kind kind, uint32_t wh
     slab_give(&table->usages, slot);
 }
 
-void lock_table__charge(struct lock_table *table, struct payer payer, enum table_pool pool,
-                        uint64_t count)
+void lock_table__charge(struct lock_table *table, struct charged_user charged_user,
+                        enum table_pool pool, uint64_t count)
 {
     if (!count)
         return;
     table->used[pool] += count;
-    add(table, USAGE_OF_ACCOUNT, payer.account, pool, count);
-    if (payer.learner) {
-        add(table, USAGE_OF_LEARNER, payer.learner, pool, count);
-        add(table, USAGE_OF_INVITATION, payer.invitation, pool, count);
+    add(table, USAGE_OF_ACCOUNT, charged_user.account, pool, count);
+    if (charged_user.learner) {
+        add(table, USAGE_OF_LEARNER, charged_user.learner, pool, count);
+        add(table, USAGE_OF_JOIN_TOKEN, charged_user.join_token, pool, count);
     }
 }
 
-void lock_table__refund(struct lock_table *table, struct payer payer, enum table_pool pool,
-                        uint64_t count)
+void lock_table__refund(struct lock_table *table, struct charged_user charged_user,
+                        enum table_pool pool, uint64_t count)
 {
     if (!count)
         return;
     table->used[pool] -= count;
-    subtract(table, USAGE_OF_ACCOUNT, payer.account, pool, count);
-    if (payer.learner) {
-        subtract(table, USAGE_OF_LEARNER, payer.learner, pool, count);
-        subtract(table, USAGE_OF_INVITATION, payer.invitation, pool, count);
+    subtract(table, USAGE_OF_ACCOUNT, charged_user.account, pool, count);
+    if (charged_user.learner) {
+        subtract(table, USAGE_OF_LEARNER, charged_user.learner, pool, count);
+        subtract(table, USAGE_OF_JOIN_TOKEN, charged_user.join_token, pool, count);
     }
 }
 
@@ -221,9 +222,9 @@ static uint64_t room_to_leave(const struct applying *applying, uint32_t account,
                               enum table_pool pool)
 {
     const struct lock_table *table = applying->table;
-    const struct payer payer = lock_table__sender(applying);
-    return (uint64_t)used_by(table, USAGE_OF_INVITATION, payer.invitation, pool) +
-           used_by(table, USAGE_OF_LEARNER, payer.learner, pool) +
+    const struct charged_user charged_user = lock_table__sender(applying);
+    return (uint64_t)used_by(table, USAGE_OF_JOIN_TOKEN, charged_user.join_token, pool) +
+           used_by(table, USAGE_OF_LEARNER, charged_user.learner, pool) +
            (account ? used_by(table, USAGE_OF_ACCOUNT, account, pool) / 2 : 0);
 }
 

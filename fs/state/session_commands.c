@@ -124,20 +124,20 @@ static bool end_batch(struct applying *applying, uint32_t slot)
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
     const struct table_session *session = session_at(table, slot);
-    uint32_t pieces = 0;
+    uint32_t ranges = 0;
     uint32_t next;
     lock_table__drop_waits(applying, slot, CAUSE_INCARNATION);
     for (uint32_t claim = session->claims.head; claim; claim = next) {
         next = claim_at(table, claim)->in_session.next;
         if (stays(applying, claim_at(table, claim)))
             continue;
-        if (pieces >= lock_table_batch(table))
+        if (ranges >= lock_table_batch(table))
             return false;
-        pieces += claim_at(table, claim)->pieces_count;
+        ranges += claim_at(table, claim)->ranges_count;
         /* A grant that was never reported to its caller was never used, so no delay follows (rule
          * C2). For fcntl, the same must be true of the earlier claims that it has replaced. */
-        if (command->start.lapsed &&
-            lock_table__since_of(table, claim_at(table, claim)) > command->start.last_told_token)
+        if (command->start.lapsed && lock_table__since_of(table, claim_at(table, claim)) >
+                                         command->start.last_reported_token)
             lock_table__end_claim(applying, claim, CAUSE_INCARNATION);
         else
             lock_table__end_unclean(applying, claim, CAUSE_INCARNATION);
@@ -248,7 +248,7 @@ int lock_table__set_suspect(struct applying *applying, bool suspect)
     return 0;
 }
 
-int lock_table__set_silence(struct applying *applying)
+int lock_table__set_heartbeat_age(struct applying *applying)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;

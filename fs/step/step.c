@@ -33,11 +33,11 @@ void step_fence(struct step *step)
     fail(step, "another daemon runs under the identity of this one", true);
 }
 
-const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id)
+const struct node_io_peer *step_io_peer(const struct step *step, uint64_t id)
 {
-    const struct node_edge_peer *peers = step->config.edge_peers;
+    const struct node_io_peer *peers = step->config.io_peers;
     size_t from = 0;
-    size_t to = step->config.edge_peers_count;
+    size_t to = step->config.io_peers_count;
     while (from < to) {
         const size_t middle = (from + to) / 2;
         if (peers[middle].id == id)
@@ -52,20 +52,20 @@ const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id
 
 /* The peer's last reported time is extrapolated with the monotonic clock, so a jump of this
  * machine's wall clock shows at once. */
-int64_t step_date_ahead_ms(const struct step *step, const struct node_edge_peer *peer)
+int64_t step_date_ahead_ms(const struct step *step, const struct node_io_peer *peer)
 {
     return peer->date_ms + (int64_t)(step->now_ms - peer->dated_ms) - step->own_wall_ms;
 }
 
 bool step_peer_is_up(const struct step *step, uint64_t id)
 {
-    const struct node_edge_peer *peer = step_edge_peer(step, id);
+    const struct node_io_peer *peer = step_io_peer(step, id);
     return id == step->config.id || (peer && peer->up);
 }
 
-uint64_t step_silent_ms(const struct step *step, uint64_t id)
+uint64_t step_unheard_ms(const struct step *step, uint64_t id)
 {
-    const struct node_edge_peer *peer = step_edge_peer(step, id);
+    const struct node_io_peer *peer = step_io_peer(step, id);
     return peer && peer->heard_ms && step->now_ms >= peer->heard_ms + LIMIT_SILENT_MS
                ? step->now_ms - peer->heard_ms
                : 0;

@@ -65,15 +65,15 @@ void step_fence(struct step *step);
 void step_fail_outdated(struct step *step);
 
 /* Returns what the I/O layer knows about the node `id`, or NULL if it knows nothing. */
-const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id);
+const struct node_io_peer *step_io_peer(const struct step *step, uint64_t id);
 /* Returns how far a peer's wall clock is ahead of this machine's. The peer must have reported its
  * time. */
-int64_t step_date_ahead_ms(const struct step *step, const struct node_edge_peer *peer);
+int64_t step_date_ahead_ms(const struct step *step, const struct node_io_peer *peer);
 /* Whether `id` is this node, or a peer that is connected and was heard from recently. */
 bool step_peer_is_up(const struct step *step, uint64_t id);
 /* Returns the time since the last message from the node `id`, or 0 if that is less than
  * LIMIT_SILENT_MS. */
-uint64_t step_silent_ms(const struct step *step, uint64_t id);
+uint64_t step_unheard_ms(const struct step *step, uint64_t id);
 
 /* step_arm_timer() requests a TIMER no later than `at_ms`, and ignores 0. At the end of the step,
  * step_set_timer() emits one action for the earliest request. */

@@ -500,7 +500,7 @@ static int make_identity(const struct opening *opening, uint64_t *ret_identity)
 {
     uint64_t identity = 0;
 
-    if (disk_draw_id(&identity) != 0)
+    if (disk_random_id(&identity) != 0)
         return refuse(opening, -EIO, "cannot get an identity: no random numbers");
     const int error = store_identity(opening->directory, identity);
     if (error)
@@ -605,7 +605,7 @@ static int add_tag(const struct data_dir *data_dir, uint64_t former)
 {
     char earlier[MACHINE_TAGS_BYTES] = "";
     char tags[MACHINE_TAGS_BYTES];
-    if (!data_dir->is_copy && !load_tags(data_dir->directory, earlier) && former)
+    if (!data_dir->is_clone && !load_tags(data_dir->directory, earlier) && former)
         format_tags(former, MACHINE_TAG_PLAIN, earlier);
     format_tags(data_dir->identity, earlier, tags);
     return disk_replace_file(data_dir->directory, "tags", "identity.new", tags, strlen(tags));
@@ -700,7 +700,7 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
     error = store_identity(data_dir->directory, data_dir->identity);
     if (error)
         return error;
-    data_dir->is_copy = data_dir->is_of_other_machine = data_dir->is_rolled_back = false;
+    data_dir->is_clone = data_dir->is_of_other_machine = data_dir->is_rolled_back = false;
     data_dir_store_original(data_dir);
     return 0;
 }
@@ -880,7 +880,7 @@ int data_dir_mark_rolled_back(struct data_dir *data_dir)
     const int error = disk_replace_file(data_dir->directory, "original", "identity.new",
                                         rolled_back, strlen(rolled_back));
     if (!error)
-        data_dir->is_copy = data_dir->is_rolled_back = true;
+        data_dir->is_clone = data_dir->is_rolled_back = true;
     return error;
 }
 
@@ -913,10 +913,10 @@ static void check_is_original(struct data_dir *data_dir)
     const bool id_lasts = describe_machine(expected + len, sizeof expected - len);
     data_dir->is_of_other_machine =
         machine && expected[len] && strcmp(machine, expected + len) != 0;
-    data_dir->is_copy =
+    data_dir->is_clone =
         !was_read || strncmp(found, expected, len) != 0 || data_dir->is_of_other_machine;
     data_dir->is_rolled_back = strcmp(found, rolled_back) == 0;
-    if (may_write && !data_dir->is_copy && !machine && id_lasts)
+    if (may_write && !data_dir->is_clone && !machine && id_lasts)
         data_dir_store_original(data_dir);
     close(file);
 }

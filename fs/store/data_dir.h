@@ -44,7 +44,7 @@ struct data_dir {
     bool discards_old_data;   /* set by the caller to delete old data instead of moving it aside */
     bool is_of_other_machine; /* the machine ID has changed, so this also counts as a clone */
     /* A clone: the directory was copied or moved to another filesystem, and may be out of date. */
-    bool is_copy;
+    bool is_clone;
     bool is_rolled_back; /* a clone whose log is known to be out of date */
     /* The device and inode of the file `lock`. They are 0 unless it is on a local filesystem,
      * because only there is its lock sure to exclude other daemons. */
@@ -110,7 +110,7 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
  * not forced. Returns 0 or a negative errno. */
 struct join_attempt {
     uint64_t cluster;
-    uint64_t invitation;
+    uint64_t join_token;
     unsigned char secret[32]; /* the node's identity is the hash of this secret */
 };
 int data_dir_resume_join(const struct data_dir *data_dir, struct join_attempt *attempt);

@@ -227,7 +227,7 @@ int disk_replace_file(int directory, const char *name, const char *next_name, co
     return error;
 }
 
-int disk_draw_id(uint64_t *ret_id)
+int disk_random_id(uint64_t *ret_id)
 {
     uint64_t id;
     do {

@@ -71,6 +71,6 @@ int disk_replace_file(int directory, const char *name, const char *next_name, co
                       size_t len);
 
 /* Generates a random nonzero ID for a file or a directory. Returns 0 or -EIO. */
-int disk_draw_id(uint64_t *ret_id);
+int disk_random_id(uint64_t *ret_id);
 
 #endif

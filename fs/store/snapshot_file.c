@@ -156,11 +156,11 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
     writer->context = context;
     writer->last = *last;
     writer->retry_ms = SNAPSHOT__RETRY_MS_MIN;
-    writer->finishing.job =
-        pool_job_open(loop, snapshot_file__finish_on_pool, snapshot_file__finished, writer);
-    writer->storing.job =
-        pool_job_open(loop, snapshot_file__store_on_pool, snapshot_file__stored, writer);
-    if (!writer->directory || !writer->finishing.job || !writer->storing.job) {
+    writer->finishing.task =
+        pool_task_open(loop, snapshot_file__finish_on_pool, snapshot_file__finished, writer);
+    writer->storing.task =
+        pool_task_open(loop, snapshot_file__store_on_pool, snapshot_file__stored, writer);
+    if (!writer->directory || !writer->finishing.task || !writer->storing.task) {
         snapshot_writer_close(writer);
         return -ENOMEM;
     }
@@ -179,7 +179,7 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
  * show this, since a small entry can be expensive to apply (rule C28). The threshold grows with the
  * size of the last snapshot, at the rate of ordinary entries, so that a large state is not
  * rewritten too often. */
-static bool is_dear_to_replay(const struct snapshot_writer *writer, const struct node *node)
+static bool is_expensive_to_replay(const struct snapshot_writer *writer, const struct node *node)
 {
     const uint64_t work = node_applied_work(node) - writer->last_work;
     const uint64_t enough = LIMIT_REPLAY_WORK + WORK_PER_BYTE * writer->last.bytes;
@@ -206,7 +206,7 @@ static bool is_due(const struct snapshot_writer *writer, const struct node *node
         enough = LIMIT_SEGMENT_BYTES;
     else if (since > enough && node_is_sending_snapshot(node))
         enough *= SENDING_FACTOR;
-    return since > enough || is_dear_to_replay(writer, node) || node_wants_snapshot(node);
+    return since > enough || is_expensive_to_replay(writer, node) || node_wants_snapshot(node);
 }
 
 void snapshot_writer_consider(struct snapshot_writer *writer, const struct node *node,
@@ -268,7 +268,7 @@ void snapshot_writer_close(struct snapshot_writer *writer)
         struct snapshot_file__path reserve = snapshot_file__reserve_path(writer->directory);
         writer->disk->rename(writer->disk->context, path.text, reserve.text);
     }
-    pool_job_close(writer->finishing.job);
+    pool_task_close(writer->finishing.task);
     snapshot_file__close_receiving(writer);
     free(writer->directory);
     free(writer);

@@ -2,8 +2,8 @@
  * The snapshot file format, and the state shared by the source files that handle snapshots:
  *
  *     snapshot_file.c          decides when to take a snapshot; forks the child that writes it
- *     snapshot_file_jobs.c     sequences the tasks that run on libuv's thread pool
- *     snapshot_file_name.c     gives a complete snapshot its final name
+ *     snapshot_file_tasks.c     sequences the tasks that run on libuv's thread pool
+ *     snapshot_file_rename.c     gives a complete snapshot its final name
  *     snapshot_file_load.c     finds and loads the newest snapshot at startup
  *     snapshot_file_send.c     reads a snapshot in order to send it to another node
  *     snapshot_file_receive.c  stores a snapshot received from the leader
@@ -27,7 +27,7 @@
 #define FS_STORE_SNAPSHOT_FILE_INTERNAL_H
 
 #include "disk.h"
-#include "fs/os/worker.h"
+#include "fs/os/background.h"
 #include "fs/wire/peer_codec.h"
 #include "snapshot_file.h"
 
@@ -108,7 +108,7 @@ enum snapshot_file__work {
 
 /* Arguments and results of the thread pool task that finishes a locally written snapshot. */
 struct snapshot_file__finishing {
-    struct pool_job *job;
+    struct pool_task *task;
     enum snapshot_file__work work;
     int error;
     uint64_t bytes;
@@ -135,7 +135,7 @@ enum snapshot_file__step {
 
 /* Arguments and results of the thread pool task that stores a received snapshot. */
 struct snapshot_file__storing {
-    struct pool_job *job;
+    struct pool_task *task;
     enum snapshot_file__step step;
     int error;
     struct snapshot_file__path path; /* temporary name of the snapshot file */
@@ -208,7 +208,7 @@ static inline uint64_t snapshot_file__now_ms(void)
     return uv_hrtime() / 1000000;
 }
 
-/* snapshot_file_jobs.c: these functions run on the event loop. */
+/* snapshot_file_tasks.c: these functions run on the event loop. */
 
 /* Starts renaming the file that the child has completed. The rename is deferred while a received
  * snapshot is being renamed, or the local log has not caught up with the snapshot. */
@@ -236,7 +236,7 @@ __attribute__((format(printf, 2, 3))) void snapshot_file__reject(struct snapshot
                                                                  const char *format, ...);
 void snapshot_file__store_on_pool(void *context);
 
-/* snapshot_file_name.c: these functions run on the thread pool. */
+/* snapshot_file_rename.c: these functions run on the thread pool. */
 
 /* Durably renames the unfinished file to be the newest snapshot, and removes the previous one.
  * Blocks. Must not run for a written and a received snapshot at the same time. */

@@ -1,7 +1,7 @@
 /*
  * Stores a snapshot received from the leader. Its chunks are collected in memory. Then libuv's
  * thread pool writes and syncs the file, verifies it by loading it into a second lock table, and
- * renames it. snapshot_file_jobs.c sequences these steps.
+ * renames it. snapshot_file_tasks.c sequences these steps.
  */
 #include <assert.h>
 #include <errno.h>
@@ -198,7 +198,7 @@ void snapshot_file__store_on_pool(void *context)
 
 void snapshot_file__close_receiving(struct snapshot_writer *writer)
 {
-    pool_job_close(writer->storing.job);
+    pool_task_close(writer->storing.task);
     free_bytes(&writer->receiving);
     if (writer->receiving.progress != SNAPSHOT__PARTIAL)
         writer->disk->unlink(writer->disk->context, snapshot_file__unfinished_path(writer).text);

@@ -53,7 +53,7 @@ static int prepare_room(struct wal *wal, char *message, size_t message_size)
 
 static int start_writer(struct wal *wal, char *message, size_t message_size)
 {
-    int error = worker_open(wal->loop, write_batch, written, wal, &wal->writer);
+    int error = runner_open(wal->loop, write_batch, written, wal, &wal->writer);
     if (error)
         snprintf(message, message_size, "%s: cannot create a thread for the log: %s",
                  wal->directory, strerror(-error));
@@ -93,9 +93,9 @@ int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
     wal->offset = WAL__SEGMENT_HEADER_BYTES;
     wal->number = 1;
     wal->directory = strdup(directory);
-    wal->making.job = pool_job_open(loop, wal__make_on_pool, wal__made, wal);
-    wal->dropping.job = pool_job_open(loop, wal__drop_on_pool, wal__dropped, wal);
-    if (wal->directory && wal->making.job && wal->dropping.job)
+    wal->making.task = pool_task_open(loop, wal__make_on_pool, wal__made, wal);
+    wal->dropping.task = pool_task_open(loop, wal__drop_on_pool, wal__dropped, wal);
+    if (wal->directory && wal->making.task && wal->dropping.task)
         error = start_writer(wal, message, message_size);
     if (!error)
         error = wal__recover(wal, message, message_size);
@@ -120,11 +120,11 @@ void wal_close(struct wal *wal)
 {
     if (!wal)
         return;
-    worker_close(wal->writer);
+    runner_close(wal->writer);
     free_batch(wal->writing.batch);
-    if (pool_job_close(wal->making.job) && !wal->making.error)
+    if (pool_task_close(wal->making.task) && !wal->making.error)
         wal->disk->close(wal->disk->context, wal->making.segment.file);
-    pool_job_close(wal->dropping.job);
+    pool_task_close(wal->dropping.task);
     while (wal->queue) {
         struct wal__batch *batch = wal->queue;
         wal->queue = batch->next;

@@ -174,7 +174,7 @@ void wal__write_next(struct wal *wal)
     }
     work->stage = WAL__WRITING;
     work->begun_ns = uv_hrtime();
-    worker_begin(wal->writer);
+    runner_begin(wal->writer);
 }
 
 void wal_flush(struct wal *wal)

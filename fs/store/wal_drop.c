@@ -65,7 +65,7 @@ void wal__drop(struct wal *wal)
     work->count = count;
     work->dropped = 0;
     work->stage = WAL__ON_POOL;
-    pool_job_begin(work->job);
+    pool_task_begin(work->task);
 }
 
 void wal__drop_on_pool(void *context)

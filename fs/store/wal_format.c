@@ -173,7 +173,7 @@ int wal__make_segment(const struct disk *disk, const char *directory, struct wal
     struct wal__segment made = *segment;
     const char *left = temporary.text;
 
-    int error = disk_draw_id(&made.mark);
+    int error = disk_random_id(&made.mark);
     if (error)
         return error;
     made.end = WAL__SEGMENT_HEADER_BYTES;

@@ -47,7 +47,7 @@
 
 #include "disk.h"
 #include "fs/base/limits.h"
-#include "fs/os/worker.h"
+#include "fs/os/background.h"
 #include "wal.h"
 
 enum {
@@ -107,7 +107,7 @@ enum wal__stage {
 /* Arguments and results of one background task. The thread that runs it may access only this struct
  * and the fields of struct wal that never change. */
 struct wal__work {
-    struct pool_job *job; /* NULL for the writer, which has a thread of its own */
+    struct pool_task *task; /* NULL for the writer, which has a thread of its own */
     enum wal__stage stage;
     int error;
     uint64_t begun_ns;           /* when the write began, by uv_hrtime() */
@@ -174,7 +174,7 @@ struct wal {
     struct wal__batch *queue;
     struct wal__batch *queue_tail;
     struct wal__batch *idle_batch; /* a finished batch, kept to reuse its buffer */
-    struct worker *writer;
+    struct runner *writer;
     struct wal__work writing;
     struct wal__work making;
     struct wal__work dropping;

@@ -528,7 +528,7 @@ static int repair_segment(struct recovery *recovery, size_t at)
     int error = 0;
 
     if (!segment->mark) {
-        error = disk_draw_id(&segment->mark);
+        error = disk_random_id(&segment->mark);
         if (!error)
             error = wal__write_header(disk, segment->file, segment);
         changed = true;

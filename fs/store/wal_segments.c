@@ -90,7 +90,7 @@ void wal_want_room(struct wal *wal, uint64_t bytes)
     work->error = 0;
     work->segment = wal__next_segment(wal);
     work->stage = WAL__ON_POOL;
-    pool_job_begin(work->job);
+    pool_task_begin(work->task);
 }
 
 void wal__make_on_pool(void *context)

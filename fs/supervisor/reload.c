@@ -37,7 +37,7 @@ static int accept_signals_of(pid_t daemon)
 
 enum exit_code reload_ask(pid_t daemon)
 {
-    const struct timespec timeout = {.tv_sec = 2 * LIMIT_TAKEOVER_MS / 1000};
+    const struct timespec timeout = {.tv_sec = 2 * LIMIT_LIVE_RESTART_MS / 1000};
     struct process process;
     sigset_t signals;
     siginfo_t answer;

@@ -74,7 +74,7 @@ static void note_mount(struct supervision_record *record)
 static void send_listener(void)
 {
     if (supervision.files[KEPT_FUSE] >= 0 && supervision.files[KEPT_LISTENER] >= 0)
-        datagram_send(to_supervisor, SERVER_LISTENS, &supervision.files[KEPT_LISTENER], 1);
+        datagram_send(to_supervisor, WORKER_LISTENS, &supervision.files[KEPT_LISTENER], 1);
 }
 
 void supervised_keep(int fuse, int shared, int data_lock)
@@ -86,7 +86,7 @@ void supervised_keep(int fuse, int shared, int data_lock)
     supervision.files[KEPT_SHARED] = shared;
     supervision.files[KEPT_DATA_LOCK] = data_lock;
     const int error =
-        datagram_send(to_supervisor, SERVER_KEEP, (int[]){fuse, shared, data_lock}, 3);
+        datagram_send(to_supervisor, WORKER_KEEP, (int[]){fuse, shared, data_lock}, 3);
     if (error)
         report_warning(
             "a restart will end the locks of this node: the supervisor cannot be reached: %s",
@@ -133,7 +133,7 @@ static pid_t start_supervisor(void)
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends);
     to_supervisor = ends[0];
     next.channel = ends[1];
-    const pid_t pid = supervision_hand_over(&next, program, ORIGIN_SERVER);
+    const pid_t pid = supervision_hand_over(&next, program, ORIGIN_WORKER);
     close(next.channel);
     close(program);
     return pid;
@@ -198,7 +198,7 @@ void supervised_ready(uv_loop_t *loop)
         return;
     note_mount(supervision.record);
     /* Errors are ignored, because supervised_watch() detects a dead supervisor. */
-    datagram_send(to_supervisor, SERVER_READY, NULL, 0);
+    datagram_send(to_supervisor, WORKER_READY, NULL, 0);
     is_ready = true;
     supervised_watch(loop);
 }
@@ -215,7 +215,7 @@ void supervised_lease(const struct node_lease *lease)
     if (end_ms && (!record->lease_end_ms || end_ms < record->lease_end_ms))
         record->lease_end_ms = end_ms;
     if (end_ms)
-        atomic_store_explicit(&record->takeover_due_ms, lease->takeover_due_ms,
+        atomic_store_explicit(&record->live_restart_due_ms, lease->live_restart_due_ms,
                               memory_order_release);
     deferred.has_lease = true;
     deferred.lease_end_ms = end_ms;

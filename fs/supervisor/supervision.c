@@ -126,7 +126,7 @@ int supervision_begin(struct supervision *supervision, const struct config *conf
 
     if (!record)
         return error;
-    supervision->invitation = config_handover(config);
+    supervision->join_token = config_handover(config);
     record->supervisor_pid = getpid();
     record->log_format = config->log_format;
     if (supervision->origin != ORIGIN_FIRST && supervision->origin != ORIGIN_STORE)
@@ -186,7 +186,7 @@ int supervision_hand_over(const struct supervision *supervision, int program,
     snprintf(handover, sizeof handover, HANDOVER "=%d %d %d %d %d %d %d %d", (int)origin,
              files[KEPT_RECORD], files[KEPT_LIFELINE], files[KEPT_FUSE], files[KEPT_SHARED],
              files[KEPT_DATA_LOCK], files[KEPT_LISTENER], supervision->channel);
-    char **environment = child_environment(handover, supervision->invitation);
+    char **environment = child_environment(handover, supervision->join_token);
     if (!environment)
         return -ENOMEM;
     int result = origin == ORIGIN_RELOAD ? 0 : fork();

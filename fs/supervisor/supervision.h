@@ -32,12 +32,12 @@ enum supervision_origin {
     ORIGIN_FIRST,  /* a user or a service manager; nothing was handed over */
     ORIGIN_STORE,  /* systemd, with the descriptors from its store */
     ORIGIN_RELOAD, /* the previous supervisor, by exec in the same process */
-    ORIGIN_SERVER, /* a worker whose supervisor has died */
+    ORIGIN_WORKER, /* a worker whose supervisor has died */
     ORIGIN_CHECK,  /* a supervisor that only asks whether this program could take over */
 };
 
 /* Why a worker has exited. */
-enum server_end {
+enum worker_end {
     END_CRASHED,
     END_LEFT,        /* it exited for a live restart, and the next worker takes over */
     END_STARTS_OVER, /* the next worker must start over with a new mount */
@@ -45,9 +45,9 @@ enum server_end {
 };
 
 /* The messages that a worker sends to its supervisor. */
-#define SERVER_KEEP    "keep" /* carries KEPT_FUSE, KEPT_SHARED and KEPT_DATA_LOCK */
-#define SERVER_READY   "ready"
-#define SERVER_LISTENS "listens" /* carries KEPT_LISTENER; sent any time after SERVER_KEEP */
+#define WORKER_KEEP    "keep" /* carries KEPT_FUSE, KEPT_SHARED and KEPT_DATA_LOCK */
+#define WORKER_READY   "ready"
+#define WORKER_LISTENS "listens" /* carries KEPT_LISTENER; sent any time after WORKER_KEEP */
 
 enum { LOSS_SIGNAL_SENT = -1 };
 
@@ -74,9 +74,9 @@ struct supervision_record {
     _Atomic uint64_t lease_from_ms;
     _Atomic uint64_t lease_end_ms; /* clock_ms() at which the first claim expires; 0 if none can */
     _Atomic uint32_t has_answered; /* the current worker has answered a request */
-    _Atomic uint32_t end;          /* enum server_end */
-    uint64_t server_start;
-    uint32_t server_pid;
+    _Atomic uint32_t end;          /* enum worker_end */
+    uint64_t worker_start;
+    uint32_t worker_pid;
     _Atomic int32_t supervisor_pid;
     int32_t reloader_pid; /* process that waits for the outcome of a reload, or 0 */
     uint32_t in_background;
@@ -90,7 +90,7 @@ struct supervision_record {
     char program[PATH_MAX];   /* path of the executable, which a reload runs again */
     char directory[PATH_MAX]; /* working directory in which the daemon was started */
     /* Deadline for a new worker to take over; valid while `lease_end_ms` is set. */
-    _Atomic uint64_t takeover_due_ms;
+    _Atomic uint64_t live_restart_due_ms;
     _Atomic uint64_t shortest_lease_ms;
     _Atomic uint64_t step_due_ms; /* watchdog deadline for the worker's next step; 0 if none */
     struct rtc_watch rtc;
@@ -113,7 +113,7 @@ struct supervision {
     struct supervision_record *record;
     struct fencer_watch fencer;
     char **argv;
-    char *invitation; /* environment entry with the join token for the next supervisor, or NULL */
+    char *join_token; /* environment entry with the join token for the next supervisor, or NULL */
     /* The last worker has stopped although the supervisor did not ask it to. */
     bool worker_has_quit;
 };

@@ -43,14 +43,14 @@ struct supervisor {
     const struct config *config;
     const struct supervisor_handler *handler;
     int signals;
-    int server;  /* pidfd of the worker; -1 if none is running */
+    int worker;  /* pidfd of the worker; -1 if none is running */
     int channel; /* socket for messages from the worker, or -1 */
     int program; /* the new executable that `checker` is testing */
     pid_t checker;
     /* The following times are values of clock_ms(), or 0 if not set. */
     uint64_t ready_ms;
     uint64_t kill_at_ms; /* when to kill the checker, or else the worker that was asked to exit */
-    uint64_t let_go_at_ms;
+    uint64_t abandon_at_ms;
     uint64_t watched_ms;     /* when the worker's progress was last checked */
     uint64_t step_due_ms;    /* the worker's watchdog deadline at that check */
     uint64_t applying_index; /* the log entry that the worker was applying at that check */
@@ -70,9 +70,9 @@ static bool keeps_mount(const struct supervisor *self)
     return self->supervision->files[KEPT_FUSE] >= 0;
 }
 
-static void signal_server(const struct supervisor *self, int number)
+static void signal_worker(const struct supervisor *self, int number)
 {
-    sys_pidfd_send_signal(self->server, number);
+    sys_pidfd_send_signal(self->worker, number);
 }
 
 /* Sets an alarm for killing a worker that hangs while stopping. systemd would not kill it, because
@@ -88,16 +88,16 @@ static void answer_reloader(struct supervisor *self, enum exit_code outcome)
     self->record->reloader_pid = 0;
 }
 
-static void let_go(struct supervisor *self)
+static void abandon_mount(struct supervisor *self)
 {
     supervision_give_up_mount(self->supervision);
     answer_reloader(self, EXIT_FAILED);
-    self->let_go_at_ms = 0;
+    self->abandon_at_ms = 0;
 }
 
 static void finish(struct supervisor *self, enum exit_code exit_code)
 {
-    let_go(self);
+    abandon_mount(self);
     self->is_done = true;
     self->exit_code = exit_code;
 }
@@ -106,20 +106,20 @@ static void finish(struct supervisor *self, enum exit_code exit_code)
 
 /* Records the worker's PID and start time. Both parent and child call this after the fork, because
  * either may die before it gets here. */
-static void note_server(struct supervision_record *record, pid_t pid)
+static void note_worker(struct supervision_record *record, pid_t pid)
 {
-    struct process server;
+    struct process worker;
 
-    if (process_identify((uint32_t)pid, &server) == 0)
-        record->server_start = server.start;
-    record->server_pid = (uint32_t)pid;
+    if (process_identify((uint32_t)pid, &worker) == 0)
+        record->worker_start = worker.start;
+    record->worker_pid = (uint32_t)pid;
 }
 
-_Noreturn static void become_server(const struct supervisor *self, int channel, int parent)
+_Noreturn static void become_worker(const struct supervisor *self, int channel, int parent)
 {
     sigset_t none;
 
-    note_server(self->record, getpid());
+    note_worker(self->record, getpid());
     service_name_survivor("lockfsd");
     close(self->signals);
     close(self->channel);
@@ -133,7 +133,7 @@ _Noreturn static void become_server(const struct supervisor *self, int channel, 
     exit(code);
 }
 
-static void start_server(struct supervisor *self)
+static void start_worker(struct supervisor *self)
 {
     struct supervision_record *record = self->record;
     int ends[2] = {-1, -1};
@@ -155,9 +155,9 @@ static void start_server(struct supervisor *self)
         pid = fork();
     self->channel = ends[0];
     if (pid == 0)
-        become_server(self, ends[1], parent);
-    self->server = pid < 0 ? -1 : sys_pidfd_open(pid, 0);
-    if (self->server < 0) {
+        become_worker(self, ends[1], parent);
+    self->worker = pid < 0 ? -1 : sys_pidfd_open(pid, 0);
+    if (self->worker < 0) {
         report_error("cannot start a worker: %s", strerror(errno));
         if (pid > 0)
             kill(pid, SIGKILL);
@@ -166,7 +166,7 @@ static void start_server(struct supervisor *self)
     }
     close(parent);
     close(ends[1]);
-    note_server(record, pid);
+    note_worker(record, pid);
 }
 
 static void close_channel(struct supervisor *self)
@@ -181,17 +181,17 @@ static void on_message(struct supervisor *self)
     int files[DATAGRAM_FILES_MAX];
     const int count = datagram_receive(self->channel, text, sizeof text, files);
 
-    if (count == 3 && strcmp(text, SERVER_KEEP) == 0) {
+    if (count == 3 && strcmp(text, WORKER_KEEP) == 0) {
         supervision_keep(self->supervision, KEPT_DATA_LOCK, files[2]);
         supervision_keep(self->supervision, KEPT_SHARED, files[1]);
         supervision_keep(self->supervision, KEPT_FUSE, files[0]);
         return;
     }
-    if (count == 1 && strcmp(text, SERVER_LISTENS) == 0) {
+    if (count == 1 && strcmp(text, WORKER_LISTENS) == 0) {
         supervision_keep(self->supervision, KEPT_LISTENER, files[0]);
         return;
     }
-    if (count < 0 || strcmp(text, SERVER_READY) != 0) {
+    if (count < 0 || strcmp(text, WORKER_READY) != 0) {
         close_channel(self);
         return;
     }
@@ -199,9 +199,9 @@ static void on_message(struct supervisor *self)
     self->handler->ready();
     if (!self->checker)
         answer_reloader(self, EXIT_DONE);
-    if (self->stops && self->let_go_at_ms)
-        signal_server(self, SIGINT);
-    self->let_go_at_ms = 0;
+    if (self->stops && self->abandon_at_ms)
+        signal_worker(self, SIGINT);
+    self->abandon_at_ms = 0;
 }
 
 static bool has_fenced_holders(const struct supervisor *self)
@@ -218,11 +218,11 @@ static void start_deadline(struct supervisor *self)
 {
     const uint64_t lease_end_ms = self->record->lease_end_ms;
 
-    if (!self->let_go_at_ms)
-        self->let_go_at_ms = clock_ms() + LIMIT_TAKEOVER_MS;
+    if (!self->abandon_at_ms)
+        self->abandon_at_ms = clock_ms() + LIMIT_LIVE_RESTART_MS;
     if (lease_end_ms && !has_fenced_holders(self))
-        self->let_go_at_ms =
-            MIN(self->let_go_at_ms, MAX(lease_end_ms, self->record->takeover_due_ms));
+        self->abandon_at_ms =
+            MIN(self->abandon_at_ms, MAX(lease_end_ms, self->record->live_restart_due_ms));
 }
 
 /* Counts and logs a worker's crash. Returns whether another worker should be started. */
@@ -233,10 +233,10 @@ static bool count_death(struct supervisor *self, int signal_number)
 
     self->deaths = was_of_use ? 1 : self->deaths + 1;
     self->faults = (lived_long ? 0 : self->faults) + (signal_number != SIGKILL);
-    const bool survives = self->deaths < LIMIT_SERVER_DEATHS &&
-                          self->faults < LIMIT_SERVER_FAULTS &&
+    const bool survives = self->deaths < LIMIT_WORKER_DEATHS &&
+                          self->faults < LIMIT_WORKER_FAULTS &&
                           (self->ready_ms || keeps_mount(self));
-    report_error("the worker, process %u, has died (%s): %s", self->record->server_pid,
+    report_error("the worker, process %u, has died (%s): %s", self->record->worker_pid,
                  signal_number ? strsignal(signal_number) : "cause unknown",
                  !survives ? "giving up, because the workers keep dying"
                  : keeps_mount(self) || self->config->no_mount
@@ -245,25 +245,25 @@ static bool count_death(struct supervisor *self, int signal_number)
     return survives;
 }
 
-static void on_server_ended(struct supervisor *self)
+static void on_worker_ended(struct supervisor *self)
 {
     siginfo_t status = {0};
 
-    waitid(SYS_WAIT_BY_PIDFD, (id_t)self->server, &status,
+    waitid(SYS_WAIT_BY_PIDFD, (id_t)self->worker, &status,
            WEXITED); /* fails if the worker was not our child */
-    close(self->server);
-    self->server = -1;
+    close(self->worker);
+    self->worker = -1;
     close_channel(self);
     if (!self->checker)
         self->kill_at_ms = 0;
     const bool has_exited = status.si_code == CLD_EXITED;
-    enum server_end end = self->starts_over ? END_STARTS_OVER : self->record->end;
+    enum worker_end end = self->starts_over ? END_STARTS_OVER : self->record->end;
     if (end == END_CRASHED && has_exited)
         end = END_FINAL;
     if (keeps_mount(self) && end != END_STARTS_OVER)
         start_deadline(self);
     else if (!self->config->no_mount || end == END_STARTS_OVER)
-        let_go(self);
+        abandon_mount(self);
 
     /* The exit status is unknown, and reads as 0, if the worker was not a child of this process. */
     self->supervision->worker_has_quit =
@@ -275,7 +275,7 @@ static void on_server_ended(struct supervisor *self)
     else if (end == END_CRASHED && !count_death(self, status.si_status))
         finish(self, EXIT_FAILED);
     else
-        start_server(self);
+        start_worker(self);
 }
 
 static bool lease_ends_by(const struct supervisor *self, uint64_t at_ms)
@@ -288,12 +288,12 @@ static bool lease_ends_by(const struct supervisor *self, uint64_t at_ms)
 /* Whether the worker should be considered hung. One that is running, or waiting for a CPU or a
  * disk, may just be busy, and gets half of the shortest lease. One that is stopped or asleep gets a
  * quarter. That leaves the rest of the lease for its replacement. */
-static bool server_hangs(const struct supervisor *self)
+static bool worker_hangs(const struct supervisor *self)
 {
     const uint64_t half_ms = MIN(self->record->shortest_lease_ms / 2, LIMIT_HANG_MS);
 
     return self->overdue_ms > half_ms ||
-           (self->overdue_ms > half_ms / 2 && !process_is_busy(self->record->server_pid));
+           (self->overdue_ms > half_ms / 2 && !process_is_busy(self->record->worker_pid));
 }
 
 /* Whether to keep waiting for a worker that is slow to apply a log entry. Committed entries are
@@ -304,7 +304,7 @@ static bool waits_for_entry(struct supervisor *self)
 {
     const uint64_t index = self->applying_index;
 
-    if (!index || !self->record->hung_index || !process_is_busy(self->record->server_pid))
+    if (!index || !self->record->hung_index || !process_is_busy(self->record->worker_pid))
         return false;
     if (self->awaited_index != index)
         report_warning("entry %" PRIu64
@@ -322,7 +322,7 @@ static void watch_steps(struct supervisor *self, uint64_t now_ms)
     const uint64_t due_ms = self->record->step_due_ms;
     const uint64_t index = self->record->applying_index;
     const bool serves =
-        self->ready_ms && !self->let_go_at_ms && !self->starts_over && keeps_mount(self);
+        self->ready_ms && !self->abandon_at_ms && !self->starts_over && keeps_mount(self);
 
     if (serves && due_ms && due_ms == self->step_due_ms && index == self->applying_index &&
         now_ms > due_ms)
@@ -332,13 +332,13 @@ static void watch_steps(struct supervisor *self, uint64_t now_ms)
     self->step_due_ms = due_ms;
     self->watched_ms = now_ms;
     self->applying_index = index;
-    if (!server_hangs(self) || waits_for_entry(self))
+    if (!worker_hangs(self) || waits_for_entry(self))
         return;
     if (index)
         self->record->hung_index = index;
     report_error("the worker, process %u, has hung for %.1f s, and is killed",
-                 self->record->server_pid, (double)self->overdue_ms / 1000);
-    signal_server(self, SIGKILL);
+                 self->record->worker_pid, (double)self->overdue_ms / 1000);
+    signal_worker(self, SIGKILL);
     start_deadline(self);
 }
 
@@ -360,21 +360,21 @@ static void check_deadlines(struct supervisor *self)
         if (self->checker) {
             kill(self->checker, SIGKILL);
         } else {
-            signal_server(self, SIGKILL);
+            signal_worker(self, SIGKILL);
             start_deadline(self);
         }
     }
     /* Abandon the mount at the deadline, unless there are fenced holders and the new worker is only
      * waiting for a leader. Abandoning it would kill the paused holders, who can otherwise sit out
      * an outage of any length. */
-    if (self->let_go_at_ms && now_ms >= self->let_go_at_ms &&
-        !(now_ms < self->record->waits_for_leader_ms + LIMIT_TAKEOVER_MS && !self->stops &&
+    if (self->abandon_at_ms && now_ms >= self->abandon_at_ms &&
+        !(now_ms < self->record->waits_for_leader_ms + LIMIT_LIVE_RESTART_MS && !self->stops &&
           has_fenced_holders(self))) {
         /* Do not wait for the worker to exit, because it may be stuck in disk I/O. */
-        signal_server(self, SIGKILL);
+        signal_worker(self, SIGKILL);
         close_channel(self);
         self->starts_over = true;
-        let_go(self);
+        abandon_mount(self);
         report_error("no worker has taken over in time: the locks of this node are lost");
     }
 }
@@ -387,23 +387,23 @@ static void adopt(struct supervisor *self)
     const char *obstacle =
         supervisor_obstacle(self->supervision, self->config, self->handler->can_take_over);
 
-    self->server = sys_pidfd_open((pid_t)record->server_pid, 0);
+    self->worker = sys_pidfd_open((pid_t)record->worker_pid, 0);
     self->ready_ms = clock_ms();
-    if (origin != ORIGIN_SERVER && obstacle && record->mount_source[0])
+    if (origin != ORIGIN_WORKER && obstacle && record->mount_source[0])
         report_warning("this restart ends the locks of this node: %s", obstacle);
-    self->starts_over = origin != ORIGIN_SERVER && (obstacle || record->end == END_FINAL);
-    if (self->server < 0 || !process_alive(record->server_pid, record->server_start)) {
-        close(self->server);
-        self->server = -1;
-        on_server_ended(self);
+    self->starts_over = origin != ORIGIN_WORKER && (obstacle || record->end == END_FINAL);
+    if (self->worker < 0 || !process_alive(record->worker_pid, record->worker_start)) {
+        close(self->worker);
+        self->worker = -1;
+        on_worker_ended(self);
     } else if (self->starts_over) {
-        signal_server(self, SIGINT);
+        signal_worker(self, SIGINT);
         limit_drain(self);
-    } else if (origin != ORIGIN_SERVER || !record->has_answered) {
+    } else if (origin != ORIGIN_WORKER || !record->has_answered) {
         /* Replace the worker, either for a reload or because it is still taking over. In the latter
          * case it has no way to tell this supervisor when it is ready, whereas a new worker does,
          * and gets a deadline. */
-        signal_server(self, SIGUSR1);
+        signal_worker(self, SIGUSR1);
         self->kill_at_ms = clock_ms() + LIMIT_LEAVE_MS;
     }
 }
@@ -420,7 +420,7 @@ static void refuse_reload(struct supervisor *self, const char *why)
 
 static bool is_in_transition(const struct supervisor *self)
 {
-    return !self->ready_ms || self->kill_at_ms || self->let_go_at_ms || self->starts_over ||
+    return !self->ready_ms || self->kill_at_ms || self->abandon_at_ms || self->starts_over ||
            self->stops;
 }
 
@@ -439,7 +439,7 @@ static void begin_reload(struct supervisor *self, pid_t reloader)
     if (self->checker < 0)
         refuse_reload(self, strerror(-self->checker));
     else
-        self->kill_at_ms = clock_ms() + LIMIT_TAKEOVER_MS;
+        self->kill_at_ms = clock_ms() + LIMIT_LIVE_RESTART_MS;
 }
 
 static void on_checked(struct supervisor *self, const siginfo_t *status)
@@ -461,7 +461,7 @@ static void reap(struct supervisor *self)
     siginfo_t status = {0};
 
     while (waitid(P_ALL, 0, &status, WEXITED | WNOHANG | WNOWAIT) == 0 && status.si_pid &&
-           (uint32_t)status.si_pid != self->record->server_pid) {
+           (uint32_t)status.si_pid != self->record->worker_pid) {
         waitpid(status.si_pid, NULL, 0);
         if (status.si_pid == self->checker)
             on_checked(self, &status);
@@ -472,10 +472,10 @@ static void stop(struct supervisor *self)
 {
     /* During a live restart, let the new worker take over first, so that it can wait for claims to
      * be released. A second stop request abandons the mount at once. */
-    if (self->stops && self->let_go_at_ms)
-        self->let_go_at_ms = clock_ms();
-    else if (!self->let_go_at_ms)
-        signal_server(self, SIGINT);
+    if (self->stops && self->abandon_at_ms)
+        self->abandon_at_ms = clock_ms();
+    else if (!self->abandon_at_ms)
+        signal_worker(self, SIGINT);
     if (!self->stops)
         limit_drain(self);
     self->stops = true;
@@ -491,9 +491,9 @@ static void on_signal(struct supervisor *self)
     if (number == SIGUSR2) {
         begin_reload(self, info.ssi_code == SI_QUEUE ? info.ssi_int : 0);
     } else if (number == SIGALRM) {
-        signal_server(self, SIGKILL);
+        signal_worker(self, SIGKILL);
         self->starts_over = true;
-        let_go(self);
+        abandon_mount(self);
         report_error("the worker does not stop, and is killed");
     } else if (number == SIGUSR1 && self->has_store) {
         report_info("restarting: the worker stays until the next supervisor replaces it");
@@ -503,7 +503,7 @@ static void on_signal(struct supervisor *self)
                        "For a live restart, which keeps all locks, use SIGUSR2");
         /* Send SIGTERM, not SIGINT. When we later forward systemd's SIGTERM as SIGINT, the worker
          * then takes it for a duplicate and not for a second stop request. */
-        signal_server(self, SIGTERM);
+        signal_worker(self, SIGTERM);
     } else if (number != SIGCHLD && (number != SIGHUP || !self->record->in_background)) {
         stop(self);
     }
@@ -538,21 +538,21 @@ static void introduce_to_fencer(const struct supervisor *self)
 /* Waits for one event and handles it. A worker's last messages are handled before its exit. */
 static void turn(struct supervisor *self)
 {
-    enum { CHANNEL, SERVER, LIFELINE, SIGNALS, COUNT };
+    enum { CHANNEL, WORKER, LIFELINE, SIGNALS, COUNT };
     struct pollfd sources[COUNT] = {
         [CHANNEL] = {.fd = self->channel, .events = POLLIN},
-        [SERVER] = {.fd = self->server, .events = POLLIN},
+        [WORKER] = {.fd = self->worker, .events = POLLIN},
         [LIFELINE] = {.fd = self->has_store ? self->supervision->files[KEPT_LIFELINE] : -1},
         [SIGNALS] = {.fd = self->signals, .events = POLLIN},
     };
-    const bool has_deadline = self->kill_at_ms || self->let_go_at_ms ||
+    const bool has_deadline = self->kill_at_ms || self->abandon_at_ms ||
                               lease_ends_by(self, clock_ms() + 2 * (uint64_t)IDLE_TICK_MS);
 
     poll(sources, COUNT, has_deadline ? TICK_MS : IDLE_TICK_MS);
     if (sources[CHANNEL].revents) {
         on_message(self);
-    } else if (sources[SERVER].revents) {
-        on_server_ended(self);
+    } else if (sources[WORKER].revents) {
+        on_worker_ended(self);
     } else if (sources[LIFELINE].revents) {
         self->has_store = false;
         introduce_to_fencer(self);
@@ -571,7 +571,7 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
                               .config = config,
                               .handler = handler,
                               .signals = open_signals(),
-                              .server = -1,
+                              .worker = -1,
                               .channel = supervision->channel};
     int error = self.signals < 0 ? -errno : supervision_begin(supervision, config);
 
@@ -588,7 +588,7 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
     process_correct_start_times(); /* if this fails, the worker reports it */
     introduce_to_fencer(&self);
     if (supervision->origin == ORIGIN_FIRST)
-        start_server(&self);
+        start_worker(&self);
     else
         adopt(&self);
     while (!self.is_done) {

@@ -89,10 +89,10 @@ static bool is_replacing(const struct config *config)
  * the daemon from starting. While the data is being replaced, this records the token's cluster ID,
  * and afterwards it drops a token with that ID. It also records ID 0, which is what the options
  * contain if a token from standard input or a file is missing at a later start. */
-static void drop_old_invitation(struct config *config)
+static void drop_old_join_token(struct config *config)
 {
     static struct cluster present;
-    const uint64_t named = config->invitation.cluster;
+    const uint64_t named = config->join_token.cluster;
     const int directory = open(config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (directory < 0)
@@ -103,7 +103,7 @@ static void drop_old_invitation(struct config *config)
     } else if (data_dir_has_left(directory, named) && cluster_load(directory, &present) == 0 &&
                present.number != named) {
         config->joins = false;
-        config->invitation.number = 0;
+        config->join_token.number = 0;
     }
     close(directory);
 }
@@ -111,7 +111,7 @@ static void drop_old_invitation(struct config *config)
 void waiting_adapt_options(struct config *config)
 {
     if (config->joins)
-        drop_old_invitation(config);
+        drop_old_join_token(config);
     if (config->prepare || !(getenv(REQUESTED_VARIABLE) || is_replacing(config)))
         return;
     setenv(REQUESTED_VARIABLE, "1", 0);
@@ -130,7 +130,7 @@ bool waiting_is_needed(const struct config *config)
 {
     static struct cluster cluster;
 
-    const bool has_invitation = config->invitation.number != 0;
+    const bool has_join_token = config->join_token.number != 0;
     if (!config->waits_for_cluster)
         return false;
     if (is_replacing(config))
@@ -143,9 +143,9 @@ bool waiting_is_needed(const struct config *config)
     /* Wait if there is no cluster yet. If the mount point has been used before, however, the node
      * has lost its data, and a normal start should report that. */
     if (error == -ENOENT)
-        return is_invited || has_invitation || config->no_mount ||
+        return is_invited || has_join_token || config->no_mount ||
                !guard_has_served(config->mount_point);
-    return !error && (is_invited || (has_invitation && cluster.removed)) &&
+    return !error && (is_invited || (has_join_token && cluster.removed)) &&
            cluster_can_be_left(&cluster);
 }
 
@@ -160,7 +160,7 @@ static const struct config *read_options(char *argv[])
     if (config_parse(argc, argv, &config, message, sizeof message) != CONFIG_RUN)
         return NULL;
     if (config.joins)
-        drop_old_invitation(&config);
+        drop_old_join_token(&config);
     return &config;
 }
 
@@ -170,8 +170,8 @@ static bool has_new_options(const struct config *config, char *argv[])
     const struct config *now = read_options(argv);
 
     return now && (now->no_mount != config->no_mount ||
-                   (!config->hands_invitation_over && now->invitation.number &&
-                    now->invitation.number != config->invitation.number));
+                   (!config->hands_join_token_over && now->join_token.number &&
+                    now->join_token.number != config->join_token.number));
 }
 
 static void run_attempt(void *unused)
@@ -204,7 +204,7 @@ static enum waiting_outcome look_for_cluster(const struct config *config, char *
         if (has_new_options(config, argv))
             return STARTS_ANEW;
     }
-    if (config->invitation.number && clock_ms() >= attempt.due_ms && !is_replacing(config)) {
+    if (config->join_token.number && clock_ms() >= attempt.due_ms && !is_replacing(config)) {
         attempt.config = *config;
         attempt.config.prepare = CONFIG_STEP_TRY;
         attempt.state = ATTEMPT_RUNS;
@@ -237,7 +237,7 @@ static const char *join_status(const struct config *config)
 {
     if (is_replacing(config))
         return JOIN_REPLACING;
-    if (config->invitation.number)
+    if (config->join_token.number)
         return attempt.was_refused ? JOIN_REFUSED : JOIN_TRYING;
     return has_begun_join(config) ? JOIN_UNFINISHED : NULL;
 }
@@ -273,7 +273,7 @@ static int open_signals(sigset_t *ret_before)
 static struct fuse_session *mount_refusing(const struct config *config)
 {
     if (mount_point_prepare(config->mount_point, message, sizeof message) ||
-        (!config->unguarded && guard_lay_early(config->mount_point, message, sizeof message))) {
+        (!config->unguarded && guard_install_early(config->mount_point, message, sizeof message))) {
         report_answer("%s", message);
         return NULL;
     }
@@ -303,7 +303,7 @@ static enum waiting_outcome refuse_locks(struct fuse_session *mount, int signals
                                          void (*ready)(void *context))
 {
     const bool replaces = is_replacing(config);
-    const bool joins = config->invitation.number && !replaces;
+    const bool joins = config->join_token.number && !replaces;
     const uint64_t ready_ms = clock_ms() + (joins && config->foreground ? READY_MS : 0);
     enum waiting_outcome outcome = WAITS;
 

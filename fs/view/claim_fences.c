@@ -8,7 +8,7 @@
 static uint64_t ino_of(const struct requests *requests, const struct handle *handle,
                        struct span name)
 {
-    const uint64_t id = handle->heir ? handle->heir : inode_of_lock_name(name);
+    const uint64_t id = handle->recreated ? handle->recreated : inode_of_lock_name(name);
     return id ? ino_of_id(id) : tree_at(&requests->tree, handle->inode)->ino;
 }
 
@@ -115,7 +115,7 @@ void view__leave_fences_of(struct requests *requests, struct handle *handle)
         fencing_leave(requests->fencing, row);
 }
 
-void view__fence_anew(struct requests *requests, struct handle *handle)
+void view__renew_fences(struct requests *requests, struct handle *handle)
 {
     view__leave_fences_of(requests, handle);
     handle->create.fence = view__fence_claim(requests, handle, handle->create.token);
@@ -126,13 +126,13 @@ void view__fence_anew(struct requests *requests, struct handle *handle)
             record->fence = view__fence_claim(requests, handle, record->token);
 }
 
-bool view__kill_jobs_of(struct requests *requests, struct handle *handle, enum fence_cause cause)
+bool view__kill_holders(struct requests *requests, struct handle *handle, enum fence_cause cause)
 {
     struct fence_walk walk = {0};
     bool is_killing = false;
     for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));) {
         fencing_kill(requests->fencing, *row, cause);
-        is_killing |= fencing_at(requests->fencing, *row)->job == JOB_BEING_KILLED;
+        is_killing |= fencing_at(requests->fencing, *row)->state == HOLDER_KILLING;
     }
     return is_killing;
 }

@@ -12,12 +12,12 @@ void event_ring_layout(struct event_ring *events, struct arena *arena)
     events->line = arena_take(arena, LIMIT_CONTROL_LINE_BYTES);
 }
 
-void event_ring_mirror(struct event_ring *events, struct mirror *mirror)
+void event_ring_checkpoint(struct event_ring *events, struct checkpoint *checkpoint)
 {
-    mirror_add_constant(mirror, LIMIT_EVENTS_BYTES);
-    MIRROR_VALUE(mirror, "events", events, begin);
-    MIRROR_VALUE(mirror, "events", events, end);
-    MIRROR_VALUE(mirror, "events", events, last_ms);
+    checkpoint_add_constant(checkpoint, LIMIT_EVENTS_BYTES);
+    CHECKPOINT_VALUE(checkpoint, "events", events, begin);
+    CHECKPOINT_VALUE(checkpoint, "events", events, end);
+    CHECKPOINT_VALUE(checkpoint, "events", events, last_ms);
 }
 
 /* Adds the event's time as Unix seconds with three decimal places. */

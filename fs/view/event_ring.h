@@ -8,7 +8,7 @@
 #ifndef FS_VIEW_EVENT_RING_H
 #define FS_VIEW_EVENT_RING_H
 
-#include "fs/base/mirror.h"
+#include "fs/base/checkpoint.h"
 #include "fs/step/events.h"
 
 struct event_ring {
@@ -55,7 +55,7 @@ void event_ring_layout(struct event_ring *events, struct arena *arena);
 
 /* Adds the ring's positions to the checkpoint for a live restart. The text is not included, so the
  * next worker finds it only if it is in shared memory. */
-void event_ring_mirror(struct event_ring *events, struct mirror *mirror);
+void event_ring_checkpoint(struct event_ring *events, struct checkpoint *checkpoint);
 /* Call this after loading the checkpoint. It drops the lines that are missing, and those that the
  * previous worker overwrote after its last checkpoint. */
 void event_ring_take_over(struct event_ring *events);

@@ -26,7 +26,7 @@ static size_t generations_to_user(const struct node_request *request, const stru
 
 /* A special number of generations, for a caller that is not a descendant of the opener but has the
  * same user. It may have inherited the descriptor from a process that has exited. */
-static const size_t maybe_heir = SIZE_MAX - 1;
+static const size_t maybe_inherited = SIZE_MAX - 1;
 
 /* Asks the I/O layer to check whether the handle's opener has exited. Does nothing if either
  * argument is NULL. */
@@ -49,7 +49,7 @@ static void consider(size_t *nearest, const struct node_request *request,
 {
     size_t generations = generations_to_user(request, handle);
     if (generations == SIZE_MAX && handle->opener.pid && handle->account == request->account) {
-        generations = maybe_heir;
+        generations = maybe_inherited;
         add_opener(needs, handle);
     }
     if (generations < *nearest)
@@ -68,8 +68,8 @@ static uint32_t next_lost_on(const struct requests *requests, uint32_t name, uin
 }
 
 /* Returns the number of generations between the caller and the nearest ancestor that has lost a
- * lock on the file. Returns maybe_heir if only another process of its user has, and SIZE_MAX if
- * none has. */
+ * lock on the file. Returns maybe_inherited if only another process of its user has, and SIZE_MAX
+ * if none has. */
 static size_t nearest_loser(const struct requests *requests, const struct node_request *request,
                             uint64_t lock, struct span name, struct node_needs *needs)
 {
@@ -118,7 +118,7 @@ bool view__has_lost_lock(const struct requests *requests, const struct node_requ
                          uint64_t lock, struct span name)
 {
     const size_t loser = nearest_loser(requests, request, lock, name, NULL);
-    if (loser == SIZE_MAX || (loser == maybe_heir && !request->opener_ended))
+    if (loser == SIZE_MAX || (loser == maybe_inherited && !request->opener_ended))
         return false;
     const struct handle *holder = nearest_holder(requests, request, lock, name);
     return !holder || loser <= generations_to_user(request, holder);
@@ -168,8 +168,8 @@ uint64_t view__holder_of_moved(const struct requests *requests, const struct nod
 /* Whether the caller may have inherited a descriptor that has lost its claim on this lock. Only
  * locks with a limit of 1 matter. With any other limit, a process without a claim reads a list from
  * `token`, which no program mistakes for its own token. */
-static bool may_be_heir(const struct requests *requests, const struct node_request *request,
-                        uint64_t lock, struct node_needs *needs)
+static bool may_have_inherited(const struct requests *requests, const struct node_request *request,
+                               uint64_t lock, struct node_needs *needs)
 {
     struct lock_view view;
     bool may = false;
@@ -197,7 +197,7 @@ int view__own_token(const struct requests *requests, const struct kernel_inode *
         if (*ret_token)
             return is_lost ? -ESTALE : 1;
     }
-    return may_be_heir(requests, request, lock->lock, NULL) ? -ESTALE : 0;
+    return may_have_inherited(requests, request, lock->lock, NULL) ? -ESTALE : 0;
 }
 
 void view__list_openers(const struct requests *requests, const struct node_request *request,
@@ -206,7 +206,7 @@ void view__list_openers(const struct requests *requests, const struct node_reque
     if (request->op == NODE_OP_READ) {
         const uint64_t lock = tree_inode(&requests->tree, request->inode)->lock;
         struct claim_view claim;
-        may_be_heir(requests, request, lock, needs);
+        may_have_inherited(requests, request, lock, needs);
         /* Also check the opener of a claim that is still held, because it may be lost before the
          * read is answered. */
         if (!needs->openers_count && lock_table_prev_claim(requests->table, lock, 0, &claim) &&

@@ -24,7 +24,7 @@ static uint64_t key_of(const struct node_request *request, uint64_t id)
 uint64_t view__note_lookup(struct requests *requests, const struct node_request *request,
                            uint64_t id)
 {
-    struct lookup_row *row = recent_put(&requests->lookup_rows, key_of(request, id));
+    struct lookup_sequence *row = recent_put(&requests->lookup_sequences, key_of(request, id));
     const uint64_t name = hash_bytes(view__ordinary_inode(requests, request->inode),
                                      request->name.data, request->name.len);
     /* The kernel looks a name up twice if the first answer contradicts its cache. */
@@ -38,13 +38,13 @@ uint64_t view__note_lookup(struct requests *requests, const struct node_request 
 
 uint64_t view__last_looked_up(struct requests *requests, const struct node_request *request)
 {
-    if (!recent_has(&requests->lookup_rows, request->thread))
+    if (!recent_has(&requests->lookup_sequences, request->thread))
         return 0;
-    const struct lookup_row *row = recent_put(&requests->lookup_rows, request->thread);
+    const struct lookup_sequence *row = recent_put(&requests->lookup_sequences, request->thread);
     return tree_ordinary_id(row->last_number);
 }
 
-void view__end_lookup_row(struct requests *requests, const struct node_request *request)
+void view__end_lookup_sequence(struct requests *requests, const struct node_request *request)
 {
     uint64_t renamed = 0;
     if (request->op == NODE_OP_LOOKUP)
@@ -52,5 +52,5 @@ void view__end_lookup_row(struct requests *requests, const struct node_request *
     if (request->op == NODE_OP_RENAME && !request->thread)
         renamed = lock_table_look_up(requests->table,
                                      view__ordinary_inode(requests, request->inode), request->name);
-    recent_forget(&requests->lookup_rows, key_of(request, renamed));
+    recent_forget(&requests->lookup_sequences, key_of(request, renamed));
 }

@@ -87,7 +87,7 @@ static uint32_t cost(size_t name_len)
     return 1 + (uint32_t)(name_len / (CHUNKS_OF_INODE * CHUNK_DATA_BYTES));
 }
 
-static bool is_within_share(const struct tree *tree, size_t name_len)
+static bool is_within_quota(const struct tree *tree, size_t name_len)
 {
     return !tree->account || quota_allows(&tree->quota, tree->account, cost(name_len));
 }
@@ -95,8 +95,8 @@ static bool is_within_share(const struct tree *tree, size_t name_len)
 static uint32_t make(struct tree *tree, uint64_t lock, uint32_t parent, struct span name)
 {
     uint32_t chunks = 0;
-    tree->refused = tree->refused || !is_within_share(tree, name.len);
-    if (!is_within_share(tree, name.len) || !chunks_resize(&tree->chunks, &chunks, 0, name.len))
+    tree->refused = tree->refused || !is_within_quota(tree, name.len);
+    if (!is_within_quota(tree, name.len) || !chunks_resize(&tree->chunks, &chunks, 0, name.len))
         return 0;
     uint32_t slot = slab_take(&tree->inodes);
     if (!slot) {
@@ -184,8 +184,8 @@ uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim)
     uint32_t slot = tree_find_file(tree, name, claim);
     if (slot)
         return slot;
-    tree->refused = tree->refused || !is_within_share(tree, 0);
-    if (!is_within_share(tree, 0) || !(slot = slab_take(&tree->inodes)))
+    tree->refused = tree->refused || !is_within_quota(tree, 0);
+    if (!is_within_quota(tree, 0) || !(slot = slab_take(&tree->inodes)))
         return 0;
     *tree_at(tree, slot) = (struct kernel_inode){
         .account = tree->account, .parent = name, .claim = claim, .is_file = true};
@@ -197,7 +197,7 @@ uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim)
 
 bool tree_has_room(const struct tree *tree)
 {
-    return tree->inodes.used < tree->inodes.capacity && is_within_share(tree, 0);
+    return tree->inodes.used < tree->inodes.capacity && is_within_quota(tree, 0);
 }
 
 void tree_pin(struct tree *tree, uint32_t slot)

@@ -4,7 +4,7 @@
  * releases or loses it. So a program that closes a lock finds it free at once, even before the
  * release is committed.
  */
-#include "fs/state/locks/overdue.h"
+#include "fs/state/locks/resumable_claims.h"
 #include "view.h"
 
 /* may_find() examines at most this many claims. If there are more, it assumes a match. */
@@ -75,9 +75,9 @@ bool view__is_taken(const struct requests *requests, uint64_t lock, struct span 
            !view__may_hide(requests, lock, (struct span){0});
 }
 
-bool view__may_end_overdue(const struct requests *requests, const struct command *command)
+bool view__may_end_expired(const struct requests *requests, const struct command *command)
 {
-    uint64_t tokens[LIMIT_OVERDUE_CLAIMS];
+    uint64_t tokens[LIMIT_RESUMABLE_CLAIMS];
     return lock_table_find_wanted(requests->table, command, tokens) != 0;
 }
 
@@ -115,7 +115,7 @@ bool view__visible_claim(const struct requests *requests, const struct claim_vie
     /* A claim of an earlier daemon of this node stays visible until its lease has run out. */
     bool ours = view->node == requests->step->config.id &&
                 (view->incarnation == session_incarnation(requests->session) ||
-                 view->incarnation == session_predecessor(requests->session));
+                 view->incarnation == session_previous_incarnation(requests->session));
     return !ours || view__has_claim(requests, view);
 }
 

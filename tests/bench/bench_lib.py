@@ -356,7 +356,7 @@ class Trace:
         self.offset = 0
 
     def lines(self):
-        # The release of the last cycle may still be under way: until the file rests.
+        # The release of the last cycle may still be in flight: until the file rests.
         sizes = []
         looks = 3 if SMOKE else 20
         wait_until(lambda: sizes.append(os.path.getsize(self.path)) or

@@ -78,7 +78,7 @@ class Cluster:
     def invite(self, request):
         with open(self.path(self.voters[0], ".lockfs", "members"), "r+b", buffering=0) as file:
             file.write(request.encode())
-            while (answer := file.read(4096)) is None:  # EAGAIN until the invitation is on the disk
+            while (answer := file.read(4096)) is None:  # EAGAIN until the join token is on the disk
                 time.sleep(0.01)
             return answer.decode().split()[1]
 
@@ -99,17 +99,17 @@ class Cluster:
             self.servers[number].must_serve()
             return False
 
-        invitation = self.invite("add learner uses %d" % count)
+        join_token = self.invite("add learner uses %d" % count)
         numbers = self.add_nodes(count)
         for first in range(0, count, JOINING_MAX):
             group = numbers[first:first + JOINING_MAX]
-            self.launch(group, "--join", invitation, timeout_s=600)
+            self.launch(group, "--join", join_token, timeout_s=600)
             if not wait_until(lambda: all(map(answers, group)), 600):
                 raise RuntimeError("not all learners answer: " + self.messages())
         return numbers
 
     def begin_older_version(self, has_keys):
-        """bench_against also runs daemons that know no invitations, and some that know no keys."""
+        """bench_against also runs daemons that know no join tokens, and some that know no keys."""
         self.options += ("--peers", ",".join("%d=%s" % pair for pair in self.addresses.items()))
         if has_keys:
             key = "%s/%s.key" % (base(), self.name)

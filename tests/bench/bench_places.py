@@ -106,7 +106,7 @@ def take(path):
 
 @contextlib.contextmanager
 def repeating(call, interval_s):
-    """Meanwhile a thread begins a call in each interval, unless the last one is under way."""
+    """Meanwhile a thread begins a call in each interval, unless the last one is in flight."""
     over = threading.Event()
 
     def repeat():

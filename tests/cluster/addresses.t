@@ -73,7 +73,7 @@ def voters_follow_their_names():
         names.set(node.name, node.address())
         node.options = ("--ttl", "120s", "--election-ms", "300", "--heartbeat-ms", "50", *by_name(node.name))
     cluster.start(*voters)
-    learner.start("--join", cluster.invitation("--learner"))
+    learner.start("--join", cluster.join_token("--learner"))
     holders = [hold(node) for node in cluster.wait_ready()]
     leader = cluster.leader()
     first, second = cluster.others(leader, learner)
@@ -135,7 +135,7 @@ def names_without_quorum():
     one, two, three, learner, other = cluster
     cluster.start(one, two, three)
     for node in learner, other:
-        node.start("--join", cluster.invitation("--learner"))
+        node.start("--join", cluster.join_token("--learner"))
     names = [node.name for node in cluster]
     t.wait_until(lambda: all(list(node.members()) == names for node in cluster), 60)
     for node in cluster:

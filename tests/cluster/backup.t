@@ -98,7 +98,7 @@ def test_one_moment(cluster):
 
 
 def test_up_to_date(directory):
-    """A spare that reads has a loan, and learns of a commit later than the writer does (rule C12)."""
+    """A spare that reads has a read lease, and learns of a commit later than the writer does (rule C12)."""
     cluster = c.Cluster("--election-ms", "2000", "--ttl", "60", "--op-timeout", "60", count=4, slow=True).start()
     leader = cluster.leader()
     spare, = (node for node in cluster if node.name not in leader.voters())

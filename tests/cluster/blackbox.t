@@ -28,7 +28,7 @@ OVERTIME_S = 20
 # A round without faults lasts until each client has made so many calls.
 STEADY_CALLS = 20
 STEADY_MAX_S = 90
-TAKEOVERS = 8
+LIVE_RESTARTS = 8
 OPTIONS = ("--snapshot-log-bytes", "131072")
 # An idle machine would lose its lockfile after a minute without heartbeats, which no load explains.
 IDLE_TTL_S = 45
@@ -208,8 +208,8 @@ def steady(seed, meanwhile):
     calm = rounds.play("calm", STEADY_MAX_S, faults.Faults(fleet, [], seed, 0), all_have_called, steady=True)
     if calm:
         check_lies(*calm)
-    takeovers = faults.Faults(fleet, ["takeovers"], seed, 0.5)
-    rounds.play("takeovers", STEADY_MAX_S, takeovers, lambda _: takeovers.counts.total() >= TAKEOVERS, steady=True)
+    live_restarts = faults.Faults(fleet, ["live_restarts"], seed, 0.5)
+    rounds.play("live_restarts", STEADY_MAX_S, live_restarts, lambda _: live_restarts.counts.total() >= LIVE_RESTARTS, steady=True)
     rounds.shell("for f in .ttl files/.ttl; do echo %d >|$f; done" % IDLE_TTL_S)
     drain = faults.Faults(fleet, ["drain"], seed, 0.5)
     rounds.play("removal", STEADY_MAX_S, drain, lambda directory: "begin" in t.cat(directory + "/faults.log"),

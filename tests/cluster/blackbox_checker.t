@@ -154,7 +154,7 @@ def test_lockfiles():
     accepts("a slow call gets a lockfile after its removal",
             take, lockfile(1, "take", node=2, seconds=3), lockfile(2, "release"))
     wrong("another machine removes a lockfile", take, lockfile(1, "release", node=2))
-    wrong("the maker of a lockfile does not find it", take, lockfile(1, "release", "ENOENT"))
+    wrong("the creator of a lockfile does not find it", take, lockfile(1, "release", "ENOENT"))
     wrong("an idle machine loses its lockfile", take, left(100), idle=True)
     accepts("an idle machine dies and loses its lockfile", take, left(100, boots=[]), idle=True)
 

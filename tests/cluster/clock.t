@@ -151,7 +151,7 @@ def dates():
     cluster = c.Cluster(count=4, environment=one_clock_ahead)
     first, wrong, third, learner = cluster
     cluster.start(first, wrong, third)
-    learner.first_options = lambda: ["--join", cluster.invitation("--learner")]
+    learner.first_options = lambda: ["--join", cluster.join_token("--learner")]
     cluster.start(learner)
     backup_by_wrong_clock(wrong)
     job_before_dates(cluster, first, learner)

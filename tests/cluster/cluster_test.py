@@ -257,7 +257,7 @@ class ClusterNode(t.Node):
 
     def first_options(self):
         """Node 1 begins the cluster, and the others are invited by its leader."""
-        return [] if self.number == 1 else ["--join", self.cluster.invitation()]
+        return [] if self.number == 1 else ["--join", self.cluster.join_token()]
 
     def argv(self, *options):
         return [self.program, *self.foreground, *self.alone, *t.unfenced(), "--data", self.data,
@@ -326,7 +326,7 @@ class ClusterNode(t.Node):
         """The pid of the present or last worker, in the node's pid namespace."""
         return int(t.cat(self.data + "/lock"))
 
-    def server_pid(self):
+    def worker_pid(self):
         return self.process.pid if self.alone else t.pid_here(self.process.pid, self.server())
 
     def stop_clock(self):
@@ -447,7 +447,7 @@ class Cluster:
         node.init.run("ip", "address", "add", node.address() + "/24", "dev", "wire")
         node.init.run("ip", "link", "set", "wire", "up")
 
-    def invitation(self, *options):
+    def join_token(self, *options):
         def invite():
             code, said = self.leader().member("add", "--print-only", *options)
             return code == 0 and said.splitlines()[0]  # a warning may follow
@@ -510,7 +510,7 @@ class Cluster:
         self.drop([pair for other in self.others(node) for pair in ((node, other), (other, node))])
 
     def isolate_from_reads(self, node):
-        """Returns when the node can read no more: a loan of the leader's lease is shorter than an
+        """Returns when the node can read no more: a read lease of the leader's lease is shorter than an
         election timeout."""
         settings = dict(line.split() for line in node.cat(".lockfs", "settings").splitlines())
         self.isolate(node)

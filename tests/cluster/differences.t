@@ -294,7 +294,7 @@ def body():
     cluster = c.Cluster("--ttl", "30")
     *servers, learner = cluster
     cluster.start(*servers)
-    cluster.wait_ready(learner.start("--join", cluster.invitation("--learner")))
+    cluster.wait_ready(learner.start("--join", cluster.join_token("--learner")))
     comparison = Comparison(top, cluster.nodes)
     if "TRACE" in os.environ:
         lines = re.findall(r"^[# ]*(\(\d, .*\))$", t.cat(os.environ["TRACE"]), re.M)

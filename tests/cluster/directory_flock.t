@@ -51,7 +51,7 @@ def contention(cluster):
         await_grants(lambda granted: len(granted) >= wanted)
     await_grants(lambda granted: len(dict(granted)) == len(WAYS) - 1)
     t.put(shared + "/stop", "", t.PLAIN)
-    t.same([loop.wait(120) for loop in loops], [0] * len(loops), "no second holder and no error, also across takeovers")
+    t.same([loop.wait(120) for loop in loops], [0] * len(loops), "no second holder and no error, also across live restarts")
     said = "".join(t.cat(shared + "/" + name) for name in os.listdir(shared) if "." in name)
     t.same(said, "", "no program has complained")
     tokens = [int(token) for _, token in grants()]

@@ -40,7 +40,7 @@ class Holder:
     process: Process
     file: "File"
     made_s: float
-    has_signed: bool = False
+    has_written_pid: bool = False
     has_lockfile: bool = True
     is_by_subshell: bool = False
     awaits_pid: bool = False  # it has no lockfile until its PID is written
@@ -49,7 +49,7 @@ class Holder:
 
 @dataclasses.dataclass(eq=False)
 class Lock:
-    bearer: "File"
+    current_inode: "File"
     is_superseded: bool = False
 
 
@@ -149,16 +149,16 @@ class Model:
 
     def _is_locked_by_holder(self, path, holder):
         return holder.file.was_locked and any(
-            one[0] is holder.process or self.is_signed(path) and one in holder.earlier_locks
+            one[0] is holder.process or self.has_pid(path) and one in holder.earlier_locks
             for one in self.claims(holder.file.lock))
 
-    def is_signed(self, path):
+    def has_pid(self, path):
         holder, file = self.holders[path], self.file(path)
-        return holder.has_signed and (not file.text() or file.begins_with(holder.process))
+        return holder.has_written_pid and (not file.text() or file.begins_with(holder.process))
 
     def lives(self, holder):
         """Whoever has a lockfile without a PID open on its machine is a holder too."""
-        return holder.process.lives or not holder.has_signed and any(
+        return holder.process.lives or not holder.has_written_pid and any(
             process.machine == holder.process.machine and file.lock is holder.file.lock
             for (process, _), file in self.descriptors.items())
 
@@ -195,7 +195,7 @@ class Model:
             file.was_locked |= file.allows(process, stat.S_IWOTH)
             for path in self.names_of(file) if file.allows(process, stat.S_IWOTH) else ():
                 holder = self.holders[path]
-                if holder.has_lockfile and holder.process is process and not self.is_signed(path):
+                if holder.has_lockfile and holder.process is process and not self.has_pid(path):
                     holder.has_lockfile, holder.awaits_pid = False, True
         if call.made and call.name != "rename" or call.writes and not call.changes_nothing:
             file.is_flock_file = bool(call.made) and not call.is_exclusive
@@ -222,17 +222,17 @@ class Model:
         if call.name == "unlink" and "/" not in path and not os.fstat(file.fd).st_nlink:
             self.former_names[path] = file
 
-    def _inherit(self, call, removed, heir):
+    def _inherit(self, call, removed, recreated):
         if self.claims(removed.lock):
             passes = not self.keeps_own_lock(call)
-            heir.was_locked |= not call.file and heir.is_flock_file and removed.is_flock_file and removed.was_locked
+            recreated.was_locked |= not call.file and recreated.is_flock_file and removed.is_flock_file and removed.was_locked
         else:
-            passes = (call.name in ("open", "noclobber") and heir.uid == removed.uid and
-                      not removed.mode & ~heir.mode & 0o044)
+            passes = (call.name in ("open", "noclobber") and recreated.uid == removed.uid and
+                      not removed.mode & ~recreated.mode & 0o044)
         if passes:
-            heir.lock.is_superseded = True
-            heir.lock = removed.lock
-            heir.lock.bearer = heir
+            recreated.lock.is_superseded = True
+            recreated.lock = removed.lock
+            recreated.lock.current_inode = recreated
         else:
             removed.lock.is_superseded = True
 
@@ -245,13 +245,13 @@ class Model:
         process, path = call.process, call.made
         holder = self.holders[path] = Holder(process, file, time.monotonic(),
                                              file.begins_with(process) and not _must_stay(file))
-        holder.is_by_subshell = call.name == "noclobber" and not holder.has_signed
+        holder.is_by_subshell = call.name == "noclobber" and not holder.has_written_pid
         self._note_locks(holder)
-        if call.file and file.was_locked and not holder.has_signed:
+        if call.file and file.was_locked and not holder.has_written_pid:
             holder.has_lockfile, holder.awaits_pid = False, True
         if not holder.is_by_subshell:
             self._forget_losses(path, process)
-        if file.is_symlink and not holder.has_signed:
+        if file.is_symlink and not holder.has_written_pid:
             target = os.path.join(os.path.dirname(path), file.text())
             holder.has_lockfile &= not target.endswith(".lock") and not self.file(target)
 
@@ -262,19 +262,19 @@ class Model:
             stays = holder.process.machine == writer.machine and not _must_stay(call.file)
             holder.has_lockfile &= stays
             holder.awaits_pid &= stays and self.lives(holder)
-            may_sign = (holder.has_lockfile or holder.awaits_pid) and call.name == "put"
-            for signer in (writer, holder.process) if may_sign else ():
-                if signer.lives and call.file.begins_with(signer) and writer.uid in (0, signer.uid):
-                    if not holder.has_signed or signer is not holder.process:
+            may_get_pid = (holder.has_lockfile or holder.awaits_pid) and call.name == "put"
+            for pid_writer in (writer, holder.process) if may_get_pid else ():
+                if pid_writer.lives and call.file.begins_with(pid_writer) and writer.uid in (0, pid_writer.uid):
+                    if not holder.has_written_pid or pid_writer is not holder.process:
                         self._note_locks(holder)
-                    holder.process, holder.has_signed, holder.is_by_subshell = signer, True, False
+                    holder.process, holder.has_written_pid, holder.is_by_subshell = pid_writer, True, False
                     holder.has_lockfile, holder.awaits_pid = True, False
-                    self._forget_losses(path, signer)
+                    self._forget_losses(path, pid_writer)
 
     def _becomes_ordinary(self, path, holder):
         file = self.file(path)
         has_lines = re.search(r"\n.", file.text()) and "\0" not in file.text()
-        return _must_stay(file) or not self.is_signed(path) and (has_lines or not self.lives(holder))
+        return _must_stay(file) or not self.has_pid(path) and (has_lines or not self.lives(holder))
 
 
 def _must_stay(file):
@@ -297,9 +297,9 @@ def _foreign_lockfiles(model, call, names):
             if path in names and holder.has_lockfile and holder.process.machine != call.process.machine]
 
 
-def _is_signed(model, call, names):
+def _has_pid(model, call, names):
     return _while_all_live(model, [[holder] for path, holder in _foreign_lockfiles(model, call, names)
-                                   if model.is_signed(path)])
+                                   if model.has_pid(path)])
 
 
 def _is_young(model, call, names):
@@ -307,8 +307,8 @@ def _is_young(model, call, names):
                for path, holder in _foreign_lockfiles(model, call, names)) and MAY
 
 
-def signed_lockfile(model, call):
-    return not call.changes_nothing and _is_signed(model, call, call.holders)
+def lockfile_with_pid(model, call):
+    return not call.changes_nothing and _has_pid(model, call, call.holders)
 
 
 def empty_lockfile(model, call):
@@ -334,7 +334,7 @@ def superseded_lock(model, call):
     lock = call.file.lock
     claims = model.claims(lock)
     return (lock.is_superseded and not claims or
-            not lock.bearer.allows(call.process, stat.S_IROTH) and
+            not lock.current_inode.allows(call.process, stat.S_IROTH) and
             call.file not in [model.descriptors[one] for one in claims])
 
 
@@ -354,7 +354,7 @@ def learner(model, call):
     if call.name == "unlink":
         return is_held and ("/" in paths[0] or os.fstat(call.file.fd).st_nlink > 1)
     names = [path for file in files for path in model.names_of(file)]
-    signed = _is_signed(model, call, names)
+    signed = _has_pid(model, call, names)
     verdict = call.name == "rename" and is_held or signed is MUST or _is_young(model, call, names) or signed
     return MAY if verdict is MUST and not call.made else verdict
 
@@ -375,7 +375,7 @@ def large_file(_, call):
 Refusal = collections.namedtuple("Refusal", "title errno applies")
 
 REFUSALS = [
-    Refusal("Lockfile with a PID", "EBUSY", signed_lockfile),
+    Refusal("Lockfile with a PID", "EBUSY", lockfile_with_pid),
     Refusal("Empty lockfile", "EBUSY", empty_lockfile),
     Refusal("Lost lockfile", "ESTALE", lost_lockfile),
     Refusal("Inherited lock", "EAGAIN", inherited_lock),

@@ -213,7 +213,7 @@ def not_joined():
     valid = first.invite("add", "--learner")
     node = t.Node("--wait-for-cluster", "--join", expired).start()
     t.wait_until(lambda: t.status(node).get("join") == "refused")
-    finds(doctor(node.mount), "mount", "FAULT", "its join was refused", "with an expired invitation")
+    finds(doctor(node.mount), "mount", "FAULT", "its join was refused", "with an expired join token")
     first.stop()
     node = t.Node("--wait-for-cluster", "--join", valid).start()
     finds(doctor(node.mount), "mount", "FAULT", "has not admitted", "with a cluster that is away")

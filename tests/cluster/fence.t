@@ -278,11 +278,11 @@ def check_dispatcher(node, other):
 
 def check_presumed(node, other):
     node.put("fence all\n", ".lockfs", "settings")
-    for number, maker in enumerate(PRESUMED):
-        if maker[0] == "(" or shutil.which(maker.split()[0]):
-            job = f.Job(node, "files/%d.lock" % number, "touch $F.tmp; %s && $WORK; true" % maker)
+    for number, creator in enumerate(PRESUMED):
+        if creator[0] == "(" or shutil.which(creator.split()[0]):
+            job = f.Job(node, "files/%d.lock" % number, "touch $F.tmp; %s && $WORK; true" % creator)
             break_lock(other, job.name)
-            t.ok(f.become("ended", job), "with fence all, a break kills the script of `%s`" % maker)
+            t.ok(f.become("ended", job), "with fence all, a break kills the script of `%s`" % creator)
     program = sys.executable + " -Sc 'import os, time; os.mkdir(os.environ[\"F\"]); time.sleep(600)'"
     for number, holder in enumerate((program, "sh -c 'set -C; echo $$ >$F; sleep 600'", "sh -c 'mkdir $F; sleep 600'",
                                      "(mkdir $F; exit)")):

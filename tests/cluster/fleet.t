@@ -51,7 +51,7 @@ class Fleet:
         self.zone = {}
         self.lost = []
         self.machines = 0
-        self.names, self.tokens, self.invitation = (t.base() + "/" + name
+        self.names, self.tokens, self.join_token = (t.base() + "/" + name
                                                     for name in ("hosts", "tokens", "invitation"))
         c.touch(self.names)
         for node in self.cluster:
@@ -62,7 +62,7 @@ class Fleet:
         t.put(self.names, "".join("%s %s\n" % (node.address(), NAME) for node in self.servers))
 
     def invite(self, *options):
-        return self.cluster.invitation("--address", NAME, "--uses", "unlimited", "--valid", "unlimited",
+        return self.cluster.join_token("--address", NAME, "--uses", "unlimited", "--valid", "unlimited",
                                        *options)
 
     def add_server(self, zone):
@@ -77,7 +77,7 @@ class Fleet:
         self.add_server(ZONES[0])
         self.servers[0].put("away 10\n", ".lockfs", "settings")
         self.for_servers = self.invite()
-        t.put(self.invitation, self.invite("--ephemeral"), t.PLAIN)
+        t.put(self.join_token, self.invite("--ephemeral"), t.PLAIN)
         for number in range(1, SERVERS):
             self.add_server(ZONES[number % len(ZONES)])
         self.survivor.start("--join", self.invite("--learner"))
@@ -88,7 +88,7 @@ class Fleet:
     def script(self, node, text, *arguments):
         return c.Process(node.init, ["sh", "-ec", text, "sh", *map(str, arguments)], node.log_path,
                          {"LOCKFS": LOCKFS, "LOCKFSD": t.LOCKFSD, "MOUNT": node.mount,
-                          "DISKS": t.base(), "TOKENS": self.tokens, "INVITATION": self.invitation})
+                          "DISKS": t.base(), "TOKENS": self.tokens, "INVITATION": self.join_token})
 
     def season(self, count, what, event):
         """So many machines come and go while the event happens."""
@@ -166,7 +166,7 @@ def test():
     t.comes_true(lambda: not left(), 90)
     t.same(left(), [], "no ephemeral machine is still a member")
     t.note("%d grants; the leader has %d KiB" %
-           (len(grants), int(t.cat("/proc/%d/statm" % fleet.cluster.leader().server_pid()).split()[1]) * 4))
+           (len(grants), int(t.cat("/proc/%d/statm" % fleet.cluster.leader().worker_pid()).split()[1]) * 4))
 
 
 t.main(test, limit_s=240 + MACHINES)

@@ -125,7 +125,7 @@ def reading(one, two):
     fd = reader.open(path, os.O_RDONLY)
     first = reader.read(fd, 777).decode()
     t.ok(s.crash(two), "another worker takes over in the middle of a line")
-    t.ok(first + reader.rest(fd) == whole, "a reader of the history goes on at its place after a takeover")
+    t.ok(first + reader.rest(fd) == whole, "a reader of the history goes on at its place after a live restart")
     fd = reader.open(path, os.O_RDWR)
     reader.write(fd, b"after %s\n" % parse(whole)[-1]["seq"].encode())
     t.same(reader.pread(fd, 4096, 0), b"", "nothing comes behind the last event")

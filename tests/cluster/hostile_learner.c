@@ -17,7 +17,7 @@ void honest_node_step(struct node *node, const struct node_event *event, node_si
 
 static struct forger forger;
 static uint64_t leader;
-static node_sink *edge;
+static node_sink *io;
 
 static void pass_on(void *context, const struct node_action *action)
 {
@@ -28,7 +28,7 @@ static void pass_on(void *context, const struct node_action *action)
         leader = action->send.message->to;
     }
     if (action->type != NODE_ACTION_SEND_SESSION)
-        edge(context, action);
+        io(context, action);
 }
 
 static uint64_t number_in(const char *variable)
@@ -53,8 +53,8 @@ static void forge(void *context)
     const struct span message = {bytes, forger_message(to == leader ? &forger : &aside, to, bytes)};
     if (to == leader && codec_sender(message) != forger.id)
         return;
-    edge(context,
-         &(struct node_action){.type = NODE_ACTION_SEND_SESSION, .send_session = {to, message}});
+    io(context,
+       &(struct node_action){.type = NODE_ACTION_SEND_SESSION, .send_session = {to, message}});
 }
 
 /* Returns true once this node has applied the forged commands sent so far. Until then, the forger
@@ -70,7 +70,7 @@ void node_step(struct node *node, const struct node_event *event, node_sink *sin
 {
     static uint64_t last_ms;
     uint64_t term;
-    edge = sink;
+    io = sink;
     honest_node_step(node, event, pass_on, context);
     if (event->type != NODE_EVENT_MESSAGE || !leader)
         return;

@@ -89,11 +89,11 @@ def test():
     cluster.start(*voters)
     sh(voters[1], "mkdir -p ci/held ci/files ci/daily other && echo never >ci/files/.release"
        " && echo precious >files/data")
-    signer = voters[1].agent()
-    signer.put(voters[1].path("ci", "files", "job.pid"), "%d\n" % signer.pid, t.CLAIM)
+    pid_writer = voters[1].agent()
+    pid_writer.put(voters[1].path("ci", "files", "job.pid"), "%d\n" % pid_writer.pid, t.CLAIM)
     holder = voters[1].agent()
     fds = [holder.flock_file(voters[1].path("ci", name, "x"), t.EXCLUSIVE) for name in ("held", "files")]
-    learner.start("--join", cluster.invitation("--learner", "--only", cluster.leader().path("ci") + "/"))
+    learner.start("--join", cluster.join_token("--learner", "--only", cluster.leader().path("ci") + "/"))
     honest(voters[0], learner)
     hostile(voters, learner, holder, fds)
 

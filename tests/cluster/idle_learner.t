@@ -35,7 +35,7 @@ def test():
     *voters, learner = cluster
     cluster.start(*voters)
     voters[0].make_unlimited()
-    learner.start("--join", cluster.invitation("--learner"))
+    learner.start("--join", cluster.join_token("--learner"))
     cluster.wait_ready(learner)
     # The first seconds cost more, and so does an election on a machine that is overloaded.
     t.ok(any(measure(learner) <= BYTES_A_SECOND for _ in range(TRIES)),

@@ -148,9 +148,9 @@ def derive(key, text):
 class Impostor:
     """It joins at the member with this address and id. `fields` are added to that hello."""
 
-    def __init__(self, invitation, address, member, *fields):
+    def __init__(self, join_token, address, member, *fields):
         self.address, self.member = address, member
-        code = base64.b64decode(invitation[-64:])
+        code = base64.b64decode(join_token[-64:])
         psk = bytes(a ^ b for a, b in zip(code[16:], code[:8] + bytes(24)))
         identity = "lockfs-1 join %d" % int.from_bytes(code[8:16], "little")
         secret = os.urandom(32)

@@ -126,30 +126,30 @@ def init(node):
     t.same(token(node.restart()), 2, "a restart goes on with the cluster")
 
 
-def mistyped(invitation):
+def mistyped(join_token):
     """The first letter of the code is a part of the cluster's number."""
-    address, code = invitation.split("/", 1)
+    address, code = join_token.split("/", 1)
     return "%s/%s%s" % (address, "B" if code[0] == "A" else "A", code[1:])
 
 
 def failed_joins(first, node):
     node.start()
-    for name, invitation in (("an empty", ""), ("a malformed", "nonsense"),
+    for name, join_token in (("an empty", ""), ("a malformed", "nonsense"),
                              ("a mistyped", mistyped(first.invite("add", "--learner"))),
                              ("an expired", first.invite("add", "--valid", "1ms"))):
-        t.same(node.lockfs("join", invitation)[0], t.EXIT_REFUSED, "a join with %s invitation fails" % name)
-        refuses(node, "after %s invitation" % name)
-        t.same(t.cat(node.data + "/lock"), "", "after %s invitation: the file 'lock' names no process" % name)
+        t.same(node.lockfs("join", join_token)[0], t.EXIT_REFUSED, "a join with %s join token fails" % name)
+        refuses(node, "after %s join token" % name)
+        t.same(t.cat(node.data + "/lock"), "", "after %s join token: the file 'lock' names no process" % name)
 
-    invitation = first.invite("add", "--learner")
+    join_token = first.invite("add", "--learner")
     first.stop()
-    code, said = node.lockfs("join", "--timeout", "200ms", invitation)
+    code, said = node.lockfs("join", "--timeout", "200ms", join_token)
     t.same((code, "in time" in said), (t.EXIT_REFUSED, True), "a join that nobody answers gives up")
     t.ok("allow TCP" in said, "a join that nobody answers says what to do")
     for number in (signal.SIGINT, signal.SIGKILL):
-        join = subprocess.Popen(node.argv_of("join", invitation), stderr=subprocess.PIPE, text=True)
+        join = subprocess.Popen(node.argv_of("join", join_token), stderr=subprocess.PIPE, text=True)
         t.note(join.stderr.readline())
-        t.ok(invitation not in t.cat("/proc/%d/cmdline" % join.pid), "ps does not show the invitation")
+        t.ok(join_token not in t.cat("/proc/%d/cmdline" % join.pid), "ps does not show the join token")
         refuses(node, "during a join")
         join.send_signal(number)
         join.communicate(timeout=60 * t.SLOW)
@@ -158,14 +158,14 @@ def failed_joins(first, node):
     refuses(node.restart(), "after a failed join and a restart")
 
     first.start()
-    result = subprocess.run(node.argv_of("join", "-"), input=invitation + "\n", text=True, capture_output=True)
+    result = subprocess.run(node.argv_of("join", "-"), input=join_token + "\n", text=True, capture_output=True)
     t.same(result.returncode, 0, "the join succeeds when the cluster is back")
     excludes(first, node)
     for one in (node, first):
         pid = t.status(one)["pid"]
-        t.same((one.lockfs("join", invitation)[0], t.status(one)["pid"]), (0, pid),
+        t.same((one.lockfs("join", join_token)[0], t.status(one)["pid"]), (0, pid),
                "a member that joins again succeeds, and keeps its daemon")
-        code, said = one.lockfs("join", mistyped(invitation))
+        code, said = one.lockfs("join", mistyped(join_token))
         t.same((code, "member of a cluster" in said), (t.EXIT_REFUSED, True), "a member joins no other cluster")
     node.stop()
 
@@ -175,29 +175,29 @@ def own_cluster(first, node):
     node.options.remove("--wait-for-cluster")
     node.start()
     t.ok(node.says("starts a single-node cluster"), "lockfsd by hand begins a cluster, and says so")
-    invitation = first.invite("add", "--learner")
+    join_token = first.invite("add", "--learner")
     os.mkdir(node.path("mine"))
     node.make_unlimited()
     fd = t.acquire(node.unlimited("x"))
-    t.same((node.lockfs("join", invitation)[0], t.token_of(fd)), (t.EXIT_REFUSED, 1),
+    t.same((node.lockfs("join", join_token)[0], t.token_of(fd)), (t.EXIT_REFUSED, 1),
            "a machine on which a lock is held does not join, and keeps the lock")
     os.unlink(node.unlimited("x"))
     os.close(fd)
     os.close(t.acquire(node.path("job.lock")))
-    t.same((node.lockfs("join", invitation)[0], os.path.exists(node.path("job.lock"))), (t.EXIT_REFUSED, True),
+    t.same((node.lockfs("join", join_token)[0], os.path.exists(node.path("job.lock"))), (t.EXIT_REFUSED, True),
            "a machine with a lockfile does not join, and keeps the lockfile")
     os.unlink(node.path("job.lock"))
     pid = t.status(node)["pid"]
     code, said = node.lockfs("join", "nonsense")
     t.same((code, "not a complete join token" in said, t.status(node)["pid"], os.path.exists(node.data + "/invited")),
-           (t.EXIT_REFUSED, True, pid, False), "a malformed invitation leaves a cluster of one as it was")
-    t.same(node.lockfs("join", mistyped(invitation))[0], t.EXIT_REFUSED,
-           "a cluster of one cannot join with a mistyped invitation")
+           (t.EXIT_REFUSED, True, pid, False), "a malformed join token leaves a cluster of one as it was")
+    t.same(node.lockfs("join", mistyped(join_token))[0], t.EXIT_REFUSED,
+           "a cluster of one cannot join with a mistyped join token")
     refuses(node, "after the failed join of a cluster of one")
     t.same(node.lockfs("init")[0], 0, "lockfs init succeeds after a failed join")
     t.same((os.path.isdir(node.path("mine")), token(node)), (True, 2),
            "lockfs init after a failed join keeps the old locks and tokens")
-    code, said = node.lockfs("join", invitation)
+    code, said = node.lockfs("join", join_token)
     t.same((code, "lockfs init" in said), (0, False), "a cluster of one joins, and is not told to begin a cluster")
     excludes(first, node)
     t.same((os.path.isdir(node.path("mine")), len(glob.glob(node.data + "/abandoned-*/cluster"))), (False, 1),

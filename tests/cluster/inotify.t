@@ -199,13 +199,13 @@ def many(pair):
            "a hundred removals are heard although the announcer was killed")
 
 
-def takeover(pair):
+def live_restart(pair):
     watch = pair.make("files", "meanwhile")
     first = announcers(pair.here)
     s.send(pair.here, pair.here.server(), signal.SIGSTOP)
     pair.other.unlink(pair.there.path("files", "meanwhile"))
     s.crash(pair.here)
-    pair.hears(watch, REMOVED, "a removal during a takeover")
+    pair.hears(watch, REMOVED, "a removal during a live restart")
     t.ok(t.comes_true(lambda: first[0] not in announcers(pair.here)), "the last worker's announcer has exited")
 
 
@@ -249,7 +249,7 @@ def test():
     mountinfo = pair.watcher.open("/proc/self/mountinfo", os.O_RDONLY)
     ordinary(pair)
     t.ok(not pair.watcher.has_changed(mountinfo), "announcements wake nobody who watches the table of mounts")
-    for part in (claims, undisturbed, many, takeover):
+    for part in (claims, undisturbed, many, live_restart):
         part(pair)
     snapshot(cluster, Pair(learner, leader))
     dead_machine(Pair(leader, learner))

@@ -34,10 +34,10 @@ def standard_input(node, line):
     node.argv = argv
 
 
-def given_up(node, invitation, number):
+def given_up(node, join_token, number):
     before = len(node.log())
     with node.without_f():
-        node.spawn("--join", invitation)
+        node.spawn("--join", join_token)
     t.wait_until(lambda: "cannot be reached" in node.said(before))
     node.process.send_signal(number)
     t.same((node.wait(), listens(node)), (-number, False),
@@ -50,21 +50,21 @@ def second_node(cluster):
     t.ok(not listens(one), "a node that is alone opens no port")
     code, said = one.member("add")
     t.note(said)
-    program, option, invitation, mount = said.splitlines()[3].split()
-    t.same((code, program, option, invitation.split("/")[0], mount, listens(one)),
+    program, option, join_token, mount = said.splitlines()[3].split()
+    t.same((code, program, option, join_token.split("/")[0], mount, listens(one)),
            (0, "lockfsd", "--join", "%s:%d" % (one.address(), c.PORT), one.mount, True),
            "lockfs member add opens the port, and prints the command to join")
-    t.same(said.splitlines()[1].split(), ["lockfs", "join", invitation],
+    t.same(said.splitlines()[1].split(), ["lockfs", "join", join_token],
            "lockfs member add also prints the command for the service")
     one.stop()
-    given_up(two, invitation, signal.SIGTERM)
-    given_up(two, invitation, signal.SIGINT)
+    given_up(two, join_token, signal.SIGTERM)
+    given_up(two, join_token, signal.SIGINT)
     before = len(two.log())
-    two.spawn("--join", invitation)
+    two.spawn("--join", join_token)
     t.ok(t.comes_true(lambda: "cannot be reached" in two.said(before)),
          "a new node waits for the first")
-    t.ok(invitation[-12:] not in t.cat("/proc/%d/cmdline" % two.process.pid),
-         "the secret of an invitation is not in the daemon's command line")
+    t.ok(join_token[-12:] not in t.cat("/proc/%d/cmdline" % two.process.pid),
+         "the secret of a join token is not in the daemon's command line")
     one.start()
     t.ok(t.comes_true(lambda: two.is_up() and "has joined" in two.log(), 60),
          "a waiting node joins when the first one is back")
@@ -73,10 +73,10 @@ def second_node(cluster):
            "the second node gets the settings of the cluster, and no vote")
     t.same(two.member("add")[0], 0, "a spare may invite others")
     two.stop()
-    two.start("--join", invitation)
+    two.start("--join", join_token)
     cluster.wait_ready(two)
     t.same(len(one.members()), 2, "--join does nothing on a node that has joined")
-    return invitation
+    return join_token
 
 
 def third_node(cluster, used):
@@ -89,18 +89,18 @@ def third_node(cluster, used):
     refused(three, "a data directory of another cluster", "another cluster", "--join", good)
     t.same(sorted(os.listdir(three.data)), files, "a refused data directory is left unchanged")
     shutil.rmtree(three.data)
-    refused(three, "an invitation that was used", "used up", "--join", used)
+    refused(three, "a join token that was used", "used up", "--join", used)
     t.ok(t.comes_true(lambda: three.address() + " is refused" in one.log()),
-         "the inviting node logs a refused invitation")
-    refused(three, "an invitation of another cluster", "is for another cluster", "--join", foreign)
-    t.same(len(one.members()), 2, "no refused invitation has made a member")
+         "the inviting node logs a refused join token")
+    refused(three, "a join token of another cluster", "is for another cluster", "--join", foreign)
+    t.same(len(one.members()), 2, "no refused join token has made a member")
     with standard_input(three, good):
         three.start("--join", "-")
     t.ok(t.comes_true(lambda: all(len(node.voters()) == 3 for node in cluster)),
-         "an invitation from standard input is accepted, and three nodes vote")
+         "a join token from standard input is accepted, and three nodes vote")
     three.stop()
     with standard_input(three, foreign):
-        refused(three, "an invitation of another cluster on standard input", "another cluster", "--join", "-")
+        refused(three, "a join token of another cluster on standard input", "another cluster", "--join", "-")
     three.start()
     cluster.wait_ready()
 
@@ -172,7 +172,7 @@ def was_away():
     three.stop()
     cluster.wait_ready(one, two)
     four.name = two.name
-    refused(four, "a wrong option, after the invitation is used,", "has joined the cluster anyway",
+    refused(four, "a wrong option, after the join token is used,", "has joined the cluster anyway",
             "--join", one.invite("replace", two.name), "--ttl", "20")
     four.start()
     t.same(two.wait(), t.EXIT_REMOVED, "a voter is replaced while another one is away")

@@ -24,8 +24,8 @@ def roles(voter):
     return dict(line.split()[:2] for line in voter.cat(".lockfs", "members").splitlines())
 
 
-def ephemeral(voter, name, invitation):
-    node = t.Node("--name", name, "--join", invitation)
+def ephemeral(voter, name, join_token):
+    node = t.Node("--name", name, "--join", join_token)
     node.start()
     t.wait_until(lambda: grants(node) and name in roles(voter), 60)
     return node
@@ -92,7 +92,7 @@ def alone(voter):
     t.run([os.path.basename(word) if word == node.data else word for word in node.argv() if word != "-f"],
           cwd=t.base())
     t.wait_until(lambda: "alone" in roles(voter))
-    pid = node.server_pid()
+    pid = node.worker_pid()
     t.suspend(pid)
     voter.restart()
     voter.member("remove", "--force", "alone")

@@ -2,7 +2,7 @@
 """
 The last release is built from the history, and three voters and a learner of it are upgraded to this tree one
 after another, while locks of every kind are held and waited for. No lock is lost, and no program is stopped.
-The mirror, the messages, the data directory and the backups of a release must stay readable.
+The checkpoint, the messages, the data directory and the backups of a release must stay readable.
 
 If this tree refuses the format of the release, the test shows that the refusals do no harm and that the release's
 backup restores. The upgrades then run from this tree to itself.
@@ -231,7 +231,7 @@ def refusals(old_daemon):
         s.install(member, first)
         s.install(stranger, second)
         cluster.start(member)
-        stranger.spawn("--join", cluster.invitation())
+        stranger.spawn("--join", cluster.join_token())
         t.ok(t.comes_true(lambda: "lockfsd is " + words in stranger.log()), "a node that is %s cannot join" % words)
         t.ok("by backup and restore" in stranger.log(), "a node that is %s is told how to move" % words)
         stranger.die()

@@ -41,8 +41,8 @@ def serves(node):
     return isinstance(fd, int) and not os.close(fd)
 
 
-def joining(voter, learner, invitation):
-    first = i.Impostor(invitation, address(1), 1)
+def joining(voter, learner, join_token):
+    first = i.Impostor(join_token, address(1), 1)
     t.same(first.key, i.derive(key_of(voter), "lockfs-1 learner %d" % first.id),
            "the welcome of a learner has its own key")
     t.ok(key_of(voter) not in first.welcome, "the welcome of a learner lacks the key of the cluster")
@@ -52,11 +52,11 @@ def joining(voter, learner, invitation):
     t.run([t.BUILD + "/lockfs", "backup", "--mount", voter.mount, backup])
     with open(backup, "rb") as file:
         t.ok(key_of(voter) not in file.read(), "the key of the cluster is not in a backup")
-    second = i.Impostor(invitation, address(1), 1, (6, first.identity), (7, b"127.0.0.1:9"))
+    second = i.Impostor(join_token, address(1), 1, (6, first.identity), (7, b"127.0.0.1:9"))
     t.ok(second.id != first.id and first.key not in second.welcome,
          "joining with the identity of a member that has never run does not yield that member's key")
     t.ok(key_of(voter) not in second.welcome,
-         "a learner's invitation makes a learner, even of a machine that names a port")
+         "a learner's join token makes a learner, even of a machine that names a port")
     return first, second
 
 
@@ -151,11 +151,11 @@ def test():
     first = voters[0].start(*SETTINGS).make_unlimited()
     for node in voters[1:]:
         node.start("--join", first.invite())
-    invitation = first.invite("add", "--learner", "--uses", "9")
-    learner.start("--join", invitation)
+    join_token = first.invite("add", "--learner", "--uses", "9")
+    learner.start("--join", join_token)
     t.wait_until(lambda: first.cat(".lockfs", "members").count(" voter ") == 3, 60)
     held = t.eventually(t.acquire, learner.unlimited("held"))
-    one, two = joining(first, learner, invitation)
+    one, two = joining(first, learner, join_token)
     posing(one, voters[1], learner)
     wearing_out(one, first, learner)
     removal(one, first)

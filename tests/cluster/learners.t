@@ -24,11 +24,11 @@ def peers_up(node):
     return int(t.cat(node.path(".lockfs", "metrics")).split("\nlockfs_peers_up ")[1].split()[0])
 
 
-def join(nodes, invitation):
+def join(nodes, join_token):
     for first in range(0, len(nodes), AT_A_TIME):
         group = nodes[first:first + AT_A_TIME]
         for node in group:
-            node.spawn("--join", invitation)
+            node.spawn("--join", join_token)
         for node in group:
             if not t.comes_true(node.is_up, 120):
                 raise RuntimeError(node.mount + " does not join")
@@ -49,11 +49,11 @@ def test():
              for n in range(VOTERS + LEARNERS + 1)]
     voters, learners, late = nodes[:VOTERS], nodes[VOTERS:-1], nodes[-1]
     first = voters[0].start(*SETTINGS).make_unlimited()
-    invitation = first.invite("add", "--learner", "--uses", str(LEARNERS))
+    join_token = first.invite("add", "--learner", "--uses", str(LEARNERS))
     began = time.monotonic()
-    join(learners, invitation)
+    join(learners, join_token)
     t.note("%d learners have joined in %.1f s" % (LEARNERS, time.monotonic() - began))
-    t.ok("used up" in t.attempt(late, "--join", invitation).stderr, "an invitation is refused after its last use")
+    t.ok("used up" in t.attempt(late, "--join", join_token).stderr, "a join token is refused after its last use")
     join(voters[1:], first.invite("add", "--uses", "2"))
     expected = ["voter"] + ["learner"] * LEARNERS + ["voter"] * 2
     t.ok(t.comes_true(lambda: all(roles(node) == expected for node in nodes[:-1]), 120),

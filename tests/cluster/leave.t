@@ -28,7 +28,7 @@ def starts_over(node, why):
 
 
 def ephemeral(cluster, voter, node):
-    join = ("--join", cluster.invitation("--ephemeral", "--uses", "9"))
+    join = ("--join", cluster.join_token("--ephemeral", "--uses", "9"))
     node.alone = []
     node.start(*join)
     cluster.wait_ready(node)
@@ -120,7 +120,7 @@ def test():
     cluster.start(one, two, three)
     one.make_unlimited()
     learner.alone = []
-    learner.start("--join", cluster.invitation("--learner"))
+    learner.start("--join", cluster.join_token("--learner"))
     cluster.wait_ready(learner)
     rolled_back(cluster, one, learner, spare)
     ephemeral(cluster, cluster.leader(), spare)

@@ -168,7 +168,7 @@ def traced(nodes, calls):
     """Appends the calls of each worker's first thread, which runs the loop, to `calls`."""
     tracers = []
     for node in nodes:
-        pid, path = node.server_pid(), "%s/%s.trace" % (t.base(), node.name)
+        pid, path = node.worker_pid(), "%s/%s.trace" % (t.base(), node.name)
         tracers.append((node, path, subprocess.Popen(["strace", "-qy", "-s0", "-o", path, "-p", str(pid)])))
         t.wait_until(lambda: "TracerPid:\t0\n" not in t.cat("/proc/%d/status" % pid))
     yield

@@ -15,8 +15,8 @@ def grants(node):
     return t.wait_until(lambda: t.run([LOCKFS, "run", "-n", node.path("x"), "true"]).returncode == 0, 30)
 
 
-def join(node, invitation):
-    return t.code_and_output([LOCKFS, "join", "--mount", node.mount, invitation])
+def join(node, join_token):
+    return t.code_and_output([LOCKFS, "join", "--mount", node.mount, join_token])
 
 
 def identity(node):
@@ -31,11 +31,11 @@ def end(node):
 
 
 def by_command(voter, node, void, good):
-    t.ok(node.says(ADVICE), "a learner without an invitation says that it has missed the key")
+    t.ok(node.says(ADVICE), "a learner without a join token says that it has missed the key")
     code, said = join(node, void)
-    t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "lockfs join fails with a void invitation")
+    t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "lockfs join fails with a void join token")
     code, said = join(node, good)
-    t.same((code, "has joined" in said, grants(node)), (0, True, True), "lockfs join joins anew with a good invitation")
+    t.same((code, "has joined" in said, grants(node)), (0, True, True), "lockfs join joins anew with a good join token")
     before = identity(node)
     t.same((join(node, good)[0], identity(node)), (0, before), "a second lockfs join keeps the new identity")
     end(node)
@@ -56,7 +56,7 @@ def test():
     good = voter.invite("add", "--learner", "--uses", "9")
     invited.spawn("--join", good)
     uninvited.resume()
-    t.ok(grants(invited), "a learner that starts with a good invitation joins anew")
+    t.ok(grants(invited), "a learner that starts with a good join token joins anew")
     t.ok(invited.says("member remove"), "a learner that has joined anew says how its former record is removed")
     by_command(voter, uninvited, void, good)
 

@@ -146,7 +146,7 @@ def rolled_back(cluster):
     leader.eye().close(fd)
 
 
-def rolled_back_without_witness(cluster):
+def rolled_back_undetected(cluster):
     leader = cluster.leader()
     victim, other = cluster.others(leader)
     cluster.isolate(other)
@@ -196,7 +196,7 @@ def test():
     under_its_leader(cluster)
     everywhere(cluster)
     rolled_back(cluster.wait_ready())
-    rolled_back_without_witness(cluster)
+    rolled_back_undetected(cluster)
     alone()
 
 

@@ -85,7 +85,7 @@ def users(node):
 def learner(cluster, node, voter):
     def join_anew():
         shutil.rmtree(node.data)
-        node.start("--join", cluster.invitation("--ephemeral"))
+        node.start("--join", cluster.join_token("--ephemeral"))
         cluster.wait_ready(node)
 
     join_anew()
@@ -103,7 +103,7 @@ def namesakes(cluster, node, voter):
     """One node plays several machines of one name, each with its own data directory."""
     def boot(data):
         os.rename(data, node.data)
-        node.start("--name", "app", "--join", cluster.invitation("--ephemeral"))
+        node.start("--name", "app", "--join", cluster.join_token("--ephemeral"))
         cluster.wait_ready(node)
 
     def halt(data):

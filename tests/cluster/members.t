@@ -79,12 +79,12 @@ def comes_back(four, data):
 
 
 def is_replaced_alive(cluster, one, two, three, four):
-    invitation = one.invite("replace", "node2")
+    join_token = one.invite("replace", "node2")
     t.ok(t.comes_true(two.serves), "a member serves until its successor has come")
     holder = two.agent()
     fd = holder.acquire(two.unlimited("waited-for"))
     four.name = "node2"
-    four.start("--join", invitation)
+    four.start("--join", join_token)
     t.ok(t.comes_true(lambda: "leaving" in one.member()[1]),
          "a replaced member is listed as leaving while it holds a lock")
     t.ok("add a third" not in one.member()[1], "lockfs member does not ask for a third voter during a replacement")

@@ -19,13 +19,13 @@ def test():
     *voters, one, two = cluster
     nat = c.Nat(cluster, one, two, hidden)
     cluster.start(*voters)
-    for_voter = cluster.invitation()
+    for_voter = cluster.join_token()
     hidden.spawn("--join", for_voter)
 
-    invitation = cluster.invitation("--learner", "--uses", "2")
+    join_token = cluster.join_token("--learner", "--uses", "2")
     one.alone = []
     for node in (one, two):
-        node.start("--join", invitation)
+        node.start("--join", join_token)
     cluster.wait_ready(one, two)
     t.ok(not listens(one), "a learner listens on no port")
     t.same([cluster.leader().members()[node.name][2:4] for node in (one, two)], [["up", nat.address()]] * 2,
@@ -43,7 +43,7 @@ def test():
     t.same(c.held(holder, fd), token, "a learner behind NAT connects again before its claim is lost")
     s.crash(one)
     cluster.wait_ready(one)
-    t.same(c.held(holder, fd), token, "a claim behind NAT survives a takeover")
+    t.same(c.held(holder, fd), token, "a claim behind NAT survives a live restart")
     holder.kill()
 
     t.same((hidden.wait(60), "cannot connect to this machine at %s:%d" % (nat.address(), c.PORT) in hidden.log()),

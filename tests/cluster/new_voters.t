@@ -17,14 +17,14 @@ def test():
     hosts = down.data + ".hosts"
     t.put(hosts, "%s locks.example\n" % first.address(), t.PLAIN)
     down.init.run("mount", "--bind", hosts, "/etc/hosts")
-    invitation = cluster.invitation("--learner", "--uses", "3")
+    join_token = cluster.join_token("--learner", "--uses", "3")
     for node in (present, cut_off):
-        node.start("--join", invitation)
-    down.start("--join", "locks.example:%d/%s" % (c.PORT, invitation.split("/", 1)[1]))
+        node.start("--join", join_token)
+    down.start("--join", "locks.example:%d/%s" % (c.PORT, join_token.split("/", 1)[1]))
     cluster.wait_ready(present, cut_off, down)
     down.stop()
 
-    second.start("--join", cluster.invitation())
+    second.start("--join", cluster.join_token())
     cluster.wait_ready(second)
     t.ok(t.comes_true(lambda: states(cut_off).get(second.name) == "-" and states(second).get(cut_off.name) == "-"),
          "a learner and a spare do not connect, and neither lists the other as down")
@@ -38,7 +38,7 @@ def test():
     t.put(hosts, "%s locks.example\n" % second.address())
     down.start()
     t.ok(t.comes_true(down.serves, 60),
-         "a learner that knows no present member finds one by the name in its invitation")
+         "a learner that knows no present member finds one by the name in its join token")
 
 
 t.main(test)

@@ -92,18 +92,18 @@ def while_it_waits(first, manager):
     code, said = tiny.lockfs("init")
     t.same((code, "cannot start a cluster" in said), (t.EXIT_REFUSED, True), "lockfs init is refused without a mount")
     t.same(tiny.lockfs("join", first.invite("add", "--valid", "1ms"))[0], t.EXIT_REFUSED,
-           "a join with an expired invitation fails")
-    invitation = first.invite()
-    code, said = tiny.lockfs("join", invitation)
+           "a join with an expired join token fails")
+    join_token = first.invite()
+    code, said = tiny.lockfs("join", join_token)
     t.same((code, "has joined" in said), (0, True), "lockfs join succeeds without a mount")
     t.ok("PPid:\t%d\n" % service.pid in t.cat("/proc/%d/status" % tiny.server()),
          "the waiting service itself has become the member")
     t.ok(reloads(service), "a member without a mount can be reloaded")
-    code, said = tiny.lockfs("join", invitation)
+    code, said = tiny.lockfs("join", join_token)
     t.same((code, "already" in said), (0, True), "a second join changes nothing")
     code, said = tiny.lockfs("join", "nonsense")
     t.same((code, "nothing has changed" in said), (t.EXIT_REFUSED, True),
-           "a join with another invitation leaves a member as it was")
+           "a join with another join token leaves a member as it was")
 
 
 def without_daemon(first):
@@ -116,8 +116,8 @@ def without_daemon(first):
 def twice_at_once(first):
     machine = Machine(7119)
     machine.configure("unguarded\nmount " + machine.mount)
-    invitation = first.invite("add", "--learner")
-    code, _ = machine.run("sh", "-c", '"$@" & "$@" && wait $!', "sh", LOCKFS, "join", invitation)
+    join_token = first.invite("add", "--learner")
+    code, _ = machine.run("sh", "-c", '"$@" & "$@" && wait $!', "sh", LOCKFS, "join", join_token)
     t.same(code, 0, "of two joins at once on one machine, neither fails")
 
 

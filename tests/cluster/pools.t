@@ -76,7 +76,7 @@ def failures(cluster):
     s.reload(second)
     waiter = Holder(second)
     cluster.isolate(first)
-    t.same(waiter.slot(), 1, "after a takeover, the number of a holder that is cut off passes on when its command has ended")
+    t.same(waiter.slot(), 1, "after a live restart, the number of a holder that is cut off passes on when its command has ended")
     cluster.heal()
     cluster.wait_ready(*cluster)
 

@@ -171,7 +171,7 @@ def cut_off(cluster, node, rows, runs, setting):
     node.die()
 
 
-def separate_process_numbers(cluster):
+def separate_pids(cluster):
     """A program that looks for another machine's process must not find one of its own by chance."""
     step = int(t.cat("/proc/sys/kernel/pid_max")) // 4
     for node in cluster:
@@ -185,7 +185,7 @@ def body():
         node.alone = []
     cluster.start()
     (one, victim), two = cluster.followers(), cluster.leader()
-    separate_process_numbers(cluster)
+    separate_pids(cluster)
     k.make_package()
 
     # The machine dies first, so that its locks expire during the other parts.

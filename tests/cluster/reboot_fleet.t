@@ -81,7 +81,7 @@ def body():
     voters, ill, other = machines[:3], machines[3], machines[4]
     cluster.start(*cluster.nodes[:3])
     for machine in (ill, other):
-        machine.node.start("--join", cluster.invitation("--learner"), *c.QUICK)
+        machine.node.start("--join", cluster.join_token("--learner"), *c.QUICK)
     cluster.wait_ready()
     most = {"machines": 0, "voters": 0}
 

@@ -88,12 +88,12 @@ def lost_quorum():
 
 
 def forced_joins(recovered, learner, returned):
-    invitation = recovered.invite("add", "--learner")
-    is_refused(learner, "lockfs join --force", "a plain join recommends --force", "join", invitation)
-    is_refused(learner, "Lost:", "a forced join asks first", "join", "--force", invitation)
+    join_token = recovered.invite("add", "--learner")
+    is_refused(learner, "lockfs join --force", "a plain join recommends --force", "join", join_token)
+    is_refused(learner, "Lost:", "a forced join asks first", "join", "--force", join_token)
     is_refused(learner, "not a complete", "a malformed join token changes nothing", "join", "--force", "--yes", "nonsense")
     for which in ("a forced join", "a repeated forced join"):
-        t.same((lockfs(learner, "join", "--force", "--yes", invitation)[0], len(glob.glob(learner.data + "/abandoned-*/cluster"))),
+        t.same((lockfs(learner, "join", "--force", "--yes", join_token)[0], len(glob.glob(learner.data + "/abandoned-*/cluster"))),
                (0, 1), which + " succeeds, and leaves one copy of the old data")
     t.ok(token(recovered) < token(learner.restart()) < token(recovered), "the learner is in the new cluster after a restart")
 

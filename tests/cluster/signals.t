@@ -79,18 +79,18 @@ def has_ended(agent):
 
 def without_answers(cluster, node):
     """The node is cut off, so no request is decided."""
-    waiter, lucky, maker, looker, terminated, writer = (node.agent() for _ in range(6))
+    waiter, lucky, creator, looker, terminated, writer = (node.agent() for _ in range(6))
     held, free = waiter.plain(node.path("held")), lucky.plain(node.path("free"))
     file = writer.plain(node.path("files", "file"))
     terminated.default_action(signal.SIGTERM)
     cluster.isolate_from_reads(node)
     waiter.begin("flock", held, t.EXCLUSIVE)
     lucky.begin("flock", free, t.EXCLUSIVE)
-    maker.begin("raw", "mkdir", node.path("made"), 0o755)
+    creator.begin("raw", "mkdir", node.path("made"), 0o755)
     looker.begin("raw", "access", node.path("held"), os.F_OK)
     terminated.begin("raw", "access", node.path("held"), os.F_OK)
     writer.begin("write", file, b"x")
-    for agent in (waiter, lucky, maker, looker, terminated, writer):
+    for agent in (waiter, lucky, creator, looker, terminated, writer):
         signal_in_call(agent)
 
     for agent, number, what in ((looker, signal.SIGKILL, "a look-up"),
@@ -102,9 +102,9 @@ def without_answers(cluster, node):
              "%s after a handled signal ends %s" % (number.name, what))
     s.send(node, node.server(), signal.SIGKILL)
     cluster.heal()
-    t.same(maker.finish(), 0, "a mkdir that had a signal succeeds")
+    t.same(creator.finish(), 0, "a mkdir that had a signal succeeds")
     t.same(t.outcome(lucky.finish), None, "a blocking flock of a free lock that had a signal succeeds")
-    t.fails("EINTR", "a signal before a flock is known to wait ends the wait, also after a takeover",
+    t.fails("EINTR", "a signal before a flock is known to wait ends the wait, also after a live restart",
             waiter.finish)
 
 

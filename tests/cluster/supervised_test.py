@@ -61,7 +61,7 @@ def cluster(*options, program=t.LOCKFSD, learners=0, **named):
         install(node, program)
     made.start(*made.nodes[:3])
     for node in made.nodes[3:]:
-        node.start("--join", made.invitation("--learner"))
+        node.start("--join", made.join_token("--learner"))
     return made.wait_ready()
 
 

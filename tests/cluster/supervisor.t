@@ -59,7 +59,7 @@ def reloads():
     t.ok(holder.holds(), "a worker that does not leave is killed, and loses nothing")
 
 
-def between_servers():
+def between_workers():
     node = s.Lone("--drain-timeout", "1h", environment=s.stallable("between")).start()
     holder = Holder(node)
     killed = node.agent().begin("flock_file", node.path("job", "c"), t.EXCLUSIVE)
@@ -70,7 +70,7 @@ def between_servers():
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.fails("EINTR", "a wait is interrupted while nobody serves", holder.waiter.finish)
     t.ok(t.comes_true(lambda: not node.rows("job", "waiters")),
-         "an interrupted and a killed waiter leave the queue after a takeover")
+         "an interrupted and a killed waiter leave the queue after a live restart")
     s.stall(node)()
     node.process.terminate()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
@@ -230,7 +230,7 @@ def test():
     s.stall(hung)
     s.send(hung, hung.server(), signal.SIGSTOP)
     hung.process.terminate()
-    for part in (deaths, death_of_a_supervisor_at_work, death_after_a_failure, stops, reloads, between_servers,
+    for part in (deaths, death_of_a_supervisor_at_work, death_after_a_failure, stops, reloads, between_workers,
                  third_death, no_successor, in_background, in_container, without_root):
         t.note(part.__name__)
         part()

@@ -79,7 +79,7 @@ def stale(cluster, two):
 
 
 def on_a_cluster():
-    """`lockfs log` tells what has happened on any node, and follows it across takeovers and restarts."""
+    """`lockfs log` tells what has happened on any node, and follows it across live restarts and restarts."""
     cluster = c.Cluster()
     one, two = cluster.nodes[:2]
     two.alone = []  # a reload needs the supervisor

@@ -59,23 +59,23 @@ def names(first):
     return [line.split()[0] for line in first.cat(".lockfs", "members").splitlines()]
 
 
-def shows(pid, invitation):
+def shows(pid, join_token):
     """Whether ps could show the secret."""
-    return any(invitation[-20:] in t.cat("/proc/%d/%s" % (pid, name)) for name in ("cmdline", "environ"))
+    return any(join_token[-20:] in t.cat("/proc/%d/%s" % (pid, name)) for name in ("cmdline", "environ"))
 
 
-def cluster_comes_late(first, invitation):
+def cluster_comes_late(first, join_token):
     first.stop()
     node = Machine("name late")
-    node.configure("join " + invitation)
+    node.configure("join " + join_token)
     node.start()
     t.ok(node.says("cannot be reached"), "a machine whose cluster is away says so")
     t.fails("ENONET", "open on a machine whose cluster is away", t.plain, node.path("x"))
     code, said = t.code_and_output([LOCKFS, "init", "--mount", node.mount])
     t.same((code, "configured to join" in said), (t.EXIT_REFUSED, True), "lockfs init is refused on a machine that is to join")
-    by_hand = node.join(LOCKFS_INVITATION=invitation)
+    by_hand = node.join(LOCKFS_INVITATION=join_token)
     t.ok(t.comes_true(lambda: "LOCKFS_INVITATION=xxx" in t.cat("/proc/%d/environ" % by_hand.pid)),
-         "lockfs join wipes the invitation from its environment")
+         "lockfs join wipes the join token from its environment")
     first.start()
     t.same(by_hand.wait(), 0, "lockfs join succeeds beside the daemon's own attempts")
     t.ok(grants(node) and t.comes_true(lambda: names(first)[1:] == ["late"]),
@@ -83,15 +83,15 @@ def cluster_comes_late(first, invitation):
     return node
 
 
-def invitation_comes_late(first, invitation):
+def join_token_comes_late(first, join_token):
     """All have the same host name."""
     by_line, by_file = Machine(), Machine()
     by_file.configure("join-file %s/invitation" % by_file.etc)
     for node in (by_line, by_file):
-        t.ok(node.start().says("belongs to no cluster"), "a machine without an invitation waits")
-    by_line.configure("join " + invitation)
-    write(by_file.etc + "/invitation", invitation + "\n")
-    t.ok(grants(by_line), "a waiting machine joins when conf.d gets an invitation")
+        t.ok(node.start().says("belongs to no cluster"), "a machine without a join token waits")
+    by_line.configure("join " + join_token)
+    write(by_file.etc + "/invitation", join_token + "\n")
+    t.ok(grants(by_line), "a waiting machine joins when conf.d gets a join token")
     t.ok(grants(by_file), "a waiting machine joins when its --join-file appears")
     t.same(by_file.join("--file", by_file.etc + "/invitation").wait(), 0, "lockfs join --file succeeds on a member")
     os.unlink(by_file.etc + "/invitation")
@@ -103,7 +103,7 @@ def invitation_comes_late(first, invitation):
 def removed(first, node):
     name = name_of(node)
     t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED),
-           "a running member that is removed stays away, although it has an invitation")
+           "a running member that is removed stays away, although it has a join token")
     t.ok(grants(node.start()), "a removed member joins anew at its next start")
     for node.alone in ([], ["--alone"]):
         t.wait_until(lambda: not name_of(node).isdigit() and name_of(node) in names(first))
@@ -129,14 +129,14 @@ def cloned(node):
 
 
 def cut_off(first):
-    """The invitation comes from the environment, and outlasts a reload."""
-    invitation = first.invite("add", "--ephemeral", "--uses", "2")
-    node = Machine("name brief", environment={"LOCKFS_INVITATION": invitation}).start()
+    """The join token comes from the environment, and outlasts a reload."""
+    join_token = first.invite("add", "--ephemeral", "--uses", "2")
+    node = Machine("name brief", environment={"LOCKFS_INVITATION": join_token}).start()
     t.ok(grants(node) and t.comes_true(lambda: "brief" in names(first)), "LOCKFS_INVITATION lets a machine join")
     t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0,
            "a machine that has joined by LOCKFS_INVITATION can be reloaded")
-    pids = [node.process.pid, node.server_pid()]
-    t.ok(not any(shows(pid, invitation) for pid in pids), "ps does not show the invitation")
+    pids = [node.process.pid, node.worker_pid()]
+    t.ok(not any(shows(pid, join_token) for pid in pids), "ps does not show the join token")
     for pid in pids:
         t.suspend(pid)
     first.restart()  # what it sends from now on does not reach the stopped machine
@@ -148,17 +148,17 @@ def cut_off(first):
     node.stop()
 
 
-def systemd_waits(invitation):
+def systemd_waits(join_token):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(t.base() + "/notify")
         manager.settimeout(60 * t.SLOW)
-        node = Machine("join " + invitation, environment={"NOTIFY_SOCKET": manager.getsockname()})
+        node = Machine("join " + join_token, environment={"NOTIFY_SOCKET": manager.getsockname()})
         node.spawn()
         while not (said := manager.recv(4096).decode()).startswith("READY=1"):
             pass
         t.ok(said == "READY=1" or "Not admitted" in said, "systemd is told when the start is over")
         manager.close()
-        t.ok(grants(node), "a machine with an invitation joins at its first boot")
+        t.ok(grants(node), "a machine with a join token joins at its first boot")
         node.stop()
 
 
@@ -178,19 +178,19 @@ def wrong_terms(first):
 def revoked(first, lasting):
     first.invite("add", "--valid", "1ms")
     said = t.run(first.member_argv("add", "--uses", "3", "--valid", "3d", "--only", "/ci")).stdout.split()
-    invitation, number = said[said.index("join") + 1], said[-1]
+    join_token, number = said[said.index("join") + 1], said[-1]
     t.wait_until(lambda: len(listed(first)) == 2)
     t.same([row[1:] for row in listed(first)],
            [["learner", "unlimited", "unlimited", "-", "-"], ["learner", "3", "2d23h", "-", "/ci"]],
-           "open invitations are listed, and those that are used up or expired are not")
-    t.same(listed(first)[1][0], number, "an invitation is listed under the ID that lockfs member add has printed")
+           "open join tokens are listed, and those that are used up or expired are not")
+    t.same(listed(first)[1][0], number, "a join token is listed under the ID that lockfs member add has printed")
     code, said = first.member("invitations", "--json")
     rows = json.loads(said) if code == 0 else []
     t.same([(row["role"], row["uses"], row["valid_s"] and row["valid_s"] > 86400, row["only"]) for row in rows],
            [("learner", None, None, None), ("learner", 3, True, "/ci")],
-           "--json lists the invitations, with null for no limit")
+           "--json lists the join tokens, with null for no limit")
     t.ok(number in [row["id"] for row in rows],
-         "the ID of an invitation is a string in JSON, since a double cannot hold it")
+         "the ID of a join token is a string in JSON, since a double cannot hold it")
     user = t.Agent(uid=65534)
     t.same([user.shell("%s member --mount %s %s" % (t.for_all_users(LOCKFS), first.mount, words)).returncode
             for words in ("invitations", "revoke --all")], [77, 77], "an ordinary user neither lists nor revokes")
@@ -199,24 +199,24 @@ def revoked(first, lasting):
     t.same((first.member("revoke", "2", number)[0], len(listed(first))), (66, 1),
            "an unknown ID does not keep another one from being revoked")
     first.restart()
-    t.ok("revoked" in t.attempt(t.Node(), "--join", invitation).stderr, "a revoked invitation admits nobody")
+    t.ok("revoked" in t.attempt(t.Node(), "--join", join_token).stderr, "a revoked join token admits nobody")
     first.invite()
     t.same((first.member("revoke", lasting)[0], [row[1] for row in listed(first)]), (0, ["voter"]),
-           "revoke accepts a whole invitation in place of its ID")
-    t.same((first.member("revoke", "--all")[0], listed(first)), (0, []), "revoke --all leaves no invitation")
+           "revoke accepts a whole join token in place of its ID")
+    t.same((first.member("revoke", "--all")[0], listed(first)), (0, []), "revoke --all leaves no join token")
 
 
 def test():
     first = t.Node("--listen", t.own_address() + ":7101").start()
-    invitation = first.invite("add", "--learner", "--uses", "unlimited", "--valid", "unlimited")
-    cloned(cluster_comes_late(first, invitation))
-    node = invitation_comes_late(first, invitation)
+    join_token = first.invite("add", "--learner", "--uses", "unlimited", "--valid", "unlimited")
+    cloned(cluster_comes_late(first, join_token))
+    node = join_token_comes_late(first, join_token)
     removed(first, node)
     node.stop()
     cut_off(first)
-    systemd_waits(invitation)
+    systemd_waits(join_token)
     wrong_terms(first)
-    revoked(first, invitation)
+    revoked(first, join_token)
 
 
 t.main(test)

@@ -29,7 +29,7 @@ def test():
     t.ok(t.comes_true(lambda: [int(each.state()["format"]) for each in nodes] == [old + 1] * 3),
          "when the last one is new, all use the new format")
     t.same([(row.node, row.pid) for row in two.rows("holders") if row.file == "job.lock"],
-           [(one.name, holder.pid)], "the lockfile still belongs to its maker")
+           [(one.name, holder.pid)], "the lockfile still belongs to its creator")
     c.check_equal(nodes)
 
     four.unmount()

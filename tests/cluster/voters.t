@@ -17,12 +17,12 @@ def voters():
 
 
 def begin(nodes):
-    invitation = nodes[0].start().invite("add", "--uses", "9")
+    join_token = nodes[0].start().invite("add", "--uses", "9")
     for node in nodes[1:]:
-        node.start("--join", invitation)
+        node.start("--join", join_token)
     t.ok(t.comes_true(lambda: all(t.cat(node.path(".lockfs", "members")).count(" voter ") == VOTERS
                                   for node in nodes)), "all three nodes become voters")
-    return invitation
+    return join_token
 
 
 def stop_all(nodes):
@@ -49,7 +49,7 @@ def emptied():
     nodes = voters()
     node = nodes[1]
     node.environment = t.preload("fixed_random")
-    invitation = begin(nodes)
+    join_token = begin(nodes)
     path = os.path.join(node.data, "cluster")
     node.kill()
     os.rename(path, t.base() + "/cluster")
@@ -60,7 +60,7 @@ def emptied():
     os.remove(path)
     os.remove(os.path.join(node.data, "reserve"))
     refused(node, "that asks to join under the identity with which it has voted", "must not vote",
-            "--join", invitation)
+            "--join", join_token)
     stop_all(nodes)
 
 
@@ -70,18 +70,18 @@ def is_connected_to(port):
 
 
 def not_on_the_disk():
-    """A node that could not store its welcome has used its invitation up, and is told what to do."""
+    """A node that could not store its welcome has used its join token up, and is told what to do."""
     one, two, three = voters()
-    invitation = one.start().invite()
+    join_token = one.start().invite()
     one.pause()
-    two.spawn("--join", invitation)
+    two.spawn("--join", join_token)
     t.wait_until(lambda: is_connected_to(7101))  # by then it has tried whether it can write the file
     os.mkdir(os.path.join(two.data, "cluster.new"))  # so that no file gets this name
     one.resume()
     t.same(two.wait(), t.EXIT_REFUSED, "a node whose disk does not take the key does not start")
     advice = re.search(r"cannot be written.*'lockfs member (remove \S+)'", two.log())
     t.ok(advice, "a node that cannot store its key says why, and how to remove its member")
-    refused(three, "with the invitation of that one", "used up", "--join", invitation)
+    refused(three, "with the join token of that one", "used up", "--join", join_token)
     os.rmdir(os.path.join(two.data, "cluster.new"))
     t.same(one.member(*advice[1].split())[0], 0, "the advised lockfs member remove succeeds")
     two.start("--join", one.invite())

@@ -159,8 +159,8 @@ def third_without_mount(cluster):
                                    "-f", "--no-mount", "--data", third.data, *options]
     third.answers = lambda: False
     code, said = third.refused("--ttl", "15")
-    t.same((code, "cannot start a cluster" in said), (t.EXIT_REFUSED, True), "without a mount, a node needs an invitation")
-    third.spawn("--join", cluster.invitation())
+    t.same((code, "cannot start a cluster" in said), (t.EXIT_REFUSED, True), "without a mount, a node needs a join token")
+    third.spawn("--join", cluster.join_token())
     t.ok(vote(one, one, two, third), "a node without a mount becomes the third voter, as an ordinary user")
     third.says("without a mount, data in")
     server = third.server()

@@ -303,7 +303,7 @@ def many_locks(one, page):
         page.evaluate("return window.drawnAt"), filter_ms[0], filter_ms[-1], used_ms[0], used_ms[-1], *sizes))
     if watched_s := int(os.environ.get("WATCH_S", 0)):
         def used():
-            return [*processor_s(server.pid), processor_s(one.server_pid())[0]]
+            return [*processor_s(server.pid), processor_s(one.worker_pid())[0]]
         before = used()
         time.sleep(watched_s)
         t.note("percent of a processor: server %.1f, its readings %.1f, lockfsd %.1f" %

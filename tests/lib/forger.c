@@ -271,7 +271,7 @@ static void choose_start(struct forger *forger, const struct target *target,
     start->file_inode = forger_choose(forger, 4);
     start->promised = choose_data(forger);
     start->lapsed = one_in(forger, 2);
-    start->last_told_token = near(forger, target->claim.token);
+    start->last_reported_token = near(forger, target->claim.token);
 }
 
 /* Fills in the fields that are specific to the command's type. A command that learners may never
@@ -317,7 +317,7 @@ static void choose_family(struct forger *forger, struct target *target, struct c
     case COMMAND_EXPIRE_CLAIM:
     case COMMAND_EXPIRE_SESSION:
     case COMMAND_SUSPECT:
-    case COMMAND_SILENCE:
+    case COMMAND_HEARTBEAT_AGE:
     case COMMAND_EXPIRE_LOCKFILES:
         command->session =
             (struct session_command){target->session.node, target->session.incarnation, 60000};
@@ -342,7 +342,7 @@ static void choose_family(struct forger *forger, struct target *target, struct c
         break;
     case COMMAND_JOIN:
         command->member.identity = near(forger, 9);
-        command->member.invitation = near(forger, 1);
+        command->member.join_token = near(forger, 1);
         break;
     case COMMAND_LEAVE:
     case COMMAND_LEAD:
@@ -358,7 +358,7 @@ static void choose_family(struct forger *forger, struct target *target, struct c
     case COMMAND_INVITE:
         command->invite.number = near(forger, 1);
         command->invite.uses = forger_choose(forger, 3);
-        command->invite.valid_ms = INVITATION_FOR_EVER;
+        command->invite.valid_ms = JOIN_TOKEN_FOR_EVER;
         break;
     case COMMAND_DIGEST:
         command->digest.index = near(forger, forger->last_index);
@@ -502,7 +502,8 @@ static size_t forge_command(struct forger *forger, char *buffer)
         command.name = (struct span){target.lock.name, target.lock.name_len};
     } else if (command.type == COMMAND_ACQUIRE && target.dentry.inode && !target.is_own) {
         command.name = inode_lock_name(choose_inode(forger, &target), target.name);
-        command.claim.heir = one_in(forger, 4) ? near(forger, choose_inode(forger, &target)) : 0;
+        command.claim.recreated =
+            one_in(forger, 4) ? near(forger, choose_inode(forger, &target)) : 0;
     } else {
         command.name =
             choose_name(forger, &target, (struct span){target.claim.name, target.claim.name_len});
@@ -552,7 +553,7 @@ static size_t forge_session_message(struct forger *forger, uint64_t to, char *bu
     struct session_view session = {.incarnation = 1};
     struct session_message message = {.type = SESSION_RENEW + forger_choose(forger, 6),
                                       .from = forger->id,
-                                      .lent_ms = 300,
+                                      .leased_ms = 300,
                                       .full = true,
                                       .refuses = true};
     const bool asks = message.type == SESSION_RENEW || message.type == SESSION_READ;

@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "fs/lockfs.h"
-#include "fs/mount/fuse_edge.h"
+#include "fs/mount/fuse_io.h"
 #include "fuzz.h"
 #include "node_fixture.h"
 
@@ -56,7 +56,7 @@ struct request {
 
 static struct kernel {
     struct fixture *fixture;
-    struct fuse_edge *edge;
+    struct fuse_io *io;
     uv_loop_t loop;
     int ends[2]; /* the socket pair: the kernel's end, then the daemon's */
     uint64_t unique;
@@ -84,7 +84,7 @@ int __wrap_fuse_session_mount(struct fuse_session *session, const char *path)
 
 static void on_reply(const struct node_reply *reply)
 {
-    fuse_edge_reply(kernel.edge, reply);
+    fuse_io_reply(kernel.io, reply);
 }
 
 static void on_event(void *fixture, struct node_event *event)
@@ -100,7 +100,7 @@ static void on_turn_end(void *fixture)
 static struct node_needs on_needs(void *fixture, const struct node_request *request)
 {
     const struct node_needs needs = node_needs_of(((struct fixture *)fixture)->node, request);
-    return (struct node_needs){.pid_namespace = needs.pid_namespace, .makers = needs.makers};
+    return (struct node_needs){.pid_namespace = needs.pid_namespace, .creators = needs.creators};
 }
 
 /* The kernel's side */
@@ -429,11 +429,11 @@ static void play(const struct record *record)
 
 static void start(void)
 {
-    static const struct fuse_edge_handler handler = {
+    static const struct fuse_io_handler handler = {
         .event = on_event, .turn_end = on_turn_end, .needs = on_needs};
-    const struct fuse_edge_options options = {.mount_point = "/usr", /* nothing is mounted there */
-                                              .requests_max = fixture_limits.requests,
-                                              .handle_slots = node_handle_slots(&fixture_limits)};
+    const struct fuse_io_options options = {.mount_point = "/usr", /* nothing is mounted there */
+                                            .requests_max = fixture_limits.requests,
+                                            .handle_slots = node_handle_slots(&fixture_limits)};
     struct request request;
     char message[256];
     kernel = (struct kernel){.fixture = fixture_open(&fixture_limits),
@@ -448,14 +448,14 @@ static void start(void)
     ADD(&request, fuse_init_in, .major = 7, .minor = 36,
         .flags = FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC);
     send_request(&request);
-    error = fuse_edge_mount(&kernel.edge, &kernel.loop, &options, &handler, kernel.fixture, message,
-                            sizeof message);
+    error = fuse_io_mount(&kernel.io, &kernel.loop, &options, &handler, kernel.fixture, message,
+                          sizeof message);
     assert(!error);
 }
 
 static void stop(void)
 {
-    fuse_edge_unmount(kernel.edge);
+    fuse_io_unmount(kernel.io);
     uv_run(&kernel.loop, UV_RUN_DEFAULT);
     uv_loop_close(&kernel.loop);
     close(kernel.ends[0]);

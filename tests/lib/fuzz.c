@@ -18,7 +18,7 @@ static const struct {
     fuzz_part *part;
 } parts[] = {{"frames", fuzz_frames},
              {"hello", fuzz_hello},
-             {"invitation", fuzz_invitation},
+             {"join_token", fuzz_join_token},
              {"handshake", fuzz_handshake},
              {"control", fuzz_control},
              {"backup", fuzz_backup},

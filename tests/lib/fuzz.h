@@ -12,7 +12,7 @@ typedef void fuzz_part(const uint8_t *data, size_t size);
 
 /* Bytes on a connection between nodes: peer_fuzz.c. */
 fuzz_part fuzz_handshake;
-fuzz_part fuzz_invitation;
+fuzz_part fuzz_join_token;
 fuzz_part fuzz_hello;
 fuzz_part fuzz_frames;
 /* Text written to a control file, and the backup file for --restore: text_fuzz.c. */

@@ -184,12 +184,12 @@ void scene_open(struct scene *scene, const char *only)
                                            .invite.learner = true,
                                            .invite.only = span_of(only)});
     change_members(scene, (struct command){.type = COMMAND_JOIN,
-                                           .member.invitation = 1,
+                                           .member.join_token = 1,
                                            .member.identity = SCENE_LEARNER});
     assert(lock_table_member(table_of(scene), SCENE_LEARNER)->learner);
     nodes_set(nodes, SCENE_LEADER, ".lockfs", "settings", "fence all");
     make_claims(scene);
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     scene->forger.table = table_of(scene);
     scene->guarded = digest_guarded(scene);
 }
@@ -374,7 +374,7 @@ static bool can_lock(struct scene *scene)
 const char *scene_lasting_harm(struct scene *scene)
 {
     static char metrics[NODE_METRICS_BYTES];
-    nodes_end_loans(scene->nodes);
+    nodes_end_read_leases(scene->nodes);
     const char *harm = scene_harm(scene);
     if (harm)
         return harm;

@@ -123,7 +123,7 @@ static int change_data(void *context, enum membership_change change)
         break;
     case MEMBERSHIP_MARK_ORIGINAL:
     case MEMBERSHIP_MARK_ROLLED_BACK:
-        data->is_copy = data->is_rolled_back = change == MEMBERSHIP_MARK_ROLLED_BACK;
+        data->is_clone = data->is_rolled_back = change == MEMBERSHIP_MARK_ROLLED_BACK;
         break;
     case MEMBERSHIP_DROP_LOG:
         data->has_log = false;
@@ -183,14 +183,14 @@ static bool derive_learner_key(const struct peer_key *key, uint64_t id, struct p
     return true;
 }
 
-static bool write_invitation(void *context, struct invitation *invitation,
-                             const struct peer_key *key, char ret_text[INVITATION_BYTES])
+static bool write_join_token(void *context, struct join_token *join_token,
+                             const struct peer_key *key, char ret_text[JOIN_TOKEN_BYTES])
 {
     (void)context;
     (void)key;
     ret_text[0] = '\0';
-    for (size_t i = 0; i < invitation->addresses_count; i++)
-        append(ret_text, INVITATION_BYTES, invitation->addresses[i].host, " ");
+    for (size_t i = 0; i < join_token->addresses_count; i++)
+        append(ret_text, JOIN_TOKEN_BYTES, join_token->addresses[i].host, " ");
     return true;
 }
 
@@ -330,7 +330,7 @@ static bool was_probed(void *context)
     return machine->was_probed;
 }
 
-static const struct membership_edge edge = {
+static const struct membership_io io = {
     .now_ms = now_ms,
     .wall_ms = wall_ms,
     .random = draw,
@@ -346,7 +346,7 @@ static const struct membership_edge edge = {
     .store = store,
     .begin_store = begin_store,
     .derive_learner_key = derive_learner_key,
-    .write_invitation = write_invitation,
+    .write_join_token = write_join_token,
     .open = open_peers,
     .send_raft = send_raft,
     .send_ping = send_ping,
@@ -378,8 +378,8 @@ int machine_begin(struct machine *machine, enum membership_purpose purpose)
     assert(memory);
     free(machine->run.membership);
     memset(&machine->run, 0, sizeof machine->run);
-    machine->config.invitation = &machine->invitation;
-    machine->run.membership = membership_init(memory, &machine->config, &machine->edge, machine);
+    machine->config.join_token = &machine->join_token;
+    machine->run.membership = membership_init(memory, &machine->config, &machine->io, machine);
     return membership_start(machine->run.membership, purpose);
 }
 
@@ -397,7 +397,7 @@ int machine_start(struct machine *machine)
     machine->data.has_log = true;
     error = membership_check_log(membership);
     if (!error)
-        error = membership_check_copy(membership);
+        error = membership_check_clone(membership);
     if (!error)
         error = membership_open(membership, message, sizeof message);
     return error ? error : membership_record_start(membership);
@@ -406,10 +406,10 @@ int machine_start(struct machine *machine)
 void machine_invite(struct machine *machine, const char *const *hosts)
 {
     machine->config.joins = true;
-    machine->invitation = (struct invitation){.cluster = SITE_CLUSTER, .number = 5};
+    machine->join_token = (struct join_token){.cluster = SITE_CLUSTER, .number = 5};
     for (; *hosts; hosts++) {
         struct peer_address *address =
-            &machine->invitation.addresses[machine->invitation.addresses_count++];
+            &machine->join_token.addresses[machine->join_token.addresses_count++];
         snprintf(address->host, sizeof address->host, "%s", *hosts);
         address->port = 7101;
     }
@@ -433,9 +433,9 @@ struct member_view *machine_record(const struct machine *machine, uint64_t id)
     return lock_table__member(table, id);
 }
 
-const struct node_edge_peer *machine_peer(const struct machine *machine, uint64_t id)
+const struct node_io_peer *machine_peer(const struct machine *machine, uint64_t id)
 {
-    return &machine->run.node_config.edge_peers[cluster_index(machine_cluster(machine), id)];
+    return &machine->run.node_config.io_peers[cluster_index(machine_cluster(machine), id)];
 }
 
 bool machine_said(const struct machine *machine, const char *words)
@@ -600,19 +600,19 @@ struct machine *site_add(struct site *site)
     site->machines[at] = machine;
     machine->site = site;
     machine->id = 1;
-    machine->edge = edge;
+    machine->io = io;
     machine->config =
         (struct membership_config){.data = "DATA", .join_file = "", .listen = "", .address = ""};
     machine->data.identity = 999;
     return machine;
 }
 
-struct machine *site_copy(const struct machine *original)
+struct machine *site_clone(const struct machine *original)
 {
     struct machine *copy = site_add(original->site);
     copy->id = original->id;
     copy->data = original->data;
-    copy->data.is_copy = true;
+    copy->data.is_clone = true;
     cluster_copy(&copy->file, &original->file);
     return copy;
 }

@@ -42,7 +42,7 @@ struct daemon_run {
     enum exit_code exit_code;
     uint64_t events; /* a bit for each type of event sent to the node */
     enum { TASK_UNANSWERED, TASK_DONE, TASK_FAILED } task;
-    char answer[INVITATION_BYTES];
+    char answer[JOIN_TOKEN_BYTES];
     bool has_hung_up;
     char probed[CLUSTER_ADDRESS_BYTES];  /* where the last probe was sent */
     char listens[CLUSTER_ADDRESS_BYTES]; /* the address on which the daemon waits for a probe */
@@ -52,8 +52,8 @@ struct machine {
     struct site *site;
     uint64_t id; /* its node id; its address is 10.0.0.ID:7101 */
     struct membership_config config;
-    struct membership_edge edge; /* a test may replace callbacks, for example to make one fail */
-    struct invitation invitation;
+    struct membership_io io; /* a test may replace callbacks, for example to make one fail */
+    struct join_token join_token;
     bool is_mute; /* site_run() does not deliver this machine's pings */
     bool was_probed;
     int open_error;
@@ -87,7 +87,7 @@ void site_connect(struct site *site);
 /* Lets time pass, with timers, writes in the background, and pings between connected members. */
 void site_run(struct site *site, uint64_t ms);
 /* Adds a machine with a copy of another machine's data directory. */
-struct machine *site_copy(const struct machine *original);
+struct machine *site_clone(const struct machine *original);
 /* Adds a machine with an empty data directory. */
 struct machine *site_add(struct site *site);
 
@@ -104,7 +104,7 @@ struct cluster_member *machine_stored(struct machine *machine, uint64_t id);
  * Changes to it bypass the log, so the nodes must not run afterwards. */
 struct member_view *machine_record(const struct machine *machine, uint64_t id);
 /* Returns the status of a member, as it is reported to the machine's node. */
-const struct node_edge_peer *machine_peer(const struct machine *machine, uint64_t id);
+const struct node_io_peer *machine_peer(const struct machine *machine, uint64_t id);
 bool machine_said(const struct machine *machine, const char *words);
 bool machine_stepped(const struct machine *machine, enum node_event_type type);
 /* Completes the background writes, unless the disk hangs. All functions below do this too. */

@@ -191,16 +191,17 @@ static bool differ_at(const struct naive_claim *left, const struct naive_claim *
 }
 
 /* Returns true if the owner's ranges have a boundary just before byte number `place`. */
-static bool is_edge(const struct naive_model *model, const struct naive_claim *owner, size_t place)
+static bool is_boundary(const struct naive_model *model, const struct naive_claim *owner,
+                        size_t place)
 {
     const struct naive_claim *left = place ? holder_of(model, owner, place - 1) : NULL;
     const struct naive_claim *right = place < NAIVE_BYTES ? holder_of(model, owner, place) : NULL;
     return differ_at(left, right, place);
 }
 
-/* Counts the boundaries of an owner's ranges in one pass. Calling is_edge() for each position would
- * take most of the time of the random tests. */
-static uint64_t edges_of_owner(const struct naive_model *model, const struct naive_claim *owner)
+/* Counts the boundaries of an owner's ranges in one pass. Calling is_boundary() for each position
+ * would take most of the time of the random tests. */
+static uint64_t bounds_of_owner(const struct naive_model *model, const struct naive_claim *owner)
 {
     const struct naive_claim *holders[NAIVE_BYTES] = {0};
     for (size_t i = 0; i < model->claims.count; i++) {
@@ -228,7 +229,7 @@ static bool is_first_of_its_owner(const struct naive_model *model, size_t n)
     return true;
 }
 
-static uint64_t edges(const struct naive_model *model)
+static uint64_t bounds(const struct naive_model *model)
 {
     uint64_t count = 0;
     for (size_t i = 0; i < model->claims.count; i++) {
@@ -238,13 +239,13 @@ static uint64_t edges(const struct naive_model *model)
             continue;
         }
         if (is_first_of_its_owner(model, i))
-            count += edges_of_owner(model, claim);
+            count += bounds_of_owner(model, claim);
     }
     return count;
 }
 
-bool naive__has_edges(const struct naive_model *model, const struct naive_claim *wanted, bool waits,
-                      bool is_release)
+bool naive__has_bounds(const struct naive_model *model, const struct naive_claim *wanted,
+                       bool waits, bool is_release)
 {
     uint64_t more = 2;
     if (wanted->kind == CLAIM_FCNTL && !waits) {
@@ -254,11 +255,11 @@ bool naive__has_edges(const struct naive_model *model, const struct naive_claim 
             first++;
         while (!wanted->bytes[last].mode)
             last--;
-        more = !is_edge(model, wanted, first) + !is_edge(model, wanted, last + 1);
+        more = !is_boundary(model, wanted, first) + !is_boundary(model, wanted, last + 1);
     }
     uint64_t places = (uint64_t)model->limits.claims + model->limits.waiters;
     return more == 0 ||
-           edges(model) + 2 * model->waiters.count + more <= (is_release ? 3 : 2) * places;
+           bounds(model) + 2 * model->waiters.count + more <= (is_release ? 3 : 2) * places;
 }
 
 bool naive__frees_a_claim(const struct naive_model *model, const struct naive_claim *wanted)

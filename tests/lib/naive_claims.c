@@ -578,7 +578,7 @@ void naive__sweep(struct naive_model *model, enum effect_cause cause, bool uncle
         const struct naive_claim *claim = ended.items[i];
         struct effect effect =
             effect_of(claim->token ? EFFECT_ENDED : EFFECT_DROPPED, cause, claim);
-        effect.unclean = claim->token && unclean && !claim->untold;
+        effect.unclean = claim->token && unclean && !claim->unreported;
         model->sink(model->context, &effect);
         if (claim->token) {
             naive_lock(model, claim->lock)->stamp_ms = stamp_ms;
@@ -688,7 +688,7 @@ static int unlock_range(struct naive_model *model, const struct command *command
         any |= claim->kind == CLAIM_FCNTL && naive__same_owner(claim, &wanted) &&
                naive__same_file(claim, wanted.lock, wanted.name) && naive__overlap(claim, &wanted);
     }
-    if (!error && any && !naive__has_edges(model, &wanted, false, true))
+    if (!error && any && !naive__has_bounds(model, &wanted, false, true))
         error = -ENOLCK;
     for (size_t i = 0; !error && i < model->claims.count; i++) {
         struct naive_claim *claim = naive_claim_at(model, i);
@@ -790,7 +790,7 @@ static bool has_room(const struct naive_model *model, const struct naive_claim *
 {
     struct span name = naive__span(wanted->name);
     uint64_t more = naive__find_file(model, wanted->lock, name) ? 0 : name.len;
-    if (!naive__has_edges(model, wanted, waits, false))
+    if (!naive__has_bounds(model, wanted, waits, false))
         return false;
     if (!waits && naive__frees_a_claim(model, wanted))
         return true;
@@ -854,7 +854,7 @@ static struct command_result request(struct naive_model *model, struct naive_cla
         sweep(model, CAUSE_CONVERTED, stamp_ms);
     }
     if (held) {
-        if (held->kind == CLAIM_FCNTL && !naive__has_edges(model, wanted, false, false)) {
+        if (held->kind == CLAIM_FCNTL && !naive__has_bounds(model, wanted, false, false)) {
             result.error = -ENOLCK;
         } else {
             find_held(model, held, wanted);

@@ -95,8 +95,8 @@ void naive__give_up(struct naive_claim *claim);
 bool naive__are_bytes_free(const struct naive_list *claims, const struct naive_claim *wanted);
 /* Returns true if the table's limits have room for the range boundaries that the request would
  * add. */
-bool naive__has_edges(const struct naive_model *model, const struct naive_claim *wanted, bool waits,
-                      bool is_release);
+bool naive__has_bounds(const struct naive_model *model, const struct naive_claim *wanted,
+                       bool waits, bool is_release);
 /* Whether one of the owner's claims lies wholly within the wanted range. */
 bool naive__frees_a_claim(const struct naive_model *model, const struct naive_claim *wanted);
 
@@ -130,7 +130,7 @@ void naive__lose(struct naive_model *model, const struct command *command);
 struct command_result naive__force(struct naive_model *model, const struct command *command);
 int naive__expire_claim(struct naive_model *model, const struct command *command);
 int naive__expire_session(struct naive_model *model, const struct command *command);
-int naive__silence(struct naive_model *model, const struct command *command);
+int naive__heartbeat_age(struct naive_model *model, const struct command *command);
 int naive__suspect(struct naive_model *model, const struct command *command);
 int naive__settings(struct naive_model *model, const struct command *command);
 int naive__set_ttl(struct naive_model *model, const struct command *command);

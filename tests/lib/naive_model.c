@@ -628,8 +628,8 @@ static struct command_result apply(struct naive_model *model, const struct comma
     case COMMAND_EXPIRE_SESSION:
         result.error = naive__expire_session(model, command);
         break;
-    case COMMAND_SILENCE:
-        result.error = naive__silence(model, command);
+    case COMMAND_HEARTBEAT_AGE:
+        result.error = naive__heartbeat_age(model, command);
         break;
     case COMMAND_SUSPECT:
     case COMMAND_SOUND:

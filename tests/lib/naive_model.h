@@ -83,9 +83,9 @@ struct naive_claim {
     uint32_t uid;   /* the user who requested the claim */
     bool converted; /* fcntl only: the claim replaced bytes that its owner held */
     bool revoked;
-    bool doomed;   /* ends with the command that is being applied */
-    bool untold;   /* the claim ends before its grant was reported to the caller */
-    uint64_t mark; /* free for the test to use; initially 0 */
+    bool doomed;     /* ends with the command that is being applied */
+    bool unreported; /* the claim ends before its grant was reported to the caller */
+    uint64_t mark;   /* free for the test to use; initially 0 */
 };
 
 /* A file exists while it is claimed, waited for or delayed. It is visible only while it is

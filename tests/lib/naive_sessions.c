@@ -176,7 +176,8 @@ static void end_older(struct naive_model *model, struct naive_session *older,
         struct naive_claim *claim = naive_claim_at(model, i);
         if (!naive__is_of(claim, older->node, older->incarnation))
             continue;
-        claim->untold = command->start.lapsed && claim->since > command->start.last_told_token;
+        claim->unreported =
+            command->start.lapsed && claim->since > command->start.last_reported_token;
         claim->doomed = command->start.lapsed ||
                         (dead && !promised_has(command->start.promised, claim->handle));
     }
@@ -320,7 +321,7 @@ int naive__suspect(struct naive_model *model, const struct command *command)
     return 0;
 }
 
-int naive__silence(struct naive_model *model, const struct command *command)
+int naive__heartbeat_age(struct naive_model *model, const struct command *command)
 {
     struct naive_session *session =
         naive_session_of(model, command->session.node, command->session.incarnation);

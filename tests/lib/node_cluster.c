@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "fs/base/mirror.h"
+#include "fs/base/checkpoint.h"
 #include "fs/wire/command_codec.h"
 #include "fs/wire/peer_codec.h"
 #include "node_cluster_disk.h"
@@ -545,14 +545,15 @@ static void recover(struct nodes *nodes, struct nodes_server *server)
     step(nodes, server, &(struct node_event){.type = NODE_EVENT_START});
 }
 
-static void start_mirror(struct nodes_server *server)
+static void start_checkpoint(struct nodes_server *server)
 {
-    free(server->mirror);
-    server->mirror = mirror_init(calloc(1, mirror_size()));
-    node_mirror(server->node, server->mirror);
+    free(server->checkpoint);
+    server->checkpoint = checkpoint_init(calloc(1, checkpoint_size()));
+    node_checkpoint(server->node, server->checkpoint);
     if (!server->inherited)
         return;
-    const bool is_sound = mirror_recover(server->inherited, mirror_image_size(server->mirror));
+    const bool is_sound =
+        checkpoint_recover(server->inherited, checkpoint_image_size(server->checkpoint));
     assert(is_sound);
     node_take_over(server->node, server->inherited);
 }
@@ -590,8 +591,8 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .file_inode = server->file_inode,
         .removals = server->removals,
         .removals_count = server->removals_count,
-        .edge_peers = server->peers,
-        .edge_peers_count = NODES_MAX,
+        .io_peers = server->peers,
+        .io_peers_count = NODES_MAX,
         .compares_dates = server->compares_dates,
     };
     server->memory_size = node_size(&nodes->limits);
@@ -602,8 +603,8 @@ void nodes_start(struct nodes *nodes, uint32_t at)
     server->write = 0;
     server->node = node_init(server->memory, &nodes->limits, &config);
     assert(server->node);
-    if (server->is_mirrored)
-        start_mirror(server);
+    if (server->is_checkpointed)
+        start_checkpoint(server);
     recover(nodes, server);
     finish(nodes, server);
     for (uint32_t other = 1; other <= NODES_MAX; other++)
@@ -614,9 +615,9 @@ void nodes_start(struct nodes *nodes, uint32_t at)
 void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms)
 {
     struct nodes_server *server = nodes_at(nodes, at);
-    server->inherited = calloc(1, mirror_image_size(server->mirror));
+    server->inherited = calloc(1, checkpoint_image_size(server->checkpoint));
     assert(server->inherited);
-    mirror_commit(server->mirror, server->inherited);
+    checkpoint_commit(server->checkpoint, server->inherited);
     if (server->dies_before_writing)
         lose_writes(server);
     nodes_crash(nodes, at, false);
@@ -644,7 +645,7 @@ static struct nodes_server *add_server(struct nodes *nodes, uint32_t at, uint64_
     server->log_room = server->snapshot_room = UINT64_MAX / 2;
     server->ttl_ms = nodes->ttl_ms;
     for (uint32_t other = 0; other < NODES_MAX; other++)
-        server->peers[other] = (struct node_edge_peer){.id = other + 1, .up = true};
+        server->peers[other] = (struct node_io_peer){.id = other + 1, .up = true};
     return server;
 }
 
@@ -671,7 +672,7 @@ struct nodes *nodes_open_small(uint32_t voters, uint32_t learners, uint32_t ttl_
     return nodes;
 }
 
-void nodes_copy(struct nodes *nodes, uint32_t at, uint32_t copy)
+void nodes_clone(struct nodes *nodes, uint32_t at, uint32_t copy)
 {
     const struct nodes_server *from = nodes_at(nodes, at);
     struct nodes_server *to = add_server(nodes, copy, from->id);
@@ -717,7 +718,7 @@ void nodes_close(struct nodes *nodes)
         nodes__log_free(&server->log);
         nodes__log_free(&server->durable);
         free(server->snapshot.bytes);
-        free(server->mirror);
+        free(server->checkpoint);
         free(server);
     }
     free(nodes);
@@ -830,9 +831,9 @@ static bool all_ready(struct nodes *nodes, const void *leader)
     return nodes_leader(nodes) == *(const uint32_t *)leader;
 }
 
-void nodes_end_loans(struct nodes *nodes)
+void nodes_end_read_leases(struct nodes *nodes)
 {
-    nodes_run(nodes, NODES_ELECTION_MS * RAFT_LOAN_PERCENT / 100);
+    nodes_run(nodes, NODES_ELECTION_MS * RAFT_READ_LEASE_PERCENT / 100);
 }
 
 void nodes_lead(struct nodes *nodes, uint32_t at)

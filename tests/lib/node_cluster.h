@@ -111,8 +111,8 @@ struct nodes_server {
     void *memory;
     size_t memory_size; /* saved because a test may change the limits meanwhile */
     const char *failed;
-    struct mirror *mirror;
-    struct mirror_image *inherited;
+    struct checkpoint *checkpoint;
+    struct checkpoint_image *inherited;
 
     /* The node's clock_ms(). It runs while the daemon is stopped, and drifts from the true time. */
     uint64_t now_ms;
@@ -125,12 +125,12 @@ struct nodes_server {
     uint32_t format; /* newest data format that the daemon supports */
     uint64_t compare_ms;
     uint64_t pid_namespace; /* change this to start the daemon in another PID namespace */
-    bool is_mirrored;       /* keep a checkpoint from the next start on, for nodes_take_over() */
+    bool is_checkpointed;   /* keep a checkpoint from the next start on, for nodes_take_over() */
     bool creates_default_directory;
     /* Compare wall clocks from the next start on; the test sets them in `peers`. */
     bool compares_dates;
     /* The peers as the network layer reports them. They are up unless the test changes that. */
-    struct node_edge_peer peers[NODES_MAX];
+    struct node_io_peer peers[NODES_MAX];
     int64_t wall_ahead_ms;
     bool stopped; /* the daemon is suspended, as by SIGSTOP */
     bool cut;     /* all messages to and from this server are lost */
@@ -203,7 +203,7 @@ struct nodes {
     uint32_t latency_ms; /* one-way delay of messages */
     uint32_t far;        /* the id of a server whose messages take `far_latency_ms` instead */
     uint32_t far_latency_ms;
-    bool loses_loans; /* strip read leases from the leader's answers */
+    bool loses_read_leases; /* strip read leases from the leader's answers */
     uint32_t ttl_ms;
     uint32_t count; /* number of initial servers */
     uint32_t voters;
@@ -242,7 +242,7 @@ void nodes_drop_log(struct nodes *nodes, uint32_t at);
 void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms);
 /* Clones a server's durable data into the server number `copy`. The clone is down, and has the same
  * id, boot id and lock file until the test changes them. */
-void nodes_copy(struct nodes *nodes, uint32_t at, uint32_t copy);
+void nodes_clone(struct nodes *nodes, uint32_t at, uint32_t copy);
 /* Rolls the disk of a server that is down back to that of its clone. Neither may have a snapshot.
  * The next start counts as a reboot. */
 void nodes_roll_back(struct nodes *nodes, uint32_t at, uint32_t copy);
@@ -277,7 +277,7 @@ bool nodes_run_until(struct nodes *nodes, nodes_condition *condition, const void
 
 /* Runs until no server holds a read lease, so that reads go to the leader again and commits wait
  * only for a quorum. */
-void nodes_end_loans(struct nodes *nodes);
+void nodes_end_read_leases(struct nodes *nodes);
 
 /* Returns the running leader with the highest term, or 0. */
 uint32_t nodes_leader(const struct nodes *nodes);

@@ -41,7 +41,7 @@ void nodes_checkpoint(struct nodes *nodes)
     for (uint32_t at = 1; at <= nodes->count; at++) {
         struct nodes_server *server = nodes_at(nodes, at);
         struct saved_server *saved = &nodes->checkpoint->servers[at];
-        assert(!server->writes_count && !server->received.bytes && !server->mirror);
+        assert(!server->writes_count && !server->received.bytes && !server->checkpoint);
         forget_texts(server);
         nodes__log_copy(&saved->log, &server->log);
         nodes__log_copy(&saved->durable, &server->durable);

@@ -138,8 +138,8 @@ void nodes_send(struct nodes *nodes, uint64_t from, uint64_t to, struct span byt
 {
     char buffer[CODEC_SESSION_BYTES];
     struct session_message answer;
-    if (nodes->loses_loans && codec_decode_session(bytes, &answer) && answer.term) {
-        answer.lent_keys = answer.lent_ms = 0;
+    if (nodes->loses_read_leases && codec_decode_session(bytes, &answer) && answer.term) {
+        answer.leased_keys = answer.leased_ms = 0;
         bytes = (struct span){buffer, codec_encode_session(&answer, buffer)};
     }
     struct nodes_message *message = make(from, to, bytes);

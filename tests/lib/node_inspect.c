@@ -118,7 +118,7 @@ uint64_t node_inspect_read_round(const struct node *node)
     return node->requests->reads->sent_round;
 }
 
-bool node_inspect_has_keyed_loan(const struct node *node, uint64_t now_ms)
+bool node_inspect_has_keyed_read_lease(const struct node *node, uint64_t now_ms)
 {
     uint64_t index;
 

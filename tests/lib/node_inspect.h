@@ -37,7 +37,7 @@ uint64_t node_inspect_file_inode(const struct node *node, uint64_t lock, struct 
 bool node_inspect_caches_locks(const struct node *node);
 /* Returns the number of the read round trip to the leader that is in flight, or 0. */
 uint64_t node_inspect_read_round(const struct node *node);
-bool node_inspect_has_keyed_loan(const struct node *node, uint64_t now_ms);
+bool node_inspect_has_keyed_read_lease(const struct node *node, uint64_t now_ms);
 /* Returns true if the node has given up waiting for a quorum. */
 bool node_inspect_is_stalled(const struct node *node);
 uint64_t node_inspect_incarnation(const struct node *node);

@@ -41,7 +41,7 @@ struct audit {
     struct inode_uses *inodes;
     uint32_t *fence_uses;
     /* Totals for the whole node. */
-    uint32_t claims_told;
+    uint32_t claims_reported;
     uint32_t acquires;
     uint32_t fcntl_requests;
     uint64_t name_chunks;
@@ -166,7 +166,7 @@ static uint32_t check_claims(struct audit *audit, const struct handle *handle)
         use_fence(audit, handle, record->fence);
         slot = record->in_handle.next;
     }
-    audit->claims_told += (handle->create.token != 0) + (handle->flock.token != 0) + count;
+    audit->claims_reported += (handle->create.token != 0) + (handle->flock.token != 0) + count;
     audit->acquires += handle->run.token != 0;
     return count;
 }
@@ -299,7 +299,7 @@ static void check_commands(struct audit *audit)
     const struct session *session = audit->requests->session;
     if (session->seq > session->own.applied) {
         copy = *session;
-        copy.outbox_mirrored = copy.outbox_chunks.mirrored = NULL;
+        copy.outbox_checkpointed = copy.outbox_chunks.checkpointed = NULL;
         copy.outbox_chunks.visits = NULL;
     }
     for (uint64_t seq = session->own.applied + 1; seq <= session->seq; seq++) {
@@ -410,7 +410,7 @@ static void check_requests(struct audit *audit)
 static void check_reservations(struct audit *audit)
 {
     const struct requests *requests = audit->requests;
-    REQUIRE(requests->session->claims_told == audit->claims_told);
+    REQUIRE(requests->session->claims_reported == audit->claims_reported);
     REQUIRE(requests->session->acquires == audit->acquires);
     REQUIRE(requests->fcntl_requests == audit->fcntl_requests);
 }
@@ -458,8 +458,8 @@ static void check_fences(struct audit *audit)
             REQUIRE(record->uses <= 1);
         else
             REQUIRE(record->uses == audit->fence_uses[row]);
-        killing += record->job == JOB_BEING_KILLED;
-        unused += !record->uses && record->job != JOB_BEING_KILLED;
+        killing += record->state == HOLDER_KILLING;
+        unused += !record->uses && record->state != HOLDER_KILLING;
     }
     REQUIRE(fences->killing == killing);
     REQUIRE(fences->by_key.count == fences->records.used);
@@ -479,7 +479,7 @@ static void check_other_records(struct audit *audit)
     const uint32_t paused = LENGTH(&notes->slots, struct fence_note, in_list, notes->paused);
     const uint32_t due = LENGTH(&notes->slots, struct fence_note, in_list, notes->due);
     const uint32_t logged = LENGTH(&notes->slots, struct fence_note, in_list, notes->logged);
-    REQUIRE(notes->paused_count == paused && notes->shares.used == paused + due);
+    REQUIRE(notes->paused_count == paused && notes->quota.used == paused + due);
     REQUIRE(notes->slots.used == paused + due + logged);
     REQUIRE(notes->by_fence.count == notes->slots.used);
     REQUIRE(LENGTH(&pending->undos, struct undo, links, pending->undos_in_order) ==
@@ -487,7 +487,7 @@ static void check_other_records(struct audit *audit)
     REQUIRE(LENGTH(&lockfiles->removals, struct removal, in_order, lockfiles->removals_in_order) ==
             lockfiles->removals.used);
     REQUIRE(lockfiles->removals_by_name.count == lockfiles->removals.used);
-    REQUIRE(lockfiles->removal_shares.used == lockfiles->removals.used);
+    REQUIRE(lockfiles->removal_quota.used == lockfiles->removals.used);
     REQUIRE(LENGTH(&all->files, struct watchable, in_list, all->sent) == all->sent_count);
     REQUIRE(all->by_number.count == all->files.used);
     REQUIRE(!requests->applying);

@@ -30,18 +30,18 @@ static void try_payload(struct span payload)
         (void)codec_decode_session(payload, &session);
 }
 
-void fuzz_invitation(const uint8_t *data, size_t size)
+void fuzz_join_token(const uint8_t *data, size_t size)
 {
-    struct invitation first;
-    struct invitation second;
-    char again[INVITATION_BYTES];
+    struct join_token first;
+    struct join_token second;
+    char again[JOIN_TOKEN_BYTES];
     char *text = calloc(1, size + 1);
     assert(text);
     memcpy(text, data, size);
-    if (invitation_parse(text, &first)) {
-        invitation_format(&first, again);
-        invitation_wipe(text);
-        const bool parses = invitation_parse(text, &second) && invitation_parse(again, &second);
+    if (join_token_parse(text, &first)) {
+        join_token_format(&first, again);
+        join_token_wipe(text);
+        const bool parses = join_token_parse(text, &second) && join_token_parse(again, &second);
         assert(parses && first.number == second.number &&
                memcmp(first.secret, second.secret, sizeof first.secret) == 0);
     }
@@ -62,7 +62,7 @@ static void judge(const struct peer_hello *hello, bool original_runs)
     if (cluster_check_hello(&scratch, &cluster, hello->from, original_runs, hello->carried,
                             &speaker, reason, sizeof reason) == CLUSTER_FINE)
         assert(
-            member->id == hello->from && !(original_runs && speaker.is_copy) &&
+            member->id == hello->from && !(original_runs && speaker.is_clone) &&
             (member->id != 2 || (member->identity == 2 && (member->starts || member->generation))));
 }
 

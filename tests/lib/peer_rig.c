@@ -451,12 +451,12 @@ void rig_encrypt(int file, uint64_t from, uint64_t to)
         rig_write(file, NULL, 0);
 }
 
-void rig_encrypt_invited(int file, const struct invitation *invitation)
+void rig_encrypt_invited(int file, const struct join_token *join_token)
 {
     static struct peer__tls_context *context;
-    static struct invitation copy;
+    static struct join_token copy;
     struct encryption *encryption = &encryptions[file];
-    copy = *invitation;
+    copy = *join_token;
     if (!context)
         context = peer__tls_context_new(PEER_JOINING, NULL, &copy);
     encryption->tls = peer__tls_new(context, PEER_JOINING, &encryption->out);

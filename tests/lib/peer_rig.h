@@ -121,7 +121,7 @@ int rig_accept(int listener);
  * or as the server if `to` is 0. */
 void rig_encrypt(int file, uint64_t from, uint64_t to);
 /* Like rig_encrypt(), as a client that authenticates with a join token. */
-void rig_encrypt_invited(int file, const struct invitation *invitation);
+void rig_encrypt_invited(int file, const struct join_token *join_token);
 /* Returns the encrypted form of `bytes` without sending it. */
 struct span rig_seal(int file, const void *bytes, size_t len);
 /* Writes without encrypting. */

@@ -60,7 +60,7 @@ static bool has_page(const struct file *file, uint64_t offset)
 
 /* Returns the number of bytes from `offset` to the next multiple of `unit`, or to `end` if that is
  * nearer. */
-static size_t piece(uint64_t offset, uint64_t end, size_t unit)
+static size_t chunk_len(uint64_t offset, uint64_t end, size_t unit)
 {
     uint64_t rest = unit - offset % unit;
     return (size_t)(rest < end - offset ? rest : end - offset);
@@ -70,7 +70,7 @@ void file_put(struct file *file, enum side side, uint64_t offset, const char *by
 {
     uint64_t end = offset + len;
     while (offset < end) {
-        size_t part = piece(offset, end, PAGE_BYTES);
+        size_t part = chunk_len(offset, end, PAGE_BYTES);
         if (has_page(file, offset) || (bytes && !is_zero(bytes, part))) {
             struct page *page = page_at(file, offset);
             unsigned char *to = side == FILE_SEEN ? page->seen : page->durable;
@@ -89,7 +89,7 @@ void file_get(const struct file *file, uint64_t offset, char *bytes, size_t len)
 {
     uint64_t end = offset + len;
     while (offset < end) {
-        size_t part = piece(offset, end, PAGE_BYTES);
+        size_t part = chunk_len(offset, end, PAGE_BYTES);
         if (has_page(file, offset))
             memcpy(bytes, file->pages[offset / PAGE_BYTES]->seen + offset % PAGE_BYTES, part);
         else
@@ -173,7 +173,7 @@ void file_lose(struct file *file, uint64_t *random, uint64_t percent)
         const struct pending *pending = &file->pending[i];
         uint64_t end = pending->offset + pending->len;
         for (uint64_t at = pending->offset; at < end;) {
-            size_t part = piece(at, end, SECTOR_BYTES);
+            size_t part = chunk_len(at, end, SECTOR_BYTES);
             if (!is_lost(file, at) && powerless__random(random, 100) >= percent)
                 set_lost(file, at);
             if (!is_lost(file, at)) {

@@ -383,13 +383,13 @@ static bool command_boot(struct script *script, struct cluster_server *server, c
     return is_accepted;
 }
 
-static bool command_witnessed(struct script *script, struct cluster_server *server, char **words,
-                              size_t count)
+static bool command_recorded(struct script *script, struct cluster_server *server, char **words,
+                             size_t count)
 {
-    struct raft_event event = {.type = RAFT_EVENT_WITNESSED};
+    struct raft_event event = {.type = RAFT_EVENT_RECORDED_POSITION};
 
-    if (count != 3 || !parse_number(words[1], &event.witnessed.index) ||
-        !parse_number(words[2], &event.witnessed.term))
+    if (count != 3 || !parse_number(words[1], &event.recorded.index) ||
+        !parse_number(words[2], &event.recorded.term))
         return false;
     step(script, server, event);
     return true;
@@ -511,7 +511,7 @@ static bool run_disk(struct script *script, struct cluster_server *server, char 
     } else if (strcmp(verb, "boot") == 0) {
         return command_boot(script, server, words, count);
     } else if (strcmp(verb, "witnessed") == 0) {
-        return command_witnessed(script, server, words, count);
+        return command_recorded(script, server, words, count);
     } else if (strcmp(verb, "caught-up") == 0 && count == 1) {
         step(script, server, (struct raft_event){.type = RAFT_EVENT_CAUGHT_UP});
     } else if (strcmp(verb, "disk") == 0) {

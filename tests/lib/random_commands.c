@@ -402,7 +402,7 @@ static void choose_incarnation(struct random_commands *r, struct command *comman
     for (size_t i = 0; r->incarnations % 2 && i < r->model->claims.count; i += 3)
         promised_add(&promised, naive_claim_at(r->model, i)->handle);
     command->start.promised = (struct span){promised.bytes, promised.len};
-    command->start.last_told_token =
+    command->start.last_reported_token =
         chance(r, 50) ? r->model->token : r->model->token - below(r, 1 + r->model->token);
     if (chance(r, 10))
         command->start.replaces = chance(r, 50) ? 0 : rng_advance(&r->random);
@@ -455,7 +455,7 @@ static void choose_expired_claim(struct random_commands *r, struct command *comm
 }
 
 /* Chooses the session for EXPIRE_SESSION, SUSPECT or SOUND. Sometimes turns the first into
- * COMMAND_SILENCE. */
+ * COMMAND_HEARTBEAT_AGE. */
 static void choose_session(struct random_commands *r, struct command *command)
 {
     const struct naive_model *model = r->model;
@@ -471,7 +471,7 @@ static void choose_session(struct random_commands *r, struct command *command)
     command->session.node = session ? session->node + chance(r, 3) : 1;
     command->session.incarnation = session ? session->incarnation + chance(r, 3) : 1;
     if (command->type == COMMAND_EXPIRE_SESSION && chance(r, 25)) {
-        command->type = COMMAND_SILENCE;
+        command->type = COMMAND_HEARTBEAT_AGE;
         command->token = model->token / (1 + below(r, 2));
         command->session.silent_ms = (uint32_t)below(r, 5);
     }

@@ -120,10 +120,10 @@ void random_node_check_quiet(const struct random_node *run, uint32_t inodes)
     if (counts.claims || counts.waiters || counts.contents_bytes)
         random_node_fail(run, "%u claims, %u waiters, %" PRIu64 " bytes are left", counts.claims,
                          counts.waiters, counts.contents_bytes);
-    if (node->session->claims_told || node->session->acquires || node->requests->fcntl_requests ||
-        node->requests->pending->forces)
+    if (node->session->claims_reported || node->session->acquires ||
+        node->requests->fcntl_requests || node->requests->pending->forces)
         random_node_fail(run, "claims held %u, acquires %u, fcntl requests %u, forces %u",
-                         node->session->claims_told, node->session->acquires,
+                         node->session->claims_reported, node->session->acquires,
                          node->requests->fcntl_requests, node->requests->pending->forces);
     if (node->requests->handles.used || node->requests->open_files.used ||
         node->requests->readers.used)

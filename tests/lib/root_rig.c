@@ -98,11 +98,11 @@ void root_add_learner(uint64_t id, const char *only)
     root_submit((struct command){.type = COMMAND_INVITE,
                                  .invite.number = id,
                                  .invite.uses = 1,
-                                 .invite.valid_ms = INVITATION_FOR_EVER,
+                                 .invite.valid_ms = JOIN_TOKEN_FOR_EVER,
                                  .invite.learner = true,
                                  .invite.only = span_of(only)});
     root_submit((struct command){
-        .type = COMMAND_JOIN, .member.invitation = id, .member.identity = 10 + id});
+        .type = COMMAND_JOIN, .member.join_token = id, .member.identity = 10 + id});
 }
 
 static uint64_t find_in(uint64_t directory, struct span name)
@@ -208,7 +208,7 @@ int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool wai
                                                    CLAIM_EXCLUSIVE, waits);
     const uint64_t number = lock ? root_stat(inode).lock_number : (uint64_t)inode;
     command.name = inode_lock_name(number, buffer);
-    command.claim.heir = number == (uint64_t)inode ? 0 : (uint64_t)inode;
+    command.claim.recreated = number == (uint64_t)inode ? 0 : (uint64_t)inode;
     command.claim.owner = handle;
     command.claim.by_reader = root.only_reads;
     command.claim.range_end = UINT64_MAX;

@@ -9,10 +9,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "footprint_check.h"
 #include "fs/state/saving/snapshot.h"
 #include "fs/state/sessions.h"
 #include "span_of.h"
+#include "write_set_check.h"
 
 const struct lock_table_limits table_fixture_limits = {
     .locks = 16,
@@ -71,7 +71,7 @@ struct command_result table_fixture_apply(struct table_fixture *fixture,
                                           const struct command *command)
 {
     fixture->effects_count = 0;
-    footprint_check_begin(fixture->table, command);
+    write_set_check_begin(fixture->table, command);
     const uint64_t before = lock_table_work(fixture->table);
     const struct command_result result =
         lock_table_apply(fixture->table, command, on_effect, fixture);
@@ -79,9 +79,9 @@ struct command_result table_fixture_apply(struct table_fixture *fixture,
     fixture->was_distrusted = result.distrusted;
     if (work > fixture->most_work)
         fixture->most_work = work;
-    const char *changed = footprint_check_end(fixture->table);
+    const char *changed = write_set_check_end(fixture->table);
     if (changed) {
-        printf("Bail out! a command of type %d changes %s outside of its footprint\n",
+        printf("Bail out! a command of type %d changes %s outside of its write set\n",
                (int)command->type, changed);
         exit(1);
     }

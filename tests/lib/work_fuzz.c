@@ -163,13 +163,13 @@ static void make_call(const struct call *call, int64_t lock, uint32_t i)
 
 static void note_work(unsigned type, uint64_t work)
 {
-    static uint64_t dearest;
+    static uint64_t costliest;
     unsigned level = 0;
     for (uint64_t bound = 64; bound < work && level < LEVELS - 1; bound += bound / 4)
         level++;
     reached[type][level] = 1;
-    if (work > dearest) {
-        dearest = work;
+    if (work > costliest) {
+        costliest = work;
         printf("# the dearest command so far: call %u, work %" PRIu64 "\n", type, work);
     }
     assert(work <= LIMIT_COMMAND_WORK);

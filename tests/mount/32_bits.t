@@ -43,9 +43,9 @@ def trees(node, old):
     t.same(len(set(seen.values())), len(paths), "no two files have one inode number")
     t.same(old("empty", node.path("files", "deep", "many")), (0, "%d\n" % FILES),
            "a program that removes each entry as it reads it misses none")
-    os.kill(node.server_pid(), signal.SIGKILL)
+    os.kill(node.worker_pid(), signal.SIGKILL)
     t.same([t.eventually(os.lstat, path).st_ino for path in paths if "many" not in path],
-           [seen.get(path) for path in paths if "many" not in path], "the numbers outlast a takeover")
+           [seen.get(path) for path in paths if "many" not in path], "the numbers outlast a live restart")
     holder.kill()
 
 

@@ -76,7 +76,7 @@ def in_background(node, **named):
     named = {"stderr": subprocess.DEVNULL, **named}
     subprocess.run([word for word in node.argv() if word != "-f"], check=True, timeout=60 * t.SLOW,
                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, **named)
-    return node.server_pid()
+    return node.worker_pid()
 
 
 def ended(pid, timeout_s=60):
@@ -257,9 +257,9 @@ def broken_assertion():
         t.ok(ended(pid), "a broken assertion ends the worker, be its log read or not")
         if reads:
             t.ok(log.has("please report it: tests/mount/preload/break_assertion.c:"), "a broken assertion is logged")
-        t.ok(t.comes_true(lambda: node.server_pid() != pid and node.is_up()),
+        t.ok(t.comes_true(lambda: node.worker_pid() != pid and node.is_up()),
              "another worker takes over after a broken assertion")
-        os.kill(node.server_pid(), signal.SIGTERM)
+        os.kill(node.worker_pid(), signal.SIGTERM)
         t.wait_until(lambda: not t.daemon_pids(node.data), 60)
 
 

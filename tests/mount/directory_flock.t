@@ -244,7 +244,7 @@ def many_processes(node):
     crowd = [subprocess.Popen(["cat"], stdin=subprocess.PIPE) for _ in range(200)]
 
     def reads():
-        return int(t.cat("/proc/%d/io" % node.server_pid()).split("syscr:")[1].split()[0])
+        return int(t.cat("/proc/%d/io" % node.worker_pid()).split("syscr:")[1].split()[0])
 
     def is_cheap():
         before = reads()

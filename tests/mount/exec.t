@@ -23,7 +23,7 @@ os.execv("/bin/echo", ["echo", "executed"])
 
 def test():
     node = t.Node("--fence", "on").start().make_unlimited()
-    server = node.server_pid()
+    server = node.worker_pid()
     bystander = subprocess.Popen(["flock", "--no-fork", node.path("other"), "sh", "-c", "echo held; exec cat"],
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     t.list_process(bystander.pid)
@@ -33,7 +33,7 @@ def test():
         result = t.run([sys.executable, "-c", PROGRAM, path], user=USER, group=USER, extra_groups=[], cwd="/")
         t.same((result.returncode, result.stdout, result.stderr), (0, "executed\n", ""),
                "a user's program locks %s, and executes another one" % kind)
-        t.same(t.outcome(node.server_pid), server, "the same worker goes on")
+        t.same(t.outcome(node.worker_pid), server, "the same worker goes on")
         t.ok("has hung" not in node.log(), "the supervisor has found no worker hung")
 
     t.same(bystander.poll(), None, "another user's holder lives")

@@ -72,7 +72,7 @@ def out_of_memory():
     os.mkdir(node.path("locks"))
     # As little as if the machine had no more: what it may write is counted, used or not.
     allowed = int(node.status("VmData").split()[0]) * 1024 + SPARE_BYTES
-    resource.prlimit(node.server_pid(), resource.RLIMIT_DATA, (allowed, allowed))
+    resource.prlimit(node.worker_pid(), resource.RLIMIT_DATA, (allowed, allowed))
     count = make_locks(node)
     t.ok(count, "%s locks find room in %d KiB" % (count, SPARE_BYTES >> 10))
     code = node.wait()

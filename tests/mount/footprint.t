@@ -29,7 +29,7 @@ PROCESSES_KNOWN = 128  # fs/base/limits.h
 def wakeups(node):
     """How often the worker has gone to sleep. Preemptions do not count."""
     return sum(int(node.status("voluntary_ctxt_switches", task))
-               for task in os.listdir("/proc/%d/task" % node.server_pid()))
+               for task in os.listdir("/proc/%d/task" % node.worker_pid()))
 
 
 def charged_kib(pid):
@@ -94,7 +94,7 @@ def charge():
 
     def check(node, name):
         t.eventually(t.cat, node.path("last"))
-        charged = charged_kib(node.process.pid) + charged_kib(node.server_pid())
+        charged = charged_kib(node.process.pid) + charged_kib(node.worker_pid())
         t.ok(charged <= limit, "%s is charged with %d KiB, at most %d" % (name, charged, limit))
 
     leader, *followers, learner = (t.Node("--listen", "%s:%d" % (t.own_address(), 7101 + i)) for i in range(4))
@@ -130,7 +130,7 @@ def no_growth():
     t.note("resident: %s KiB" % sizes)
     t.ok(sizes[-1] - sizes[WARM_UP] < GROWTH_KIB, "the last %d cycles take less than %d KiB"
          % (MEASURED * CYCLES, GROWTH_KIB))
-    descriptors = len(os.listdir("/proc/%d/fd" % node.server_pid()))
+    descriptors = len(os.listdir("/proc/%d/fd" % node.worker_pid()))
     t.ok(descriptors < 64 + PROCESSES_KNOWN, "the daemon has few descriptors open: %d" % descriptors)
     t.same(t.cat(node.path("all", "holders")), "", "no holder is left after the churn")
     t.same([name for name in os.listdir(node.path("all")) if name.startswith("churn")], [],

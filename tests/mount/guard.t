@@ -179,7 +179,7 @@ def background():
     t.ok(node.is_up(), "lockfs is mounted when a start without -f returns")
     os.close(t.acquire(node.make_unlimited().unlimited("x")))
     t.ok(t.comes_true(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one worker run")
-    os.kill(node.server_pid(), signal.SIGTERM)
+    os.kill(node.worker_pid(), signal.SIGTERM)
     t.ok(t.comes_true(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends supervisor and worker")
     t.same(t.mounts(node.mount), [t.GUARD], "SIGTERM unmounts a daemon in the background")
 

@@ -129,11 +129,11 @@ class Blind(t.Node):
                 "sh", *super().argv(*options)]
 
 
-def end_gatekeepers(device):
+def end_flock_blockers(device):
     """Both are stopped first, since each would replace the other."""
     pids = [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and
             t.outcome(t.cat, "/proc/%s/comm" % pid) == "lockfs-gate\n" and
-            "LOCKFSD_GATEKEEPER=%d %s" % (device, t.base()) in t.outcome(t.cat, "/proc/%s/environ" % pid)]
+            "LOCKFSD_FLOCK_BLOCKER=%d %s" % (device, t.base()) in t.outcome(t.cat, "/proc/%s/environ" % pid)]
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in pids:
             os.kill(pid, number)
@@ -150,7 +150,7 @@ def the_daemon():
     holder = start(["setpriv", "--bounding-set", "-sys_ptrace", "sh", "-c",
                     'set -C; echo $$ >"$0"; exec %s cat' % AS_NOBODY, path])
     t.wait_until(lambda: echoes(holder))
-    os.kill(node.server_pid(), signal.SIGKILL)
+    os.kill(node.worker_pid(), signal.SIGKILL)
     node.says("took over")
     t.wait_until(lambda: is_free(node.path("other.lock")))
 
@@ -174,7 +174,7 @@ def the_daemon():
     t.ok(not t.comes_true(lambda: t.outcome(lister.flock, fd, t.EXCLUSIVE | t.NONBLOCK) != "EAGAIN", 1.5),
          "the blocking flock of a directory that a hidden process has open outlasts the daemon")
     lister.kill()
-    end_gatekeepers(device)
+    end_flock_blockers(device)
 
     node = Blind()
     node.proc = "subset=pid"

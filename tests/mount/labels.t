@@ -132,14 +132,14 @@ def default_label(node):
         t.same(label(path, os.path.join(t.base(), name), *status[1:]), expected, what)
 
 
-def takeover(node):
+def live_restart(node):
     os.mkdir(node.path("kept"))
     fd = t.plain(node.path("kept", "a"))
     t.label(fd, b"later", b"why")
-    os.kill(node.server_pid(), signal.SIGKILL)
+    os.kill(node.worker_pid(), signal.SIGKILL)
     t.flock(fd, t.EXCLUSIVE)
     row = t.rows(node.path("kept", "holders"))[0]
-    t.same((row.command, row.marks), ("later", ["reason=why"]), "the label of an open file survives a takeover")
+    t.same((row.command, row.marks), ("later", ["reason=why"]), "the label of an open file survives a live restart")
     os.close(fd)
 
 
@@ -149,7 +149,7 @@ def test():
     bad_reasons(node)
     labelled_run(node)
     default_label(node)
-    takeover(node)
+    live_restart(node)
 
 
 t.main(test)

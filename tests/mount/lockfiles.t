@@ -9,18 +9,18 @@ import lockfs_test as t
 
 AS_USER = "setpriv --reuid=65534 --regid=65534 --clear-groups "
 CONTAINER = "unshare -pf "
-SIGNED, PRESUMED, NOBODY = "signed", "held while its script lives", "ordinary while its script lives"
+WITH_PID, PRESUMED, NOBODY = "signed", "held while its script lives", "ordinary while its script lives"
 
 # Each script makes $F, and lives until its input ends, which is also its descriptor 3.
-SIGNATURES = [
-    (SIGNED, "(set -C; echo $$ >$F)"),
-    (SIGNED, "set -C; printf '%10d\\nmore\\n' $$ >$F"),
-    (SIGNED, "echo $$ >$F.new; ln $F.new $F"),
-    (SIGNED, "ln -s $$ $F"),
-    (SIGNED, "mkdir $F; echo $$ >$F/pid"),
-    (SIGNED, "mkdir $F; echo $$ >$F.new; mv $F.new $F/pid"),
-    (SIGNED, "timeout 60 ln -s $$ $F"),
-    (SIGNED, "cat <&3 & (set -C; echo $! >$F)"),
+PID_CASES = [
+    (WITH_PID, "(set -C; echo $$ >$F)"),
+    (WITH_PID, "set -C; printf '%10d\\nmore\\n' $$ >$F"),
+    (WITH_PID, "echo $$ >$F.new; ln $F.new $F"),
+    (WITH_PID, "ln -s $$ $F"),
+    (WITH_PID, "mkdir $F; echo $$ >$F/pid"),
+    (WITH_PID, "mkdir $F; echo $$ >$F.new; mv $F.new $F/pid"),
+    (WITH_PID, "timeout 60 ln -s $$ $F"),
+    (WITH_PID, "cat <&3 & (set -C; echo $! >$F)"),
     (PRESUMED, "(set -C; echo 1 >$F)"),
     (PRESUMED, "(set -C; echo $$ >$F); echo other >$F"),
 ]
@@ -315,23 +315,23 @@ def try_all(node, place, prefix, rows, meanwhile=lambda: None):
                    "%s, %s: the file of `%s` is %s" % (place, when, text, kind))
 
     meanwhile()
-    check("at work", {SIGNED: False, PRESUMED: False, NOBODY: None})
+    check("at work", {WITH_PID: False, PRESUMED: False, NOBODY: None})
     for script, _, _ in scripts.values():
         script.communicate(timeout=60)
     # A lockfile with a PID goes with its container.
-    check("afterwards", {PRESUMED: None, NOBODY: None} | ({} if prefix == CONTAINER else {SIGNED: True}))
+    check("afterwards", {PRESUMED: None, NOBODY: None} | ({} if prefix == CONTAINER else {WITH_PID: True}))
 
 
 def holders_of_lockfiles():
-    """Which real process holds a lockfile (rule C21): the one whose PID it contains, its script, or only its maker."""
+    """Which real process holds a lockfile (rule C21): the one whose PID it contains, its script, or only its creator."""
     node = t.Node().start()
-    try_all(node, "as root", "", SIGNATURES + OTHERS)
-    try_all(node, "as a user", AS_USER, SIGNATURES)
-    try_all(node, "in a container", CONTAINER, SIGNATURES)
-    try_all(node, "after a restart", "", SIGNATURES, node.restart)
+    try_all(node, "as root", "", PID_CASES + OTHERS)
+    try_all(node, "as a user", AS_USER, PID_CASES)
+    try_all(node, "in a container", CONTAINER, PID_CASES)
+    try_all(node, "after a restart", "", PID_CASES, node.restart)
     older = t.Node(environment=t.preload("no_pid_translation")).start()
     shows_children = os.path.exists("/proc/thread-self/children")
-    try_all(older, "on an older kernel", CONTAINER, [row for row in SIGNATURES if shows_children or "$!" not in row[1]])
+    try_all(older, "on an older kernel", CONTAINER, [row for row in PID_CASES if shows_children or "$!" not in row[1]])
 
 
 def test():

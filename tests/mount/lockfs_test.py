@@ -477,7 +477,7 @@ class Node:
         return code_and_output(self.member_argv(*words))
 
     def invite(self, *words):
-        """Returns an invitation from `lockfs member` with these words, by default `add`."""
+        """Returns a join token from `lockfs member` with these words, by default `add`."""
         code, said = self.member(*(words or ["add"]), "--print-only")
         if code != 0:
             raise RuntimeError(said)
@@ -520,16 +520,16 @@ class Node:
         if not comes_true(lambda: "\nstate draining\n" in self.cat(".lockfs", "status")):
             raise RuntimeError("lockfsd does not drain")
 
-    def server_pid(self):
+    def worker_pid(self):
         return int(cat(os.path.join(self.data, "lock")))
 
     def pause(self):
         """Stops the whole daemon until resume(). The supervisor would replace a stopped worker."""
         suspend(self.process.pid)
-        suspend(self.server_pid())
+        suspend(self.worker_pid())
 
     def resume(self):
-        os.kill(self.server_pid(), signal.SIGCONT)
+        os.kill(self.worker_pid(), signal.SIGCONT)
         os.kill(self.process.pid, signal.SIGCONT)
 
     def kill(self):
@@ -553,7 +553,7 @@ class Node:
 
     def status(self, field, task=None):
         """A field of the worker's status in /proc."""
-        where = "/proc/%d" % self.server_pid()
+        where = "/proc/%d" % self.worker_pid()
         with open(where + ("/task/%s" % task if task else "") + "/status") as file:
             for line in file:
                 name, _, value = line.partition(":")

@@ -17,7 +17,7 @@ NOBODY = 65534
 
 
 def keepers(node):
-    """The gatekeeper that works, and then its twin."""
+    """The flock blocker that works, and then its twin."""
     parents = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
         if t.outcome(t.cat, "/proc/%s/cmdline" % name) == "lockfs-gate\0" and \
@@ -91,7 +91,7 @@ def refusals(node):
                "flock of '/%s' is refused, however it was opened" % name)
     first, second = (os.open(node.path("job"), DIRECTORY) for _ in range(2))
     os.close(first)
-    os.listdir(node.mount)  # the gatekeeper has handled the close before this open
+    os.listdir(node.mount)  # the flock blocker has handled the close before this open
     t.fails("EAGAIN", "flock after the first opener has left", t.flock, second, t.EXCLUSIVE | fcntl.LOCK_NB)
     os.close(second)
     racers = [subprocess.Popen(["python3", "-c", """if True:
@@ -117,7 +117,7 @@ def deaths(node):
         t.same((try_flock(node.path("files")), try_flock(node.path("job")), waits(waiter)),
                ("EAGAIN", "EAGAIN", True), "old and new blocking flocks are in place after " + what)
 
-    for which, name in ((0, "the gatekeeper"), (0, "its successor"), (1, "the twin"), (0, "the third one")):
+    for which, name in ((0, "the flock blocker"), (0, "its successor"), (1, "the twin"), (0, "the third one")):
         victim = both_keepers(node)[which]
         os.kill(victim, signal.SIGKILL)
         both_keepers(node, without=victim)
@@ -128,18 +128,18 @@ def deaths(node):
     with stopped_keeper(node):
         opener = t.Agent().begin("open", node.path("files", "a"), DIRECTORY)
         t.ok(not opener.ready(0.2), "a directory does not open before its blocking flock is in place")
-        os.kill(node.server_pid(), signal.SIGKILL)
+        os.kill(node.worker_pid(), signal.SIGKILL)
         t.wait_until(lambda: node.log().count(" serves ") == 2)
-    t.fails("EAGAIN", "flock after an open that a takeover has interrupted", opener.flock, opener.finish(),
+    t.fails("EAGAIN", "flock after an open that a live restart has interrupted", opener.flock, opener.finish(),
             t.EXCLUSIVE | fcntl.LOCK_NB)
     survives("the death of the worker")
-    t.same(keepers(node), before, "the gatekeeper outlives the worker, and SIGTERM")
+    t.same(keepers(node), before, "the flock blocker outlives the worker, and SIGTERM")
     opener.kill()
     t.ok(t.comes_true(lambda: len(kernel_locks(waiter.device)) == 2), "the next worker drops an old blocking flock")
     node.process.kill()
     t.wait_until(lambda: node.log().count("takes its place"))
     survives("the death of the supervisor")
-    os.kill(node.server_pid(), signal.SIGTERM)
+    os.kill(node.worker_pid(), signal.SIGTERM)
     t.wait_until(lambda: not t.daemon_pids(node.data))
     outlives(node, waiter, "an orderly stop")
 
@@ -148,9 +148,9 @@ def outlives(node, waiter, what):
     victim = both_keepers(node)[0]
     os.kill(victim, signal.SIGKILL)
     t.ok(both_keepers(node, without=victim) and not waiter.ready(0.5),
-         "flock still waits after %s and the death of a gatekeeper" % what)
+         "flock still waits after %s and the death of a flock blocker" % what)
     waiter.kill()
-    t.ok(t.comes_true(lambda: not keepers(node)), "after %s, the gatekeeper ends with the last waiter" % what)
+    t.ok(t.comes_true(lambda: not keepers(node)), "after %s, the flock blocker ends with the last waiter" % what)
 
 
 def ends():
@@ -165,7 +165,7 @@ def ends():
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in reversed(pids):
             os.kill(pid, number)
-    t.ok(node.says("the gatekeeper exited while directories were open"), "the log tells of the loss of both")
+    t.ok(node.says("the flock blocker exited while directories were open"), "the log tells of the loss of both")
     os.listdir(node.path("files"))
     t.fails("EAGAIN", "flock of a directory that was open at that loss", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
     with stopped_keeper(node):
@@ -183,7 +183,7 @@ class Restricted(t.Node):
         return [*self.prefix, *super().argv(*options)]
 
 
-def without_gates():
+def without_blocker():
     node = Restricted("setpriv", "--bounding-set", "-dac_read_search").start()
     t.fails("EACCES", "without the capability, an open that may be meant for flock", os.open, node.mount, 0)
     t.ok("files" in os.listdir(node.mount), "without the capability, directories can be listed")
@@ -233,9 +233,9 @@ def main():
         refusals(node)
         deaths(node)
         ends()
-        without_gates()
+        without_blocker()
         many_locks()
-        t.fails("ETIMEDOUT", "an open while the gatekeeper is stopped", opener.finish)
+        t.fails("ETIMEDOUT", "an open while the flock blocker is stopped", opener.finish)
     t.same(try_flock(silent.mount), "EAGAIN", "directories open again when it continues")
 
 

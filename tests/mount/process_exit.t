@@ -132,7 +132,7 @@ def many_processes():
     resource.setrlimit(resource.RLIMIT_NOFILE, (64, hard))
     node = t.Node().start()
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-    t.same(resource.prlimit(node.server_pid(), resource.RLIMIT_NOFILE, (256, 256)), (hard, hard),
+    t.same(resource.prlimit(node.worker_pid(), resource.RLIMIT_NOFILE, (256, 256)), (hard, hard),
            "the daemon takes as many descriptors as it may")
     fd, lockers = shared_file(node, "many")
     lock_byte = [sys.executable, "-S", "-c", "import fcntl,sys; fcntl.lockf(%d, fcntl.LOCK_EX, 1, int(sys.argv[1])); "

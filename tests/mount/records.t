@@ -186,7 +186,7 @@ def metrics(node):
         begin(fd, period=period.encode())
         got = samples()["/" + period]
         t.same([got.get(name) for name in ("period_seconds", "running", "last_success_time_seconds", "last_duration_seconds")],
-               [seconds, 1, 0, None], "the metrics show a first run that is under way, once per " + period)
+               [seconds, 1, 0, None], "the metrics show a first run that is in progress, once per " + period)
         os.close(fd)
 
     run(os.fsencode(node.path()) + b'/a "b"\\\n\xff\xc3\xa4')
@@ -246,7 +246,7 @@ def backup(node):
     t.same(dict(job_of(restored, "/db"), id=None, deadline=None), dict(before, id=None, deadline=None),
            "a restored cluster has the records")
     t.same(ends(restored, "/cut.lock")[-1][0], "machine_lost",
-           "a restored cluster records a run that was under way as machine_lost")
+           "a restored cluster records a run that was in progress as machine_lost")
     t.put(restored.path(".lockfs", "jobs"), "forget /removed\n")
     if os.geteuid() == 0:
         history = restored.path(".lockfs", "history")

@@ -41,10 +41,10 @@ def fallbacks():
     t.ok("0" in listed and "900" not in listed, "the keeper of a job closes inherited descriptors without close_range")
 
     held = t.flock_file(node.path("held"), t.EXCLUSIVE)
-    server = node.server_pid()
+    server = node.worker_pid()
     os.kill(server, t.signal.SIGKILL)
     t.same(t.run(["flock", "-n", node.path("held"), "true"]).returncode, 1,
-           "a lock survives a takeover under the filter")
+           "a lock survives a live restart under the filter")
     os.close(held)
     t.same(node.stop(), 0, "the daemon stops in order under the filter")
     t.ok(t.run(["flock", "-n", node.path("held"), "true"]).returncode != 0,

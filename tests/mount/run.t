@@ -834,10 +834,10 @@ def directory_goes(node):
               "while True:\n"
               "    try: os.mkdir(sys.argv[1]); os.rmdir(sys.argv[1])\n"
               "    except FileExistsError: os.unlink(sys.argv[1])\n")
-    maker = subprocess.Popen([sys.executable, "-c", script, claimed])
+    creator = subprocess.Popen([sys.executable, "-c", script, claimed])
     results = [lockfs("run", "-n", claimed, "true") for _ in range(200 // t.SLOW)]
-    maker.kill()
-    maker.wait()
+    creator.kill()
+    creator.wait()
     t.outcome(os.rmdir, claimed)
     t.same({result.stderr for result in results if result.returncode not in (0, 75)}, set(),
            "a name whose directory comes and goes is free or held, and nothing else")

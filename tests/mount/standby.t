@@ -182,7 +182,7 @@ def checks(node):
         return Unit(name, "--check", "echo check >>$NOTES; " + check, "--check-every", "%dms" % (300 * t.SLOW),
                     *options, node.path(name), "-c", service)
 
-    sick = checked("sick", "[ ! -e $NOTES.sick ] || { echo failed >>$NOTES; exit 7; }", "--grace", "500ms", "--record",
+    unhealthy = checked("sick", "[ ! -e $NOTES.sick ] || { echo failed >>$NOTES; exit 7; }", "--grace", "500ms", "--record",
                    service=SERVICE)
     hanging = checked("hanging", "setsid sleep 1000 & echo $! >$NOTES.left; wait", "--start-up", "0",
                       service="trap 'exit 0' TERM; sleep 1000 & wait")
@@ -196,17 +196,17 @@ def checks(node):
     stopping.has_noted("start")
     stopping.process.terminate()
 
-    t.ok(sick.has_noted("start") and sick.has_noted("check", 2), "--check runs again and again")
-    after = successor(node.path("sick"), sick.pid_of("worker"), sick.pid_of("detached"))
-    t.put(sick.path + ".sick", "", t.PLAIN)
-    t.same((sick.wait(), after.wait()), (79, 0), "a sick service is ended before the lock is free, with the status 79")
-    t.same(sick.told(), [], "a run without --standby reports no status")
-    t.ok(sick.notes().count("failed") >= 3 and "failed 3 times in a row; the last check exited with status 7" in sick.log(),
-         "three failed checks make a service sick, and the message says so")
+    t.ok(unhealthy.has_noted("start") and unhealthy.has_noted("check", 2), "--check runs again and again")
+    after = successor(node.path("sick"), unhealthy.pid_of("worker"), unhealthy.pid_of("detached"))
+    t.put(unhealthy.path + ".sick", "", t.PLAIN)
+    t.same((unhealthy.wait(), after.wait()), (79, 0), "an unhealthy service is ended before the lock is free, with the status 79")
+    t.same(unhealthy.told(), [], "a run without --standby reports no status")
+    t.ok(unhealthy.notes().count("failed") >= 3 and "failed 3 times in a row; the last check exited with status 7" in unhealthy.log(),
+         "three failed checks make a service unhealthy, and the message says so")
     t.same((hanging.wait(), "the last check timed out" in hanging.log()), (79, True),
-           "checks that hang make a service sick, even if it then exits with 0")
+           "checks that hang make a service unhealthy, even if it then exits with 0")
     t.ok(not lives(hanging.pid_of("left")), "what a check has started is killed")
-    t.same((ending.wait(), ending.log()), (3, ""), "a check that is under way is no process of the command")
+    t.same((ending.wait(), ending.log()), (3, ""), "a check that is in flight is no process of the command")
     t.same(stopping.wait(), 0, "a service that is stopping is not checked")
     t.same((starting.has_noted("check", 6), starting.stop()), (True, -signal.SIGTERM), "failures do not count during start-up")
     t.same((flaky.has_noted("check", 8), flaky.stop()), (True, -signal.SIGTERM), "only failures in a row count")

@@ -13,7 +13,7 @@ import lockfs_test as t
 
 def end(node):
     """Ends a daemon in the background, which may be ending already."""
-    t.outcome(os.kill, node.server_pid(), signal.SIGTERM)
+    t.outcome(os.kill, node.worker_pid(), signal.SIGTERM)
     t.wait_until(lambda: not t.daemon_pids(node.data), 60)
 
 
@@ -42,7 +42,7 @@ def restarted_by_hand():
     codes = []
     for _ in range(5):
         codes.append(t.run(argv).returncode)
-        os.kill(node.server_pid(), signal.SIGTERM)
+        os.kill(node.worker_pid(), signal.SIGTERM)
     t.same(codes, [0] * 5, "a daemon is started while the last one ends")
     end(node)
 
@@ -67,7 +67,7 @@ def hang_up():
                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=60 * t.SLOW)
     node.make_unlimited()
     fd = t.acquire(node.unlimited("x"))
-    os.kill(node.server_pid(), signal.SIGHUP)
+    os.kill(node.worker_pid(), signal.SIGHUP)
     os.close(t.acquire(node.unlimited("y")))
     t.ok(t.token_of(fd) > 0, "in the background SIGHUP does nothing")
     os.close(fd)
@@ -108,7 +108,7 @@ def empty(directory, *kept):
 
 
 def of_several():
-    """A port that cannot be opened costs no invitation, and is not remembered."""
+    """A port that cannot be opened costs no join token, and is not remembered."""
     node, other = t.Node(), t.Node()
     with socket.create_server(("0.0.0.0", 0)) as taken:
         address = "127.0.0.1:%d" % taken.getsockname()[1]
@@ -120,7 +120,7 @@ def of_several():
         join = ["--join", node.start("--listen", t.own_address() + ":7101").invite()]
         refused(other, "a join with a port that is in use", "cannot listen", options=[*join, "--listen", address])
     t.same(other.start(*join, "--listen", t.own_address() + ":7102").stop(), 0,
-           "the invitation still works with another port")
+           "the join token still works with another port")
     node.stop()
 
 
@@ -138,7 +138,7 @@ def killed_first_start():
 
 
 def failed_first_start():
-    """Nothing is left that would refuse other settings, other data, or an invitation."""
+    """Nothing is left that would refuse other settings, other data, or a join token."""
     first = t.Node("--listen", t.own_address() + ":7105").start()
     join = ["--join", first.invite("add", "--learner", "--uses", "2")]
     with socket.create_server(("127.0.0.1", 0)) as taken:
@@ -172,8 +172,8 @@ def failed_join():
     node, other, clone = t.Node().start(), t.Node(), t.Node()
     host = t.own_address()
     expired = node.invite("add", "--address", host + ":7103", "--valid", "1ms")
-    t.ok(host in listens_on(7103), "an invitation to a loopback address opens no port to the network")
-    refused(other, "an expired invitation", "expired", options=["--join", expired, "--listen", host + ":7104"])
+    t.ok(host in listens_on(7103), "a join token to a loopback address opens no port to the network")
+    refused(other, "an expired join token", "expired", options=["--join", expired, "--listen", host + ":7104"])
     shutil.copytree(other.data, clone.data, ignore=shutil.ignore_patterns("original"), dirs_exist_ok=True)
     refused(other, "a cluster of its own after a failed join", "has not finished joining")
     join = ["--join", node.invite()]
@@ -216,7 +216,7 @@ def served():
     """A second daemon names the first one, which may be stopped and must not be unmounted."""
     node = t.Node().start()
     refused(t.Node(mount=node.mount), "a mount point that is served", "the file 'lock'", "stop", "--drain-timeout")
-    t.ok(t.comes_true(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.server_pid()}),
+    t.ok(t.comes_true(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.worker_pid()}),
          "the file 'lock' has the pid of the worker")
     node.stop()
 

@@ -541,13 +541,13 @@ def lockfiles(node):
     pid = str(os.getpid())
     os.makedirs(deep + "/" + pid)
     nobody = t.Agent(uid=65534)
-    makers = {"file": lambda path: t.put(path, pid + "\n", t.CLAIM), "directory": os.mkdir,
+    creators = {"file": lambda path: t.put(path, pid + "\n", t.CLAIM), "directory": os.mkdir,
               "symbolic link": lambda path: os.symlink(pid, path)}
-    for kind, directory in [(kind, directory) for kind in makers for directory in (node.mount, deep)
+    for kind, directory in [(kind, directory) for kind in creators for directory in (node.mount, deep)
                             if (kind, directory) != ("directory", node.mount)]:
         path = directory + "/job.lock"
         name = "a %s in %s: " % (kind, "files" if directory == deep else "the root")
-        makers[kind](path)
+        creators[kind](path)
         shown = json.loads(lockfs("status", "--json", path).stdout)
         t.same((shown["lock"], shown["exists"], shown["token"], [row["mode"] for row in shown["holders"]]),
                (path, kind, None, ["lockfile"]), name + "status shows the lockfile")
@@ -624,7 +624,7 @@ def ended_lockfiles(node):
 
 def ordinary_names(node):
     """A name that nobody holds, and that mkdir cannot make."""
-    maker = t.status(node)["node"]
+    creator = t.status(node)["node"]
     os.mkdir(node.path("files", "folder"))
     os.symlink(".", node.path("files", "folder", "link"))
     os.symlink("nowhere", node.path("link"))
@@ -632,10 +632,10 @@ def ordinary_names(node):
     for name, kind in (("files/folder", "directory"), ("files/folder/link", "symbolic link"),
                        ("link", "symbolic link"), ("data", "file")):
         path = node.path(name)
-        t.same(lockfs("ls", path).stdout, "%s: free, but exists as a %s created on node %s\n" % (path, kind, maker),
-               "ls shows kind and maker of " + name)
+        t.same(lockfs("ls", path).stdout, "%s: free, but exists as a %s created on node %s\n" % (path, kind, creator),
+               "ls shows kind and creator of " + name)
         shown = pairs(lockfs("status", path).stdout.split("\n\n")[0])
-        t.same((shown["exists"], shown["creator"]), ("as a " + kind, maker), "status shows kind and creator of " + name)
+        t.same((shown["exists"], shown["creator"]), ("as a " + kind, creator), "status shows kind and creator of " + name)
         t.same((code("break", path), os.path.lexists(path)), (66, True), "break leaves " + name)
         t.same(code("run", "-n", path, "true"), 0 if kind == "file" else 66,
                "run -n locks only a file, and refuses other kinds " + name)

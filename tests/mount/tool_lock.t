@@ -252,7 +252,7 @@ def halfway(node):
     t.wait_until(lambda: not claims(path))
     first = start_first()
     second = start_lock(path, "--holder", "me", "--try")
-    t.ok(second.says("waiting for"), "--try waits for a lock of its user that is under way")
+    t.ok(second.says("waiting for"), "--try waits for a lock of its user that is in flight")
     os.unlink(flag)
     t.same([first.end(), second.end()], [(0, "%d\n" % claims(path)[0]["token"])] * 2,
            "two locks of one holder at once get the same token")

@@ -64,7 +64,7 @@ def modes(node, root, nobody, other):
 
 
 def shown(node, root, nobody, other):
-    """A claim by creating belongs to its maker, and any other file to the owner of its directory."""
+    """A claim by creating belongs to its creator, and any other file to the owner of its directory."""
     path = node.path("shown")
     root.mkdir(path)
     root.chmod(path, 0o777)

@@ -134,7 +134,7 @@ def try_flock(who, path):
         who.close(fd)
 
 
-def gatekeepers(mount):
+def flock_blockers(mount):
     return [int(pid) for pid in filter(str.isdigit, os.listdir("/proc"))
             if t.outcome(t.cat, "/proc/%s/cmdline" % pid) == "lockfs-gate\0" and
             " %s\0" % mount in t.outcome(t.cat, "/proc/%s/environ" % pid)]
@@ -252,7 +252,7 @@ def daily_use():
     t.same(user.run("flock locks/job flock -n second/job true")[0], 1, "a second node of the user excludes the first")
     t.same(len(user.data_directories()), 2, "each mount has a data directory")
     fd = who.open(user.home + "/second", DIRECTORY)
-    keepers = gatekeepers(user.home + "/second")
+    keepers = flock_blockers(user.home + "/second")
     for pid in keepers:
         t.list_process(pid)
         t.suspend(pid)
@@ -268,7 +268,7 @@ def after_the_daemon():
         user.does("lockfsd ~/locks")
         who = agent()
         fd = who.open(user.mount + "/files", DIRECTORY)
-        keepers = gatekeepers(user.mount)
+        keepers = flock_blockers(user.mount)
         user.signal_all(signal.SIGTERM)
         t.ok(not t.comes_true(lambda: t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB) != "EAGAIN", 0.7),
              "under hidepid=%s, the blocking flock of a process that is not dumpable outlasts the daemon" % hidepid)

@@ -15,14 +15,14 @@ from sim_test import done, ok, run, TESTS
 
 MODEL = TESTS + "/../raft/model.pml"
 
-# Bounds are the model's TERMS, COMMANDS, LOANS and KEYS. Each counterexample lies within one of ALL_BOUNDS.
+# Bounds are the model's TERMS, COMMANDS, READ_LEASES and KEYS. Each counterexample lies within one of ALL_BOUNDS.
 TWO_TERMS = (2, 1, 1, 0)
 FOUR_TERMS = (4, 0, 0, 0)
 KEYED = (1, 1, 2, 2)
 ALL_BOUNDS = [(2, 2, 1, 0), (2, 1, 3, 0), (3, 1, 1, 0), (4, 0, 1, 0), KEYED, (1, 2, 1, 2), (2, 1, 1, 2)]
 
 # For each rule, the assertion that fails without it, and within which bounds.
-AGREE, LEASE, LOAN = "entries_agree", "lease_read_is_fresh", "loan_read_is_fresh"
+AGREE, LEASE, READ_LEASE = "entries_agree", "lease_read_is_fresh", "read_lease_read_is_fresh"
 RULES = {
     "VOTE_COMPARES_LOGS": (AGREE, TWO_TERMS),
     "COMMIT_ONLY_OWN_TERM": (AGREE, FOUR_TERMS),
@@ -34,29 +34,29 @@ RULES = {
     "NO_VOTE_AFTER_FOLLOWER_RESTART": (LEASE, TWO_TERMS),
     "NO_LEASE_BEFORE_NOOP": (LEASE, TWO_TERMS),
     "NO_LEASE_AFTER_TRANSFER": (LEASE, TWO_TERMS),
-    "LOAN_NEEDS_LEASE": (LOAN, TWO_TERMS),
-    "LOAN_ENDS_WITH_LEASE": (LOAN, TWO_TERMS),
-    "BORROWER_ENDS_FIRST": (LOAN, TWO_TERMS),
-    "COMMIT_WAITS_FOR_BORROWERS": (LOAN, TWO_TERMS),
-    "EARLY_WAITS_FOR_BORROWERS": (LOAN, TWO_TERMS),
-    "LOAN_NAMES_COMMIT": (LOAN, TWO_TERMS),
-    "LOAN_NAMES_TOLD": (LOAN, TWO_TERMS),
-    "BORROWER_APPLIES_DURABLE": (LOAN, TWO_TERMS),
-    "TRANSFER_WAITS_FOR_LOANS": (LOAN, TWO_TERMS),
-    "NO_LOAN_AFTER_TRANSFER": (LOAN, TWO_TERMS),
-    "NO_VOTE_WHILE_LENDING": (LOAN, TWO_TERMS),
-    "NO_VOTE_AFTER_LENDER_RESTART": (LOAN, TWO_TERMS),
-    "FOOTPRINT_MEETS_KEYS": (LOAN, KEYED),
-    "FOOTPRINT_OF_THAT_ENTRY": (LOAN, KEYED),
-    "NEW_KEY_IS_COMPARED": (LOAN, KEYED),
-    "KEYED_LOAN_LEAVES_WHOLE": (LOAN, KEYED),
-    "ONLY_PROPOSER_IS_PASSED": (LOAN, KEYED),
-    "PROPOSER_APPLIES_FIRST": (LOAN, KEYED),
-    "KEYED_LOAN_HAS_NEW_INDEX": (LOAN, KEYED),
-    "WHOLE_LOAN_HAS_NEW_INDEX": (LOAN, KEYED),
-    "OLD_KEYS_STAY_LENT": (LOAN, KEYED),
+    "READ_LEASE_NEEDS_LEASE": (READ_LEASE, TWO_TERMS),
+    "READ_LEASE_ENDS_WITH_LEASE": (READ_LEASE, TWO_TERMS),
+    "HOLDER_ENDS_FIRST": (READ_LEASE, TWO_TERMS),
+    "COMMIT_WAITS_FOR_LEASES": (READ_LEASE, TWO_TERMS),
+    "EARLY_WAITS_FOR_LEASES": (READ_LEASE, TWO_TERMS),
+    "READ_LEASE_NAMES_COMMIT": (READ_LEASE, TWO_TERMS),
+    "READ_LEASE_NAMES_TOLD": (READ_LEASE, TWO_TERMS),
+    "HOLDER_APPLIES_DURABLE": (READ_LEASE, TWO_TERMS),
+    "TRANSFER_WAITS_FOR_READ_LEASES": (READ_LEASE, TWO_TERMS),
+    "NO_READ_LEASE_AFTER_TRANSFER": (READ_LEASE, TWO_TERMS),
+    "NO_VOTE_DURING_LEASES": (READ_LEASE, TWO_TERMS),
+    "NO_VOTE_AFTER_LEADER_RESTART": (READ_LEASE, TWO_TERMS),
+    "WRITE_SET_MEETS_KEYS": (READ_LEASE, KEYED),
+    "WRITE_SET_OF_THAT_ENTRY": (READ_LEASE, KEYED),
+    "NEW_KEY_IS_COMPARED": (READ_LEASE, KEYED),
+    "KEYED_READ_LEASE_LEAVES_WHOLE": (READ_LEASE, KEYED),
+    "ONLY_PROPOSER_IS_PASSED": (READ_LEASE, KEYED),
+    "PROPOSER_APPLIES_FIRST": (READ_LEASE, KEYED),
+    "KEYED_READ_LEASE_HAS_NEW_INDEX": (READ_LEASE, KEYED),
+    "WHOLE_READ_LEASE_HAS_NEW_INDEX": (READ_LEASE, KEYED),
+    "OLD_KEYS_STAY_LEASED": (READ_LEASE, KEYED),
 }
-KEYED_WITNESSES = ["COMMIT_PAST_KEYED_BORROWER", "COMMIT_PAST_PROPOSER"]
+KEYED_WITNESSES = ["COMMIT_PAST_KEYED_LEASE", "COMMIT_PAST_PROPOSER"]
 
 # Compiling takes longer than finding a counterexample. So one verifier serves all of them: it takes the model's
 # switches from its environment.
@@ -78,7 +78,7 @@ def values_in_model(switch):
 @functools.cache
 def make_verifier(model, bounds, *cflags):
     """Returns the path of the program."""
-    sizes = ["-D%s=%d" % pair for pair in zip(("TERMS", "COMMANDS", "LOANS", "KEYS"), bounds)]
+    sizes = ["-D%s=%d" % pair for pair in zip(("TERMS", "COMMANDS", "READ_LEASES", "KEYS"), bounds)]
     verifier = os.path.join(tempfile.mkdtemp(dir="."), "pan")
     for command in (["spin", *sizes, "-a", model],
                     ["cc", *cflags, "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=1024", "-o", verifier, "pan.c"]):
@@ -119,7 +119,7 @@ with tempfile.TemporaryDirectory() as folder:
     for bounds in ALL_BOUNDS if os.environ.get("FULL") else (TWO_TERMS, FOUR_TERMS, KEYED):
         output = verify(make_verifier(MODEL, bounds, "-O1"))
         ok(is_proof(output),
-           "no state has a fault, with terms: %d, commands: %d, loans at a time: %d, keys: %d" % bounds, output)
+           "no state has a fault, with terms: %d, commands: %d, read leases at a time: %d, keys: %d" % bounds, output)
         print("# " + "".join(re.findall(r"\d+ states, stored", output)))
     output = search(TWO_TERMS, depth=5)
     ok("errors: 0\n" in output and not is_proof(output), "a search that is cut short does not count", output)

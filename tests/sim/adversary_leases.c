@@ -165,7 +165,7 @@ static void restart_daemon(struct server *victim, uint64_t us)
     server_crash(victim, sim->now_us + us);
 }
 
-static void begin_copy(struct server *victim)
+static void begin_duplicate(struct server *victim)
 {
     struct sim *sim = victim->sim;
     struct attack *attack = attack__of(sim);
@@ -234,7 +234,7 @@ static void begin_moved(struct server *victim)
     struct node_server *own = node_kind_of(victim);
     /* If the data directory does not move, the daemon restarts on the same machine, where holders
      * still rely on the leases that it has promised. */
-    const bool moves = sim->options.takeovers || sim->now_us % 2 == 0;
+    const bool moves = sim->options.live_restarts || sim->now_us % 2 == 0;
 
     attack->until_us = sim->now_us + 2 * attack__ttl_us(sim);
     for (int i = 0; i < CALLERS_FILES; i++) {
@@ -310,8 +310,8 @@ void attack_begin(struct sim *sim)
     case ATTACK_LEADER:
         begin_leader(victim);
         break;
-    case ATTACK_COPY:
-        begin_copy(victim);
+    case ATTACK_DUPLICATE:
+        begin_duplicate(victim);
         break;
     case ATTACK_STALE:
         begin_stale(victim);

@@ -88,7 +88,7 @@ void callers_event(struct sim *sim)
             break;
         if (rng_below(&sim->rng, 100) < plan->reads_percent ||
             (!sim->recovering && sim->now_us < sim->callers.quiet_until))
-            callers_read(plan->profile == PROFILE_LOANS ? pick_server(sim, true) : server);
+            callers_read(plan->profile == PROFILE_READ_LEASES ? pick_server(sim, true) : server);
         else
             callers_propose(server, (uint32_t)rng_skewed(&sim->rng, 1, plan->batch_max));
     }

@@ -513,8 +513,8 @@ static bool is_being_unlinked(const struct server *server, const struct place *p
     return false;
 }
 
-static void told_of_claim(struct server *server, const struct caller_request *asked,
-                          const struct node_reply *reply)
+static void on_claim_granted(struct server *server, const struct caller_request *asked,
+                             const struct node_reply *reply)
 {
     struct caller_file *file = &callers_of(server)->files[asked->file];
     struct linear *linear = callers_linear(server, asked->observed, asked->observed_number);
@@ -540,7 +540,7 @@ static void told_of_claim(struct server *server, const struct caller_request *as
     if (linear != NULL && asked->claim >= 0)
         callers_doubt_asks(server->sim, asked);
     if (callers_error(&number) == -ESTALE) { /* the claim was lost before the reply arrived */
-        server->sim->stats->claims_told_late++;
+        server->sim->stats->claims_reported_late++;
         callers_file_lost(server, file);
         return;
     }
@@ -552,7 +552,7 @@ static void told_of_claim(struct server *server, const struct caller_request *as
     file->token = number.number;
     file->lost = file->woken = file->doubtful = false;
     if (asked->downgrades == 0)
-        oracle_told(server, file, asked, number.number);
+        oracle_grant_reported(server, file, asked, number.number);
     else if (number.number != asked->downgrades)
         sim_fail(server->sim, SIM_SAFETY,
                  "server %" PRIu64 ": a downgrade has ended claim %" PRIu64, server->id,
@@ -598,7 +598,7 @@ static void keep_older(struct server *server, struct caller_file *file,
  * deadlock. */
 static void check_deadlock(struct server *server, const struct caller_request *asked)
 {
-    server->sim->stats->deadlocks_told++;
+    server->sim->stats->deadlocks_reported++;
     if (!asked->waits || !asked->has_more)
         sim_fail(server->sim, SIM_SAFETY,
                  "a caller of server %" PRIu64 " who has nothing is told of a deadlock",
@@ -707,8 +707,8 @@ static void opened(struct server *server, const struct caller_request *asked,
         manual_renew_or_give_back(server, asked->file);
 }
 
-void callers_file_told(struct server *server, const struct caller_request *asked,
-                       const struct node_reply *reply)
+void callers_file_reply(struct server *server, const struct caller_request *asked,
+                        const struct node_reply *reply)
 {
     struct caller_file *file = &callers_of(server)->files[asked->file];
     const int error = callers_error(reply);
@@ -717,15 +717,15 @@ void callers_file_told(struct server *server, const struct caller_request *asked
     if (asked->how == NODE_FLOCK_UNLOCK && reply->error == -ESTALE)
         sim_fail(server->sim, SIM_SAFETY, "an unlock on server %" PRIu64 " fails with ESTALE",
                  server->id);
-    jobs_told(server, asked, file, error);
+    jobs_reply(server, asked, file, error);
     if (asked->op == NODE_OP_IOC_BEGIN_RUN)
         return;
     if (asked->op == NODE_OP_IOC_KEEP || asked->op == NODE_OP_IOC_GIVE_BACK)
-        manual_told(server, file, reply);
+        manual_reply(server, file, reply);
     else if (error != 0)
         refused(server, asked, error);
     else if (asked->acquires)
-        told_of_claim(server, asked, reply);
+        on_claim_granted(server, asked, reply);
     else if (asked->op == NODE_OP_CREATE)
         opened(server, asked, reply);
     else if (asked->op == NODE_OP_READ)

@@ -396,8 +396,8 @@ static void end_job(struct server *server, struct control_job *job, int error)
         dir->usable = !dir->removed;
 }
 
-void callers_job_told(struct server *server, const struct caller_request *asked,
-                      const struct node_reply *reply)
+void callers_job_reply(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply)
 {
     struct control_job *job = &callers_of(server)->jobs[asked->job];
     const int error = callers_error(reply);
@@ -457,8 +457,8 @@ static void found_dir(struct server *server, const struct caller_request *asked,
     callers->numbers[asked->dir] = dir->number;
 }
 
-void callers_dir_told(struct server *server, const struct caller_request *asked,
-                      const struct node_reply *reply)
+void callers_dir_reply(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply)
 {
     struct node_callers *callers = callers_of(server);
     struct world_dir *dir = &world_of(server->sim)->dirs[asked->dir];

@@ -127,7 +127,7 @@ static void open_file(struct server *server, struct worker *worker)
                                        .open = {.exclusive = exclusive, .write = true}});
 }
 
-static void sign(struct server *server, struct worker *worker)
+static void write_pid(struct server *server, struct worker *worker)
 {
     struct node_request request = on_handle(worker, NODE_OP_WRITE, 0);
     char text[16];
@@ -156,7 +156,7 @@ static void break_lock(struct server *server, struct worker *worker)
             (server->sim->now_us < server->sim->absent_until_us && callers_draw(server, 1000) != 0))
             return;
         request.force.token = NODE_LOCKFILE | inode;
-        oracle_may_kill_signer(server->sim, inode);
+        oracle_may_kill_pid_owner(server->sim, inode);
     }
     send(server, worker, request);
 }
@@ -389,7 +389,7 @@ static void go_on(struct server *server, struct worker *worker, bool is_over)
     else if (worker->step == WORKER_LOCKS && worker->manner == WORKS_AS_BREAKER)
         break_lock(server, worker);
     else if (worker->step == WORKER_LOCKS && worker->manner == WORKS_BY_LOCKFILE)
-        sign(server, worker);
+        write_pid(server, worker);
     else if (worker->step == WORKER_LOCKS && choose_options(server, worker))
         lock_somehow(server, worker);
 }
@@ -441,7 +441,7 @@ static void granted(struct server *server, struct worker *worker)
     worker->promised_us = 0;
     worker->is_ahead = false;
     world_of(server->sim)->served |= server->sim->recovering;
-    server->sim->stats->claims_told++;
+    server->sim->stats->claims_reported++;
     if (oracle_is_working(server->sim, worker))
         oracle_works_alone(server, worker);
 }
@@ -461,8 +461,8 @@ static void opened(struct server *server, struct worker *worker, const struct no
         begin_step(server, worker, WORKER_LOCKS);
 }
 
-void workers_told(struct server *server, unsigned number, enum node_op op,
-                  const struct node_reply *reply)
+void workers_reply(struct server *server, unsigned number, enum node_op op,
+                   const struct node_reply *reply)
 {
     struct worker *worker = &fencer_of(server)->workers[number - 1];
     const int error = reply->type == NODE_REPLY_ERROR ? reply->error : 0;

@@ -201,8 +201,8 @@ void callers_files_act(struct server *server)
         work_inside(server, program);
 }
 
-static void told_inside(struct server *server, struct program *program,
-                        const struct node_reply *reply)
+static void on_reply_inside(struct server *server, struct program *program,
+                            const struct node_reply *reply)
 {
     if (reply->type == NODE_REPLY_WRITTEN && reply->number == LIMIT_CONTENT_BYTES)
         program->marker = 0; /* a partial write, which did not reach the marker */
@@ -214,7 +214,7 @@ static void told_inside(struct server *server, struct program *program,
                  "a holder on server %" PRIu64 " does not read what it has written", server->id);
 }
 
-static void told_of_error(struct server *server, struct program *program, int error)
+static void on_error_reply(struct server *server, struct program *program, int error)
 {
     struct programs *callers = &callers_of(server)->ordinary;
 
@@ -234,15 +234,15 @@ static void told_of_error(struct server *server, struct program *program, int er
     program_end(server, program);
 }
 
-void callers_files_told(struct server *server, unsigned at, enum node_op op,
-                        const struct node_reply *reply)
+void callers_files_reply(struct server *server, unsigned at, enum node_op op,
+                         const struct node_reply *reply)
 {
     struct programs *callers = &callers_of(server)->ordinary;
     struct program *program = &callers->programs[at - 1];
 
     program->asks = false;
     if (callers_error(reply) != 0) {
-        told_of_error(server, program, reply->error);
+        on_error_reply(server, program, reply->error);
         return;
     }
     if (program->must_fail)
@@ -272,7 +272,7 @@ void callers_files_told(struct server *server, unsigned at, enum node_op op,
             program_end(server, program);
         break;
     case PROGRAM_INSIDE:
-        told_inside(server, program, reply);
+        on_reply_inside(server, program, reply);
         break;
     case PROGRAM_FINDS_OLD_NAME:
         program->renamed = reply->inode;

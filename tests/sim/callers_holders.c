@@ -296,14 +296,14 @@ static enum change draw_change(struct server *server)
 static bool wants_to_break(struct server *server, const struct script *script)
 {
     const struct holders_world *holders = holders_of(server->sim);
-    const size_t maker = holders->names[script->name].maker;
+    const size_t creator = holders->names[script->name].creator;
 
-    if (maker == 0 || server->sim->now_us > holders->scripts[maker].until_us + LONG_HOLD_US)
+    if (creator == 0 || server->sim->now_us > holders->scripts[creator].until_us + LONG_HOLD_US)
         return true;
-    const struct server *there = server_by_id(server->sim, holders->scripts[maker].node);
+    const struct server *there = server_by_id(server->sim, holders->scripts[creator].node);
     const bool is_away =
         there == NULL || !node_kind_can_be_asked(there) || node_leader(node_of(there)) == 0 ||
-        memcmp(node_kind_of(there)->boot_id, holders->scripts[maker].boot_id, BOOT_ID_BYTES) != 0;
+        memcmp(node_kind_of(there)->boot_id, holders->scripts[creator].boot_id, BOOT_ID_BYTES) != 0;
     return callers_draw(server, is_away ? 200 : 4) == 0;
 }
 
@@ -351,8 +351,8 @@ static void begin_hold(struct server *server, struct script *script)
         close_file(server, script);
 }
 
-void callers_holders_told(struct server *server, size_t number, enum node_op op,
-                          const struct node_reply *reply)
+void callers_holders_reply(struct server *server, size_t number, enum node_op op,
+                           const struct node_reply *reply)
 {
     struct script *script = &holders_of(server->sim)->scripts[number];
     const int error = callers_error(reply);

@@ -281,7 +281,7 @@ void callers_notice(struct server *server, const struct node_notice *notice)
     /* Removed members are exempt, because a removal that waits for claims may complete long after
      * the faults. */
     const bool calm = sim->plan.profile == PROFILE_CALM ||
-                      (sim->plan.profile == PROFILE_STORM && !sim->options.takeovers) ||
+                      (sim->plan.profile == PROFILE_STORM && !sim->options.live_restarts) ||
                       (sim->recovering && sim->now_us > sim->recovering_us + calm_us &&
                        !members_has_left(server));
 
@@ -341,7 +341,7 @@ void callers_act(struct server *server)
     /* A far node mostly reads, because its own commands keep it from using its read lease. */
     if (network_is_far(server)
             ? callers_draw(server, 8) != 0
-            : server->sim->plan.profile == PROFILE_LOANS && callers_draw(server, 4) == 0) {
+            : server->sim->plan.profile == PROFILE_READ_LEASES && callers_draw(server, 4) == 0) {
         callers_question(server);
         return;
     }
@@ -469,31 +469,31 @@ static void tell_caller(struct server *server, const struct node_reply *reply)
         return;
     }
     if (asked.worker != 0) {
-        workers_told(server, asked.worker, asked.op, reply);
+        workers_reply(server, asked.worker, asked.op, reply);
         return;
     }
     if (asked.script != 0) {
-        callers_holders_told(server, asked.script, asked.op, reply);
+        callers_holders_reply(server, asked.script, asked.op, reply);
         return;
     }
     if (asked.program != 0 && sim->plan.workload == PROFILE_ROOT) {
-        callers_root_told(server, asked.program, asked.op, reply);
+        callers_root_reply(server, asked.program, asked.op, reply);
         return;
     }
     if (asked.program != 0) {
-        callers_files_told(server, asked.program, asked.op, reply);
+        callers_files_reply(server, asked.program, asked.op, reply);
         return;
     }
     if (asked.op == NODE_OP_UNLINK)
         callers->unlinking = false;
     if (asked.job >= 0)
-        callers_job_told(server, &asked, reply);
+        callers_job_reply(server, &asked, reply);
     else if (asked.read >= 0)
-        callers_observe_told(server, &asked, reply);
+        callers_observe_reply(server, &asked, reply);
     else if (asked.file >= 0)
-        callers_file_told(server, &asked, reply);
+        callers_file_reply(server, &asked, reply);
     else if (asked.op == NODE_OP_MKDIR || asked.op == NODE_OP_RMDIR || asked.op == NODE_OP_LOOKUP)
-        callers_dir_told(server, &asked, reply);
+        callers_dir_reply(server, &asked, reply);
     else
         callers_give_back(server, &asked, reply);
 }

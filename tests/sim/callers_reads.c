@@ -132,8 +132,8 @@ void callers_end_read(struct server *server, const struct caller_request *asked,
     callers_check_linear(server, asked, linear_seen(linear, asked->read, present));
 }
 
-void callers_observe_told(struct server *server, const struct caller_request *asked,
-                          const struct node_reply *reply)
+void callers_observe_reply(struct server *server, const struct caller_request *asked,
+                           const struct node_reply *reply)
 {
     const int error = callers_error(reply);
 

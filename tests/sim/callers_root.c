@@ -302,8 +302,8 @@ static void linked(struct server *server, struct program *program)
     remove_name(server, program, PROGRAM_OPENS);
 }
 
-void callers_root_told(struct server *server, unsigned at, enum node_op op,
-                       const struct node_reply *reply)
+void callers_root_reply(struct server *server, unsigned at, enum node_op op,
+                        const struct node_reply *reply)
 {
     struct programs *callers = &callers_of(server)->ordinary;
     struct program *program = &callers->programs[at - 1];

@@ -10,7 +10,7 @@ import time
 from sim_test import done, ok, run, SIM
 
 COUNTERS = ("machines_joined", "machines_removed", "machines_moved", "keys_changed", "key_changes_overlapping",
-            "copies_accepted", "copies_refused", "learners_started_over", "stores_failed", "stores_lost", "lies",
+            "clones_accepted", "clones_refused", "learners_started_over", "stores_failed", "stores_lost", "lies",
             "recoveries")
 
 

@@ -427,8 +427,8 @@ static void strike(struct sim *sim, enum fault fault)
         if (server != NULL)
             damage_strike(server);
         break;
-    case FAULT_LOANS:
-        loans_strike(sim);
+    case FAULT_READ_LEASES:
+        read_leases_strike(sim);
         break;
     case FAULT_DEAFEN:
         adversary_deafen(sim);

@@ -59,14 +59,14 @@ static void deliver(struct server *server, struct fence_report report)
     node_kind_step(server, &event);
     if (report.outcome == FENCE_PAUSED && report.count != 0 &&
         report.heard_ms == fencer->heard_ms && fencer->rows[report.row].fence.id == report.fence.id)
-        fencer->rows[report.row].told_heard_ms = report.heard_ms;
+        fencer->rows[report.row].reported_heard_ms = report.heard_ms;
 }
 
 void fencer_deliver_reports(struct server *server)
 {
     struct fencer *fencer = fencer_of(server);
 
-    if (node_kind_of(server)->takeover.catches_up)
+    if (node_kind_of(server)->live_restart.catches_up)
         return;
     while (fencer->reports_count > 0 && !node_kind_of(server)->failed) {
         const struct fence_report report = fencer->reports[0];
@@ -165,14 +165,14 @@ struct worker *fencer_worker_of(const struct server *server, const struct fence 
     return NULL;
 }
 
-static struct worker *find_job(const struct server *server, const struct fence *fence)
+static struct worker *find_tree(const struct server *server, const struct fence *fence)
 {
     struct worker *worker = fencer_worker_of(server, fence);
 
     return worker != NULL && worker->reach != REACH_HIDDEN ? worker : NULL;
 }
 
-static void kill_job(struct server *server, struct worker *worker, enum fence_cause cause)
+static void kill_tree(struct server *server, struct worker *worker, enum fence_cause cause)
 {
     if (worker == NULL)
         return;
@@ -185,7 +185,7 @@ static void report_outcome(struct server *server, struct fencer_row *row,
                            enum fence_outcome outcome, enum fence_cause cause)
 {
     const struct fencer *fencer = fencer_of(server);
-    const struct worker *worker = find_job(server, &row->fence);
+    const struct worker *worker = find_tree(server, &row->fence);
 
     row->last = (struct fence_report){.row = (uint32_t)(row - fencer->rows),
                                       .fence = row->fence,
@@ -207,7 +207,7 @@ static struct worker *follow_verdict(struct server *server, struct fencer_row *r
 {
     const struct fence_times times = {(int64_t)server_clock_ms(server),
                                       fencer_of(server)->heard_ms};
-    struct worker *worker = find_job(server, &row->fence);
+    struct worker *worker = find_tree(server, &row->fence);
     int64_t until_ms;
     const enum fence_verdict verdict = fence_verdict(&row->fence, &times, &until_ms);
 
@@ -224,7 +224,7 @@ static struct worker *follow_verdict(struct server *server, struct fencer_row *r
     if (verdict == FENCE_KILL || (worker != NULL && worker->reach == REACH_UNTRACEABLE)) {
         report_outcome(server, row, FENCE_KILLED,
                        row->fence.cause ? row->fence.cause : FENCE_CANNOT_PAUSE);
-        kill_job(server, worker, row->last.fence.cause);
+        kill_tree(server, worker, row->last.fence.cause);
         return NULL;
     }
     if (!row->is_paused || row->last.heard_ms != times.heard_ms)
@@ -289,7 +289,7 @@ void fencer_dies(struct server *server)
     trace_say(server->sim, server, "its fencer dies", 0, 0, 0);
     for (unsigned i = 0; i < WORKERS; i++)
         if (fencer->workers[i].state == WORKER_PAUSED)
-            kill_job(server, &fencer->workers[i], FENCE_DAEMON_DIED);
+            kill_tree(server, &fencer->workers[i], FENCE_DAEMON_DIED);
     for (size_t at = 0; at < fencer->rows_count; at++) {
         fencer->rows[at].is_paused = false;
         fencer->rows[at].last.outcome = 0;
@@ -306,7 +306,7 @@ void fencer_mount_ended(struct server *server)
         struct fence *fence = &fencer->rows[at].fence;
         if (fence->kind == FENCE_LOCKFILE && !server->reboots)
             continue;
-        kill_job(server, find_job(server, fence), FENCE_DAEMON_DIED);
+        kill_tree(server, find_tree(server, fence), FENCE_DAEMON_DIED);
         fence->id = 0;
     }
 }

@@ -84,8 +84,8 @@ struct fencer_row {
     /* When the node began to wait for the report of a pause, because the lease ran out. */
     uint64_t doubted_ms;
     int64_t doubted_heard_ms;
-    bool is_checked;       /* the oracles have already seen this row */
-    int64_t told_heard_ms; /* `heard_ms` of the last pause reported to the node */
+    bool is_checked;           /* the oracles have already seen this row */
+    int64_t reported_heard_ms; /* `heard_ms` of the last pause reported to the node */
 };
 
 /* The fencer and the workers of one machine. They survive a crash of its node. */
@@ -125,8 +125,8 @@ struct worker *fencer_worker_of(const struct server *server, const struct fence 
 
 /* callers_fences.c */
 void workers_act(struct server *server);
-void workers_told(struct server *server, unsigned number, enum node_op op,
-                  const struct node_reply *reply);
+void workers_reply(struct server *server, unsigned number, enum node_op op,
+                   const struct node_reply *reply);
 bool workers_is_alive(const struct server *server, const struct process *process);
 bool workers_have_open(const struct server *server, uint64_t handle);
 void workers_daemon_gone(struct server *server);
@@ -146,7 +146,7 @@ bool oracle_is_working(const struct sim *sim, const struct worker *worker);
 /* Records that the workers with this handle may now be killed. Handle 0 means all workers of the
  * machine. */
 void oracle_may_kill(struct server *server, uint64_t handle);
-void oracle_may_kill_signer(struct sim *sim, uint64_t inode);
+void oracle_may_kill_pid_owner(struct sim *sim, uint64_t inode);
 void oracle_fences_effect(struct sim *sim, const struct effect *effect);
 void oracle_killed(struct server *server, const struct worker *worker, enum fence_cause cause);
 /* Checks the published fences after a step of the node. With `is_followed`, more steps follow in

@@ -72,8 +72,8 @@ void programs_end_idle(struct server *server);
 
 /* callers_files.c */
 void callers_files_act(struct server *server);
-void callers_files_told(struct server *server, unsigned at, enum node_op op,
-                        const struct node_reply *reply);
+void callers_files_reply(struct server *server, unsigned at, enum node_op op,
+                         const struct node_reply *reply);
 /* Closes and removes all files. */
 void callers_files_wind_down(struct server *server);
 

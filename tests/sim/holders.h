@@ -85,8 +85,8 @@ struct holders_world {
             int64_t mtime_ns;
         } state;
         bool is_symlink;
-        size_t maker; /* index of the creating script; 0: the table need not track a holder */
-        enum { HELD_ORDINARY, HELD_UNSIGNED, HELD_SIGNED, HELD_DATA_DIRECTORY } type;
+        size_t creator; /* index of the creating script; 0: the table need not track a holder */
+        enum { HELD_ORDINARY, HELD_WITHOUT_PID, HELD_WITH_PID, HELD_DATA_DIRECTORY } type;
     } names[HOLDERS_NAMES];
     uint64_t contents; /* the sum of the hashes of all files */
     uint64_t last_record;
@@ -102,8 +102,8 @@ uint64_t holders_look_up(const struct lock_table *table, unsigned name);
 bool script_lives(struct sim *sim, const struct script *script, unsigned processes);
 bool holders_is_alive(struct sim *sim, const struct process *process);
 void callers_holders_act(struct server *server);
-void callers_holders_told(struct server *server, size_t number, enum node_op op,
-                          const struct node_reply *reply);
+void callers_holders_reply(struct server *server, size_t number, enum node_op op,
+                           const struct node_reply *reply);
 void callers_holders_daemon_gone(struct server *server);
 /* Ends all scripts. Their files are removed only after the nodes have reported these exits. */
 void callers_holders_wind_down(struct server *server);

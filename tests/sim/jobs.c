@@ -276,8 +276,8 @@ static void check_done(struct sim *sim, const struct asked_run *run)
     fail(sim, run, "of a success that nobody had");
 }
 
-void jobs_told(struct server *server, const struct caller_request *asked, struct caller_file *file,
-               int error)
+void jobs_reply(struct server *server, const struct caller_request *asked, struct caller_file *file,
+                int error)
 {
     struct sim *sim = server->sim;
     const uint64_t now = world_of(sim)->asked;
@@ -314,8 +314,8 @@ void jobs_check_running(struct sim *sim, const struct lock_table *table)
          job = lock_table_next_job(table, job->id))
         for (const struct run *run = lock_table_previous_run(table, job, NULL); run != NULL;
              run = lock_table_previous_run(table, job, run))
-            if (run->end == RUN_UNDER_WAY && !lock_table_find_token(table, run->token, &claim))
-                sim_fail(sim, SIM_SAFETY, "a run is under way whose claim %" PRIu64 " has ended",
+            if (run->end == RUN_IN_PROGRESS && !lock_table_find_token(table, run->token, &claim))
+                sim_fail(sim, SIM_SAFETY, "a run is in progress whose claim %" PRIu64 " has ended",
                          run->token);
 }
 

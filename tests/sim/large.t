@@ -22,6 +22,6 @@ ok(result.returncode == 0 and count("restarts", result) > 1024,
    "1,024 members agree although they crash", result.stdout)
 result = run(LARGE, "--kind", "node", "--members", "64", "--servers", "3", "--profile", "leases",
              "--seed", "1", "--events", "50000")
-ok(result.returncode == 0 and count("learners_added", result) == 61 and count("claims_told", result) > 0,
+ok(result.returncode == 0 and count("learners_added", result) == 61 and count("claims_reported", result) > 0,
    "61 learners join three voters, and lock under faults", result.stdout)
 done()

@@ -57,7 +57,8 @@ static const char usage[] =
     "  --members N       of sim-large: members when faults begin, up to 1024; all but\n"
     "                    --servers are learners\n"
     "  --profile NAME    calm lossy crashy disks clocks members hunted all beyond damage\n"
-    "                    loans, of nodes also leases storm waits attack expiry names restore\n"
+    "                    read leases, of nodes also leases storm waits attack expiry names "
+    "restore\n"
     "                    files root operator busy votes manual jobs holders fences\n"
     "                    (default: the seed's choice)\n"
     "  --all-profiles    half of the seeds take the profiles in turn, also those that no\n"
@@ -65,8 +66,8 @@ static const char usage[] =
     "  --kind KIND       of servers: raft, the consensus core (default); node, with callers;\n"
     "                    or daemon, with hellos, keys, joins and copied disks. Daemons have\n"
     "                    no profiles, and are never old\n"
-    "  --takeovers       of nodes: callers outlive a server, and the next one takes over\n"
-    "  --every-write     the same, and the run branches at each write to a mirror: there the\n"
+    "  --live-restarts   of nodes: callers outlive a server, and the next one takes over\n"
+    "  --every-write     the same, and the run branches at each write to a checkpoint: there the\n"
     "                    server dies, and that branch goes on until the cluster agrees\n"
     "  --fence           of nodes: claims have fences, as with some seeds of --all-profiles\n"
     "  --far             of nodes: some are far from the others, and keep reading; likewise\n"
@@ -119,8 +120,8 @@ static void print_replay(const struct program *program, uint64_t seed)
         printf(" --fence");
     if (options->far)
         printf(" --far");
-    if (options->takeovers)
-        printf(options->every_write ? " --every-write" : " --takeovers");
+    if (options->live_restarts)
+        printf(options->every_write ? " --every-write" : " --live-restarts");
     if (options->old != 0)
         printf(" --old %" PRIu64, options->old);
     if (options->events != 0)
@@ -157,9 +158,9 @@ static void begin_run(struct program *program, struct job *job, uint64_t seed)
 
 static void add_stats(struct sim_stats *sum, const struct sim_stats *stats, uint64_t seed)
 {
-    if (stats->dearest.work > sum->dearest.work) {
-        sum->dearest = stats->dearest;
-        sum->dearest.seed = seed;
+    if (stats->costliest.work > sum->costliest.work) {
+        sum->costliest = stats->costliest;
+        sum->costliest.seed = seed;
     }
 #define X(name, wanted) sum->name += stats->name;
     SIM_COUNTERS(X)
@@ -262,11 +263,11 @@ static void print_stats(const struct program *program)
 #undef X
     if (column % 2 != 0)
         printf("\n");
-    if (program->stats.dearest.work != 0)
+    if (program->stats.costliest.work != 0)
         printf("the dearest command has the type %u and the work %" PRIu64
                ", with the seed %" PRIu64 "\n",
-               program->stats.dearest.type, program->stats.dearest.work,
-               program->stats.dearest.seed);
+               program->stats.costliest.type, program->stats.costliest.work,
+               program->stats.costliest.seed);
     printf("%" PRIu64 " runs, %" PRIu64 " failed, %" PRIu64
            " events in %.1f s: %.0f events/s with %u at a time\n",
            program->runs_done, program->runs_failed, program->stats.steps, seconds,
@@ -335,7 +336,7 @@ static const char *mutant_by_name(const char *name)
 static bool has_profile_options(const struct options *options)
 {
     return options->profile >= 0 || options->old != 0 || options->members != 0 ||
-           options->takeovers || options->fence || options->far;
+           options->live_restarts || options->fence || options->far;
 }
 
 static void read_options(struct program *program, int argc, char **argv)
@@ -349,7 +350,7 @@ static void read_options(struct program *program, int argc, char **argv)
         {"jobs", required_argument, NULL, 'j'},    {"keep-going", no_argument, NULL, 'k'},
         {"want-all", no_argument, NULL, 'w'},      {"mutant", required_argument, NULL, 'M'},
         {"search", required_argument, NULL, 'S'},  {"list-mutants", no_argument, NULL, 'L'},
-        {"takeovers", no_argument, NULL, 'V'},     {"every-write", no_argument, NULL, 'W'},
+        {"live-restarts", no_argument, NULL, 'V'}, {"every-write", no_argument, NULL, 'W'},
         {"kind", required_argument, NULL, 'K'},    {"old", required_argument, NULL, 'O'},
         {"fence", no_argument, NULL, 'F'},         {"far", no_argument, NULL, 'D'},
         {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0},
@@ -420,7 +421,7 @@ static void read_options(struct program *program, int argc, char **argv)
         case 'V':
         case 'W':
             program->options.every_write |= option == 'W';
-            program->options.takeovers = true;
+            program->options.live_restarts = true;
             break;
         case 'O':
             program->options.old = number(optarg, UINT64_MAX);

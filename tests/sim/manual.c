@@ -55,8 +55,8 @@ void manual_renew_or_give_back(struct server *server, int at)
     ask(server, at, callers_draw(server, 2) == 0 ? NODE_OP_IOC_KEEP : NODE_OP_IOC_GIVE_BACK);
 }
 
-void manual_told(struct server *server, const struct caller_file *file,
-                 const struct node_reply *reply)
+void manual_reply(struct server *server, const struct caller_file *file,
+                  const struct node_reply *reply)
 {
     const struct world *world = world_of(server->sim);
     struct node_request request = {.op = NODE_OP_IOC_TOKEN,

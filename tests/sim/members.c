@@ -19,7 +19,7 @@
 #include "tests/lib/node_inspect.h"
 #include "votes.h"
 
-enum { COMMON_INVITATION = 1 };
+enum { COMMON_JOIN_TOKEN = 1 };
 
 struct membership {
     uint64_t identities[SIM_IDS_MAX]; /* the first identity recorded for each member id */
@@ -108,7 +108,7 @@ static struct command take_in(struct sim *sim, const struct lock_table *table, u
 
     if (lock_table_check_join(table, id, id, 0) != -ENOKEY)
         return (struct command){
-            .type = COMMAND_JOIN, .member.invitation = id - (draw == 0), .member.identity = id};
+            .type = COMMAND_JOIN, .member.join_token = id - (draw == 0), .member.identity = id};
     const struct settings_view settings = lock_table_get_settings(table);
     if (has_ephemerals(sim) && !settings.away_ms)
         return (struct command){.type = COMMAND_SET_AWAY,
@@ -154,16 +154,17 @@ bool members_operate(struct server *server, const struct raft_change *change,
         *ret_command = take_in(sim, table, next, change->id);
         return next > sim->plan.servers && next <= sim->ids;
     }
-    if (lock_table_check_join(table, COMMON_INVITATION, 0, 0) == -ENOKEY) {
-        *ret_command = invite(COMMON_INVITATION, UINT32_MAX);
+    if (lock_table_check_join(table, COMMON_JOIN_TOKEN, 0, 0) == -ENOKEY) {
+        *ret_command = invite(COMMON_JOIN_TOKEN, UINT32_MAX);
         /* With most seeds the new members stay learners, so that read leases of learners are tested
          * too. */
-        if ((sim->plan.profile == PROFILE_LOANS && sim->options.seed % 4 != 0) || sim->is_growing)
+        if ((sim->plan.profile == PROFILE_READ_LEASES && sim->options.seed % 4 != 0) ||
+            sim->is_growing)
             ret_command->invite.learner = true;
         return true;
     }
     *ret_command = (struct command){.type = COMMAND_JOIN,
-                                    .member.invitation = COMMON_INVITATION,
+                                    .member.join_token = COMMON_JOIN_TOKEN,
                                     .member.identity = change->id};
     return change->type == RAFT_CHANGE_ADD_LEARNER && change->id == next;
 }
@@ -248,7 +249,7 @@ void oracle_member_command(struct sim *sim, const struct lock_table *table, uint
     struct membership *known = membership_of(sim);
     struct member_view record;
 
-    sim->stats->invitations_refused += command->type == COMMAND_JOIN && error == -EKEYREVOKED;
+    sim->stats->join_tokens_refused += command->type == COMMAND_JOIN && error == -EKEYREVOKED;
     sim->stats->members_replaced += command->type == COMMAND_REPLACE;
     if (error != 0)
         return;
@@ -262,9 +263,9 @@ void oracle_member_command(struct sim *sim, const struct lock_table *table, uint
         known->uses[command->invite.number] = command->invite.uses;
     if (command->type == COMMAND_LEFT && known->left_at[command->member.id] == 0)
         known->left_at[command->member.id] = index;
-    if (command->type == COMMAND_JOIN && known->uses[command->member.invitation]-- == 0)
-        sim_fail(sim, SIM_SAFETY, "invitation %" PRIu64 " is used once too often",
-                 command->member.invitation);
+    if (command->type == COMMAND_JOIN && known->uses[command->member.join_token]-- == 0)
+        sim_fail(sim, SIM_SAFETY, "join token %" PRIu64 " is used once too often",
+                 command->member.join_token);
     if ((command->type != COMMAND_JOIN && command->type != COMMAND_MEMBER) ||
         !lock_table_find_member(table, command->member.identity, &record))
         return;

@@ -23,7 +23,7 @@ struct message *message_make(const struct raft_message *raft, size_t entries_cou
     message->bytes_size = 0;
     message->boot = 0;
     message->session = false;
-    message->loan = (struct raft_loan){0};
+    message->read_lease = (struct raft_read_lease){0};
     message->first_key = 0;
     message->entries = (const struct raft_entry *)(message + 1);
     message->commands = (const uint64_t *)(message->entries + entries_count);

@@ -9,7 +9,7 @@
  *   callers_node.c       sends the callers' requests and dispatches the replies
  *   callers_claims.c     acquires, uses and releases claims
  *   callers_reads.c      reads that are checked for linearizability
- *   callers_loans.c  reads of changes that a node has not applied yet
+ *   callers_read_leases.c  reads of changes that a node has not applied yet
  *   callers_control.c    creates locks, changes their settings and reads control files
  *   oracles_claims.c     checks mutual exclusion and tokens, as callers see them
  *   oracles_table.c      compares the lock tables with each other and with the callers
@@ -359,8 +359,8 @@ void callers_contend(struct server *server, const struct place *place);
 void callers_use(struct server *server, int at);
 void callers_close(struct server *server, struct caller_file *file);
 /* Handles the reply to a request on a descriptor. */
-void callers_file_told(struct server *server, const struct caller_request *asked,
-                       const struct node_reply *reply);
+void callers_file_reply(struct server *server, const struct caller_request *asked,
+                        const struct node_reply *reply);
 /* Handles a reply that came after its descriptor was gone. */
 void callers_give_back(struct server *server, const struct caller_request *asked,
                        const struct node_reply *reply);
@@ -374,8 +374,8 @@ struct linear *callers_linear(struct server *server, unsigned observed, uint64_t
 bool manual_is_wanted(struct server *server, unsigned one_in);
 void manual_keep(struct server *server, int at);
 void manual_renew_or_give_back(struct server *server, int at);
-void manual_told(struct server *server, const struct caller_file *file,
-                 const struct node_reply *reply);
+void manual_reply(struct server *server, const struct caller_file *file,
+                  const struct node_reply *reply);
 /* Checks what an effect in the ledger does to manual claims. `oldest_reading_us` is the time of the
  * oldest clock reading that a server may still be using. */
 void manual_take_effect(struct sim *sim, const struct command *command, const struct effect *effect,
@@ -390,8 +390,8 @@ bool jobs_keep_lock(const struct sim *sim, unsigned at);
 /* May let a caller take the next step of a job. Returns false if no caller has acted. */
 bool jobs_act(struct server *server);
 void jobs_opened(struct server *server, struct caller_file *file);
-void jobs_told(struct server *server, const struct caller_request *asked, struct caller_file *file,
-               int error);
+void jobs_reply(struct server *server, const struct caller_request *asked, struct caller_file *file,
+                int error);
 void jobs_check_claim(struct server *server, const struct caller_file *file);
 void jobs_check_running(struct sim *sim, const struct lock_table *table);
 /* Whether the records of jobs agree with what the callers did. */
@@ -399,8 +399,8 @@ bool jobs_are_true(struct sim *sim, char *ret_why, size_t why_size);
 
 /* callers_reads.c */
 void callers_observe(struct server *server);
-void callers_observe_told(struct server *server, const struct caller_request *asked,
-                          const struct node_reply *reply);
+void callers_observe_reply(struct server *server, const struct caller_request *asked,
+                           const struct node_reply *reply);
 /* Picks an observed file, possibly a new one. */
 unsigned callers_draw_observed(struct server *server, struct place *ret_place);
 /* Records in `asked` that a read of an observed file begins. Returns false if the checker has no
@@ -416,10 +416,10 @@ void callers_doubt_asks(struct sim *sim, const struct caller_request *than);
 /* Fails the run if `good`, the linearizability checker's verdict on a reply, is false. */
 void callers_check_linear(struct server *server, const struct caller_request *asked, bool good);
 
-/* callers_loans.c */
+/* callers_read_leases.c */
 void callers_question(struct server *server);
-/* Called when a server is the first to apply an entry. In the profile `loans`, schedules reads on
- * the servers that hold a read lease. */
+/* Called when a server is the first to apply an entry. In the profile `read-leases`, schedules
+ * reads on the servers that hold a read lease. */
 void callers_question_others(struct server *server);
 void callers_question_answered(struct server *server, const struct caller_request *asked,
                                const struct node_reply *reply);
@@ -438,10 +438,10 @@ void callers_change_setting(struct server *server);
 /* Sets the TTL of the file's lock to the minimum. */
 void callers_shorten(struct server *server, const struct place *place);
 void callers_read_control(struct server *server);
-void callers_dir_told(struct server *server, const struct caller_request *asked,
-                      const struct node_reply *reply);
-void callers_job_told(struct server *server, const struct caller_request *asked,
-                      const struct node_reply *reply);
+void callers_dir_reply(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply);
+void callers_job_reply(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply);
 
 /* oracles_table.c */
 struct world *world_of(struct sim *sim);
@@ -462,7 +462,7 @@ void oracle_entry(struct server *server, uint64_t index, const struct entry *ent
 void oracle_durable(struct server *server, uint64_t token);
 /* Checks that the heartbeat age which the log records for a server does not exceed the age of its
  * lease. */
-void oracle_silence(struct server *server);
+void oracle_heartbeat_age(struct server *server);
 /* The lock table after the last entry that any server has applied. */
 const struct lock_table *ledger_table(struct sim *sim);
 void ledger_destroy(struct ledger *ledger); /* accepts NULL */
@@ -512,8 +512,8 @@ bool oracle_ask_held(struct server *server, struct caller_file *file, bool *ret_
 void oracle_place(struct sim *sim, const struct place *place);
 /* Checks the claims of a server that resumes after a pause. */
 void oracle_check_resumed(struct server *server);
-void oracle_told(struct server *server, struct caller_file *file, const struct caller_request *ask,
-                 uint64_t token);
+void oracle_grant_reported(struct server *server, struct caller_file *file,
+                           const struct caller_request *ask, uint64_t token);
 void oracle_removed(struct server *server, uint64_t dir);
 /* Current and former holders present their tokens to the stores. */
 void oracle_present(struct server *server, struct caller_file *file);

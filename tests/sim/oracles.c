@@ -217,7 +217,7 @@ void oracle_after_step(struct server *server)
     marks->term = raft_get_term(raft);
     marks->commit = raft_get_commit(raft);
     check_leader(server, raft);
-    oracle_loans_after_step(server);
+    oracle_read_leases_after_step(server);
 }
 
 void oracle_persist_state(struct server *server, uint64_t term, uint64_t vote)

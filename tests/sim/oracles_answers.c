@@ -18,8 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/footprint.h"
 #include "fs/state/locks/manual_claims.h"
+#include "fs/state/write_set.h"
 #include "possible_answers.h"
 #include "server_node.h"
 
@@ -31,7 +31,7 @@ enum {
     /* A node without a leader lease or read lease gets the full set of questions only once in this
      * many entries. In runs with far nodes, it gets them after every entry. */
     FULL_EVERY_ENTRIES = 32,
-    FOOTPRINTS_KEPT = 16,
+    WRITE_SETS_KEPT = 16,
     /* A deleted subject is still asked about for this many entries. */
     ENDED_KEPT_ENTRIES = 256,
 };
@@ -59,9 +59,9 @@ struct answers_oracle {
     uint64_t *applied_us; /* when each entry of this run was first applied */
     size_t applied_capacity;
     struct examined {
-        struct footprint footprint;
+        struct write_set write_set;
         uint64_t known_to;
-    } examined[FOOTPRINTS_KEPT]; /* write sets of the latest entries, by log index */
+    } examined[WRITE_SETS_KEPT]; /* write sets of the latest entries, by log index */
     struct asked {
         uint64_t entry;     /* the value of `applied` when the server was last asked */
         uint64_t situation; /* hash of the server's applied index and its read lease */
@@ -191,7 +191,7 @@ static uint64_t walk_claims(struct answers_oracle *oracle, const struct lock_tab
                             const struct lock_view *lock)
 {
     struct claim_view claim = {.token = 0};
-    struct inode_view bearer;
+    struct inode_view current;
     uint64_t all = 0;
 
     while (lock->claims_count != 0 && lock_table_next_claim(table, lock->id, claim.token, &claim)) {
@@ -200,8 +200,8 @@ static uint64_t walk_claims(struct answers_oracle *oracle, const struct lock_tab
         all += hash;
         if (lock->release != RELEASE_NEVER)
             note(oracle, lock->id, name, hash);
-        else if (lock_table_get_bearer(table, name, &bearer))
-            note(oracle, bearer.id, itself, hash + hash_ordinary(table, bearer.id));
+        else if (lock_table_current_inode(table, name, &current))
+            note(oracle, current.id, itself, hash + hash_ordinary(table, current.id));
     }
     claim.position = 0;
     while (lock->waiters_count != 0 &&
@@ -290,12 +290,12 @@ void oracle_answers_note(struct sim *sim, uint64_t index, struct lock_table *tab
 {
     if (!sim->plan.compares_answers)
         return;
-    struct examined *examined = &oracle_of(sim)->examined[index % FOOTPRINTS_KEPT];
-    *examined = (struct examined){.footprint.extent = FOOTPRINT_UNBOUNDED};
+    struct examined *examined = &oracle_of(sim)->examined[index % WRITE_SETS_KEPT];
+    *examined = (struct examined){.write_set.extent = WRITE_SET_UNBOUNDED};
     if (command == NULL)
         return;
-    examined->footprint = lock_table_footprint(table, command);
-    examined->known_to = inquiry_known_to(command, &examined->footprint);
+    examined->write_set = lock_table_write_set(table, command);
+    examined->known_to = inquiry_known_to(command, &examined->write_set);
 }
 
 /* Asking */
@@ -309,12 +309,12 @@ static uint64_t applied_by(const struct server *server)
     return index;
 }
 
-static bool has_key(const struct footprint *footprint, uint32_t key)
+static bool has_key(const struct write_set *write_set, uint32_t key)
 {
-    for (uint32_t i = 0; i < footprint->count; i++)
-        if (footprint->keys[i] == key)
+    for (uint32_t i = 0; i < write_set->count; i++)
+        if (write_set->keys[i] == key)
             return true;
-    return footprint->extent == FOOTPRINT_UNBOUNDED;
+    return write_set->extent == WRITE_SET_UNBOUNDED;
 }
 
 static enum key_state test_key(void *context, uint32_t key)
@@ -324,11 +324,11 @@ static enum key_state test_key(void *context, uint32_t key)
     const uint64_t applied = applied_by(server);
     enum key_state state = KEY_UNTOUCHED;
 
-    if (oracle->applied - applied > FOOTPRINTS_KEPT)
+    if (oracle->applied - applied > WRITE_SETS_KEPT)
         return KEY_AWAITED;
     for (uint64_t index = applied + 1; index <= oracle->applied; index++) {
-        const struct examined *examined = &oracle->examined[index % FOOTPRINTS_KEPT];
-        if (!has_key(&examined->footprint, key))
+        const struct examined *examined = &oracle->examined[index % WRITE_SETS_KEPT];
+        if (!has_key(&examined->write_set, key))
             continue;
         if (examined->known_to != server->id)
             return KEY_AWAITED;
@@ -387,8 +387,8 @@ static bool is_allowed(struct server *server, const struct possible_answer *answ
 
 static void check_answer(void *context, const struct possible_answer *answer)
 {
-    static const char *const grounds[] = {[GROUND_LEASE] = "the lease or a loan",
-                                          [GROUND_KEYS] = "a loan of its keys",
+    static const char *const grounds[] = {[GROUND_LEASE] = "the lease or a read lease",
+                                          [GROUND_KEYS] = "a read lease of its keys",
                                           [GROUND_OWN_CLAIM] = "its own claim",
                                           [GROUND_ATTRIBUTES] = "recent attributes"};
     struct server *server = context;
@@ -396,7 +396,7 @@ static void check_answer(void *context, const struct possible_answer *answer)
     const struct subject *subject = answer->subject;
 
     sim->stats->answers_compared++;
-    sim->stats->footprints_checked += answer->ground == GROUND_KEYS;
+    sim->stats->write_sets_checked += answer->ground == GROUND_KEYS;
     if (answer->is_stale && !is_allowed(server, answer))
         sim_fail(sim, SIM_SAFETY,
                  "server %" PRIu64 " would answer `%s` about \"%.*s\" in %" PRIu64
@@ -412,7 +412,7 @@ static bool can_answer(const struct server *server)
 {
     const struct node_server *own = node_kind_of(server);
 
-    return own->node != NULL && !own->failed && !own->takeover.catches_up &&
+    return own->node != NULL && !own->failed && !own->live_restart.catches_up &&
            server->missed_ms == 0 && server->stopped_clock_us == 0;
 }
 
@@ -465,7 +465,7 @@ static void check_server(struct server *server)
     if (applied >= oracle->applied)
         return;
     if (!server_knows_read_index(server, &index) &&
-        !node_inspect_has_keyed_loan(node_of(server), server_clock_ms(server))) {
+        !node_inspect_has_keyed_read_lease(node_of(server), server_clock_ms(server))) {
         const bool is_full =
             server->sim->plan.far_us != 0 || oracle->applied % FULL_EVERY_ENTRIES == 0;
         ask_server(server, since, is_full ? QUESTIONS_ALL : QUESTIONS_OF_PATHS);

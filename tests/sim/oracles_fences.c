@@ -106,7 +106,7 @@ static void may_kill_sharers(struct server *server, const struct worker *worker)
         oracle_may_kill(server, worker->handles[at]);
 }
 
-void oracle_may_kill_signer(struct sim *sim, uint64_t inode)
+void oracle_may_kill_pid_owner(struct sim *sim, uint64_t inode)
 {
     for (unsigned slot = 0; slot < sim->plan.servers; slot++)
         for (unsigned i = 0; i < WORKERS; i++) {
@@ -159,7 +159,8 @@ void oracle_killed(struct server *server, const struct worker *worker, enum fenc
     sim->stats->killed_at_loss += cause == FENCE_LOCK_LOST;
     sim->stats->killed_at_break += cause == FENCE_LOCK_BROKEN;
     sim->stats->killed_at_stop += cause == FENCE_DAEMON_STOPS;
-    sim->stats->signers_killed += worker->manner == WORKS_BY_LOCKFILE && cause == FENCE_LOCK_LOST;
+    sim->stats->pid_owners_killed +=
+        worker->manner == WORKS_BY_LOCKFILE && cause == FENCE_LOCK_LOST;
     if (!worker->may_be_killed && !has_lockfile_expired(sim, worker) &&
         cause != FENCE_DAEMON_DIED && cause != FENCE_CANNOT_PAUSE)
         fail(server, worker, "is killed without a cause");
@@ -176,10 +177,10 @@ static void check_grace(struct server *server, struct fencer_row *row, const str
     const int64_t heard_ms = fencer_of(server)->heard_ms;
     const uint64_t now_ms = node_kind_of(server)->now_ms;
 
-    if (row->doubted_ms != 0 && row->told_heard_ms != row->doubted_heard_ms) {
+    if (row->doubted_ms != 0 && row->reported_heard_ms != row->doubted_heard_ms) {
         const uint64_t gap_ms = now_ms - row->seen_ms;
         row->waited_ms += gap_ms < LIMIT_FENCE_REPORT_MS / 3 ? gap_ms : LIMIT_FENCE_REPORT_MS / 3;
-        if ((server->sim->options.takeovers ? now_ms - row->doubted_ms : row->waited_ms) >=
+        if ((server->sim->options.live_restarts ? now_ms - row->doubted_ms : row->waited_ms) >=
             LIMIT_FENCE_REPORT_MS)
             may_kill_holders(server, row->fence.handle, worker->process.pid);
         if (row->waited_ms >= 2 * (uint64_t)LIMIT_FENCE_REPORT_MS &&
@@ -203,7 +204,7 @@ static void check_new_fence(struct server *server, struct fencer_row *row,
 {
     struct claim_view claim; /* the claim's TTL may be longer than that of an inherited handle */
 
-    if (!row->is_checked && worker->step < WORKER_HOLDS && !server->sim->options.takeovers &&
+    if (!row->is_checked && worker->step < WORKER_HOLDS && !server->sim->options.live_restarts &&
         lock_table_find_token(node_table(node_of(server)), row->fence.token, &claim) &&
         node_inspect_lease_left_ms(node_of(server), claim.ttl_ms) < row->fence.margin_ms)
         fail(server, worker, "gets its lock when it is too late to pause it");
@@ -220,7 +221,7 @@ void oracle_fences(struct server *server, bool is_followed)
     const struct sim *sim = server->sim;
     const struct fencer *fencer = fencer_of(server);
 
-    if (sim->plan.profile != PROFILE_FENCES || node_kind_of(server)->takeover.catches_up)
+    if (sim->plan.profile != PROFILE_FENCES || node_kind_of(server)->live_restart.catches_up)
         return;
     for (size_t at = 0; at < fencer->rows_count; at++) {
         struct fencer_row *row = &fencer->rows[at];

@@ -66,7 +66,7 @@ static bool is_ordinary(const struct holders_world *world, unsigned number)
     const struct held_name *name = &world->names[number];
 
     return name->type == HELD_ORDINARY ||
-           (number >= HOLDERS_BARE && (name->type != HELD_SIGNED || name->state.content == 0));
+           (number >= HOLDERS_BARE && (name->type != HELD_WITH_PID || name->state.content == 0));
 }
 
 static bool is_change_by_program(const struct command *command)
@@ -80,43 +80,43 @@ static bool is_change_by_program(const struct command *command)
 static void check_losers(const struct applied *applied, unsigned number)
 {
     const struct held_name *name = &applied->world->names[number];
-    const struct script *maker = &applied->world->scripts[name->maker];
+    const struct script *creator = &applied->world->scripts[name->creator];
     struct session_view session = {.ended = true};
 
-    lock_table_get_session(applied->table, maker->node, &session);
+    lock_table_get_session(applied->table, creator->node, &session);
     if (is_ordinary(applied->world, number) && session.ended)
         return;
     for (size_t i = 1; i < applied->world->scripts_count; i++) {
         const struct script *loser = &applied->world->scripts[i];
         if (loser->has_lost && loser->name == number && loser->node == applied->command->node &&
             holder_lives(applied->sim, loser) &&
-            (loser->node != maker->node ||
+            (loser->node != creator->node ||
              (applied->call.script == i && loser->holders & SCRIPT_SHELL &&
               applied->call.found == name->state.inode)))
             sim_fail(applied->sim, SIM_SAFETY,
                      "server %" PRIu64 " has lost lockfile %u, and changes that of server %" PRIu64,
-                     loser->node, number, maker->node);
+                     loser->node, number, creator->node);
     }
 }
 
 static void check_change(const struct applied *applied, unsigned number)
 {
     const struct held_name *name = &applied->world->names[number];
-    const struct script *maker = &applied->world->scripts[name->maker];
+    const struct script *creator = &applied->world->scripts[name->creator];
     /* Anybody may open an empty file with O_TRUNC, as a shell does for flock(1). */
     const bool only_opens = name->state.content == 0 &&
                             applied->command->type == COMMAND_FILE_SETATTR &&
                             applied->command->file.set.attributes & ATTRIBUTE_SIZE;
-    const bool breaks = name->type == HELD_SIGNED && !is_ordinary(applied->world, number) &&
-                        !only_opens && applied->command->node != maker->node;
+    const bool breaks = name->type == HELD_WITH_PID && !is_ordinary(applied->world, number) &&
+                        !only_opens && applied->command->node != creator->node;
 
-    applied->sim->stats->signed_broken += breaks;
-    if (!holder_lives(applied->sim, maker))
+    applied->sim->stats->with_pid_broken += breaks;
+    if (!holder_lives(applied->sim, creator))
         return;
     if (breaks)
         sim_fail(applied->sim, SIM_SAFETY,
                  "server %" PRIu64 " changes lockfile %u, whose signer lives on server %" PRIu64,
-                 applied->command->node, number, maker->node);
+                 applied->command->node, number, creator->node);
     check_losers(applied, number);
 }
 
@@ -128,55 +128,57 @@ static void check_refused_unlink(const struct applied *applied)
     if (applied->call.script == 0 || name->state.inode == 0 ||
         applied->call.found != name->state.inode)
         return;
-    applied->sim->stats->signed_protected += name->type == HELD_SIGNED;
+    applied->sim->stats->with_pid_protected += name->type == HELD_WITH_PID;
     if (is_ordinary(world, world->scripts[applied->call.script].name))
         sim_fail(applied->sim, SIM_LIVENESS, "an ordinary file is protected");
-    if (world->scripts[name->maker].is_reported)
+    if (world->scripts[name->creator].is_reported)
         sim_fail(applied->sim, SIM_LIVENESS, "a lockfile is protected after its holder's end");
 }
 
 static void note_text(const struct applied *applied, struct held_name *name)
 {
-    struct script *maker = &applied->world->scripts[name->maker];
+    struct script *creator = &applied->world->scripts[name->creator];
     const enum script_text text = applied->call.text;
 
     /* A lockfile becomes an ordinary file when another node writes to it. */
-    if (applied->command->node != maker->node && maker->manner != MANNER_MKDIR)
+    if (applied->command->node != creator->node && creator->manner != MANNER_MKDIR)
         *name = (struct held_name){.state = name->state};
     if (name->type == HELD_ORDINARY)
         return;
-    if (memcmp(applied->world->logged_boots[applied->command->node], maker->boot_id,
+    if (memcmp(applied->world->logged_boots[applied->command->node], creator->boot_id,
                BOOT_ID_BYTES) != 0) {
         name->type = HELD_ORDINARY;
     } else if (name->state.content == 0) {
-        name->type = name->type == HELD_SIGNED ? HELD_SIGNED : HELD_UNSIGNED;
+        name->type = name->type == HELD_WITH_PID ? HELD_WITH_PID : HELD_WITHOUT_PID;
     } else if (text == SAYS_DATA) {
-        name->type = maker->manner == MANNER_MKDIR ? HELD_DATA_DIRECTORY : HELD_ORDINARY;
-    } else if (maker->is_visible && (text == SAYS_SHELL || text == SAYS_CHILD)) {
-        name->type = HELD_SIGNED;
-        maker->holders = text == SAYS_SHELL ? SCRIPT_SHELL : SCRIPT_CHILD;
+        name->type = creator->manner == MANNER_MKDIR ? HELD_DATA_DIRECTORY : HELD_ORDINARY;
+    } else if (creator->is_visible && (text == SAYS_SHELL || text == SAYS_CHILD)) {
+        name->type = HELD_WITH_PID;
+        creator->holders = text == SAYS_SHELL ? SCRIPT_SHELL : SCRIPT_CHILD;
     } else {
-        name->type = maker->is_reported ? HELD_ORDINARY : HELD_UNSIGNED;
+        name->type = creator->is_reported ? HELD_ORDINARY : HELD_WITHOUT_PID;
     }
 }
 
 static void note_made(const struct applied *applied, struct held_name *name)
 {
-    struct script *maker = &applied->world->scripts[applied->call.script];
+    struct script *creator = &applied->world->scripts[applied->call.script];
 
-    name->is_symlink = maker->manner == MANNER_SYMLINK;
-    maker->has_lost = false; /* a restarted system call creates the name again if it was removed */
-    if (maker->name >= HOLDERS_BARE && (maker->manner == MANNER_MKDIR || !maker->is_visible)) {
+    name->is_symlink = creator->manner == MANNER_SYMLINK;
+    creator->has_lost =
+        false; /* a restarted system call creates the name again if it was removed */
+    if (creator->name >= HOLDERS_BARE &&
+        (creator->manner == MANNER_MKDIR || !creator->is_visible)) {
         applied->world->contents += name->state.content;
         return;
     }
-    name->maker = applied->call.script;
-    name->type = HELD_UNSIGNED;
-    maker->made = name->state.inode;
-    if (maker->is_visible)
-        maker->holders = (maker->manner == MANNER_COPY ? 0U : SCRIPT_SHELL) |
-                         (maker->manner == MANNER_ITSELF ? 0U : SCRIPT_CHILD);
-    applied->sim->stats->makers_invisible += !maker->is_visible;
+    name->creator = applied->call.script;
+    name->type = HELD_WITHOUT_PID;
+    creator->made = name->state.inode;
+    if (creator->is_visible)
+        creator->holders = (creator->manner == MANNER_COPY ? 0U : SCRIPT_SHELL) |
+                           (creator->manner == MANNER_ITSELF ? 0U : SCRIPT_CHILD);
+    applied->sim->stats->creators_invisible += !creator->is_visible;
     applied->world->contents += name->state.content;
     note_text(applied, name);
 }
@@ -190,11 +192,11 @@ static void check_expiry(const struct applied *applied, unsigned number)
 
     if (is_ordinary(applied->world, number) || name->type == HELD_DATA_DIRECTORY)
         sim_fail(applied->sim, SIM_SAFETY, "name %u expires, although it is no lockfile", number);
-    if (name->type == HELD_SIGNED) {
+    if (name->type == HELD_WITH_PID) {
         applied->world->contents -= name->state.content;
-        stats->signed_expired++;
+        stats->with_pid_expired++;
     } else if (name->state.content != 0) {
-        stats->unsigned_set_aside++;
+        stats->without_pid_set_aside++;
     } else {
         stats->empty_expired++;
     }
@@ -203,10 +205,10 @@ static void check_expiry(const struct applied *applied, unsigned number)
 static void check_container(const struct applied *applied, unsigned number)
 {
     const struct held_name *name = &applied->world->names[number];
-    const struct script *maker = &applied->world->scripts[name->maker];
+    const struct script *creator = &applied->world->scripts[name->creator];
 
-    if (is_ordinary(applied->world, number) || name->type != HELD_SIGNED ||
-        holder_lives(applied->sim, maker) || !maker->has_container || maker->running != 0)
+    if (is_ordinary(applied->world, number) || name->type != HELD_WITH_PID ||
+        holder_lives(applied->sim, creator) || !creator->has_container || creator->running != 0)
         sim_fail(applied->sim, SIM_SAFETY, "name %u goes, but not with its container", number);
     applied->world->contents -= name->state.content;
     applied->sim->stats->containers_ended++;
@@ -216,7 +218,7 @@ static void note_gone(const struct applied *applied, unsigned number)
 {
     const struct command *command = applied->command;
     const struct held_name *name = &applied->world->names[number];
-    struct script *maker = &applied->world->scripts[name->maker];
+    struct script *creator = &applied->world->scripts[name->creator];
     const bool expires = command->type == COMMAND_EXPIRE_LOCKFILES;
 
     if (expires)
@@ -226,15 +228,15 @@ static void note_gone(const struct applied *applied, unsigned number)
     /* The creator of this symlink got an error, so discarding its content is no loss. */
     if (command->type == COMMAND_FILE_UNDO && name->is_symlink)
         applied->world->contents -= name->state.content;
-    maker->has_lost = name->maker != 0 && !is_ordinary(applied->world, number) &&
-                      (expires || command->node != maker->node);
+    creator->has_lost = name->creator != 0 && !is_ordinary(applied->world, number) &&
+                        (expires || command->node != creator->node);
 }
 
 /* Handles a name that has survived the expiry of its creator's machine. A directory with data has
  * become an ordinary one, unless the command's batch was full before it got there. */
 static void note_kept(const struct applied *applied, struct held_name *name)
 {
-    if (applied->world->scripts[name->maker].node != applied->command->session.node)
+    if (applied->world->scripts[name->creator].node != applied->command->session.node)
         return;
     if (name->type == HELD_DATA_DIRECTORY &&
         !lock_table_is_lockfile(applied->table, name->state.inode))
@@ -264,7 +266,7 @@ static void follow_name(const struct applied *applied, unsigned number)
     else if (now.content != before.content && type != COMMAND_FILE_UNLINK)
         note_text(applied, name);
     else if (now.content == 0 && name->type == HELD_DATA_DIRECTORY)
-        name->type = HELD_UNSIGNED;
+        name->type = HELD_WITHOUT_PID;
 }
 
 /* Reports that a holder has exited */
@@ -274,7 +276,7 @@ static void check_report(const struct applied *applied, size_t number)
     struct sim *sim = applied->sim;
     struct script *script = &applied->world->scripts[number];
     struct held_name *name = &applied->world->names[script->name];
-    const bool has_lockfile = name->maker == number && !is_ordinary(applied->world, script->name);
+    const bool has_lockfile = name->creator == number && !is_ordinary(applied->world, script->name);
 
     if (holder_lives(sim, script) || (has_lockfile && script->running & script->holders))
         sim_fail(sim, SIM_SAFETY, "server %" PRIu64 " reports a holder that has not exited",
@@ -282,7 +284,7 @@ static void check_report(const struct applied *applied, size_t number)
     script->is_reported = true;
     sim->stats->holders_reported++;
     sim->stats->losers_reported += script->has_lost;
-    if (has_lockfile && name->type != HELD_SIGNED &&
+    if (has_lockfile && name->type != HELD_WITH_PID &&
         (name->state.content != 0 || script->text == SAYS_NOTHING))
         name->type = HELD_ORDINARY;
 }

@@ -246,7 +246,7 @@ void oracle_send(struct server *server, const struct message *message, const str
         break;
     case RAFT_MESSAGE_APPEND:
         check_append(server, message, log);
-        oracle_loans_append(server, raft);
+        oracle_read_leases_append(server, raft);
         break;
     case RAFT_MESSAGE_APPEND_REPLY:
         check_append_reply(server, raft);

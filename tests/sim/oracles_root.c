@@ -248,7 +248,7 @@ static struct known_name name_made(struct sim *sim, const struct command *comman
 static void note_acquire(struct sim *sim, const struct command *command, int error)
 {
     const uint64_t inode =
-        command->claim.heir ? command->claim.heir : inode_of_lock_name(command->name);
+        command->claim.recreated ? command->claim.recreated : inode_of_lock_name(command->name);
     struct known_name *name = find_lockfile(sim, inode);
 
     if (error == 0 && oracle_has_expired(sim, inode))

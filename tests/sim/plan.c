@@ -8,15 +8,33 @@
 #include "sim.h"
 
 static const char *const profile_names[PROFILES_COUNT] = {
-    [PROFILE_CALM] = "calm",       [PROFILE_LOSSY] = "lossy",     [PROFILE_CRASHY] = "crashy",
-    [PROFILE_DISKS] = "disks",     [PROFILE_CLOCKS] = "clocks",   [PROFILE_MEMBERS] = "members",
-    [PROFILE_HUNTED] = "hunted",   [PROFILE_ALL] = "all",         [PROFILE_BEYOND] = "beyond",
-    [PROFILE_LEASES] = "leases",   [PROFILE_STORM] = "storm",     [PROFILE_WAITS] = "waits",
-    [PROFILE_ATTACK] = "attack",   [PROFILE_EXPIRY] = "expiry",   [PROFILE_NAMES] = "names",
-    [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",     [PROFILE_OPERATOR] = "operator",
-    [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage",   [PROFILE_LOANS] = "loans",
-    [PROFILE_ROOT] = "root",       [PROFILE_VOTES] = "votes",     [PROFILE_MANUAL] = "manual",
-    [PROFILE_JOBS] = "jobs",       [PROFILE_HOLDERS] = "holders", [PROFILE_FENCES] = "fences",
+    [PROFILE_CALM] = "calm",
+    [PROFILE_LOSSY] = "lossy",
+    [PROFILE_CRASHY] = "crashy",
+    [PROFILE_DISKS] = "disks",
+    [PROFILE_CLOCKS] = "clocks",
+    [PROFILE_MEMBERS] = "members",
+    [PROFILE_HUNTED] = "hunted",
+    [PROFILE_ALL] = "all",
+    [PROFILE_BEYOND] = "beyond",
+    [PROFILE_LEASES] = "leases",
+    [PROFILE_STORM] = "storm",
+    [PROFILE_WAITS] = "waits",
+    [PROFILE_ATTACK] = "attack",
+    [PROFILE_EXPIRY] = "expiry",
+    [PROFILE_NAMES] = "names",
+    [PROFILE_RESTORE] = "restore",
+    [PROFILE_FILES] = "files",
+    [PROFILE_OPERATOR] = "operator",
+    [PROFILE_BUSY] = "busy",
+    [PROFILE_DAMAGE] = "damage",
+    [PROFILE_READ_LEASES] = "read-leases",
+    [PROFILE_ROOT] = "root",
+    [PROFILE_VOTES] = "votes",
+    [PROFILE_MANUAL] = "manual",
+    [PROFILE_JOBS] = "jobs",
+    [PROFILE_HOLDERS] = "holders",
+    [PROFILE_FENCES] = "fences",
 };
 
 /* Relative frequencies of the profiles, for servers that run only the Raft core. */
@@ -117,19 +135,19 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                         [FAULT_TRANSFER] = 1,
                         [FAULT_CHANGE] = 2,
                         [FAULT_SNAPSHOT] = 1},
-    [PROFILE_LOANS] = {[FAULT_LOANS] = 40,
-                       [FAULT_TRANSFER] = 4,
-                       [FAULT_CHANGE] = 4,
-                       [FAULT_DAMAGE] = 2,
-                       [FAULT_CRASH] = 1,
-                       [FAULT_PAUSE] = 1,
-                       [FAULT_STALL] = 1,
-                       [FAULT_PARTITION] = 1,
-                       [FAULT_ONE_WAY_CUT] = 1,
-                       [FAULT_SLOW_TYPE] = 1,
-                       [FAULT_FULL_DISK] = 1,
-                       [FAULT_RATE] = 3,
-                       [FAULT_SNAPSHOT] = 2},
+    [PROFILE_READ_LEASES] = {[FAULT_READ_LEASES] = 40,
+                             [FAULT_TRANSFER] = 4,
+                             [FAULT_CHANGE] = 4,
+                             [FAULT_DAMAGE] = 2,
+                             [FAULT_CRASH] = 1,
+                             [FAULT_PAUSE] = 1,
+                             [FAULT_STALL] = 1,
+                             [FAULT_PARTITION] = 1,
+                             [FAULT_ONE_WAY_CUT] = 1,
+                             [FAULT_SLOW_TYPE] = 1,
+                             [FAULT_FULL_DISK] = 1,
+                             [FAULT_RATE] = 3,
+                             [FAULT_SNAPSHOT] = 2},
     [PROFILE_LEASES] = {[FAULT_LONG_PAUSE] = 6,
                         [FAULT_LONG_PARTITION] = 3,
                         [FAULT_LONG_CUT] = 6,
@@ -264,7 +282,7 @@ static void choose_faults(struct plan *plan, struct rng *rng)
             plan->weights[fault] = (uint32_t)rng_between(rng, 1, 10);
     }
     plan->weights[FAULT_DAMAGE] = weights_of(plan->profile)[FAULT_DAMAGE];
-    plan->weights[FAULT_LOANS] = weights_of(plan->profile)[FAULT_LOANS];
+    plan->weights[FAULT_READ_LEASES] = weights_of(plan->profile)[FAULT_READ_LEASES];
     plan->weights[FAULT_SNAPSHOT]++; /* at least one weight must be above 0 */
     plan->fault_us = 1000 * plan->election_ms * rng_between(rng, 1, 12) / 4;
 }
@@ -378,7 +396,7 @@ static void make_votes(struct plan *plan, struct rng *rng)
 
 /* Plans the profile `fences`. A quarter of the runs have only outages of the whole cluster, which
  * must not cost any holder its lock. */
-static void make_fences(struct plan *plan, struct rng *rng, bool has_takeovers)
+static void make_fences(struct plan *plan, struct rng *rng, bool has_live_restarts)
 {
     if (rng_below(rng, 2) == 0) { /* longer timeouts let the run cover several long outages */
         plan->ttl_ms = plan->ttl_ms / plan->election_ms * 700;
@@ -388,7 +406,7 @@ static void make_fences(struct plan *plan, struct rng *rng, bool has_takeovers)
     plan->fault_us = 250 * (uint64_t)plan->ttl_ms * rng_between(rng, 1, 6);
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 2, 8);
     plan->batch_max = 4;
-    plan->has_only_outages = rng_below(rng, 4) == 0 && !has_takeovers;
+    plan->has_only_outages = rng_below(rng, 4) == 0 && !has_live_restarts;
     if (!plan->has_only_outages)
         return;
     memset(plan->weights, 0, sizeof(plan->weights));
@@ -408,9 +426,9 @@ static bool has_fencers(const struct plan *plan, const struct options *options)
 
 /* Plans several reads per server in each read lease period, and usually enough time to recover
  * between two faults. */
-static void make_loans(struct plan *plan, struct rng *rng)
+static void make_read_leases(struct plan *plan, struct rng *rng)
 {
-    static const enum profile workloads[] = {PROFILE_LOANS, PROFILE_NAMES, PROFILE_FILES,
+    static const enum profile workloads[] = {PROFILE_READ_LEASES, PROFILE_NAMES, PROFILE_FILES,
                                              PROFILE_ROOT};
 
     plan->workload = workloads[rng_below(rng, sizeof(workloads) / sizeof(workloads[0]))];
@@ -426,10 +444,10 @@ static bool has_far_nodes(const struct plan *plan, const struct options *options
 {
     const uint64_t draw = rng_mix(options->seed * 8 + 7) / 2;
 
-    if (options->nodes ? options->far : plan->profile != PROFILE_LOANS)
+    if (options->nodes ? options->far : plan->profile != PROFILE_READ_LEASES)
         return options->nodes;
     switch (plan->profile) {
-    case PROFILE_LOANS:
+    case PROFILE_READ_LEASES:
         return draw % 2 == 0;
     case PROFILE_NAMES:
     case PROFILE_FILES:
@@ -516,10 +534,10 @@ static void choose_clocks(struct plan *plan, struct rng *rng)
     uint64_t drift;
 
     plan->max_drift_permille = (uint32_t)(rng_below(rng, 3) == 0 ? rng_below(rng, 200) : 50);
-    drift =
-        plan->profile == PROFILE_CLOCKS || plan->profile == PROFILE_LOANS || rng_below(rng, 3) == 0
-            ? plan->max_drift_permille
-            : 0;
+    drift = plan->profile == PROFILE_CLOCKS || plan->profile == PROFILE_READ_LEASES ||
+                    rng_below(rng, 3) == 0
+                ? plan->max_drift_permille
+                : 0;
     plan->clocks_beyond = plan->profile == PROFILE_BEYOND;
     if (plan->clocks_beyond)
         drift = plan->max_drift_permille + rng_between(rng, 100, 1500);
@@ -590,7 +608,7 @@ void plan_make(struct plan *plan, const struct options *options)
     if (options->profile >= 0)
         plan->profile = (enum profile)options->profile;
     plan->workload = plan->profile;
-    if (plan->profile == PROFILE_LOANS && options->seed % 5 == 0)
+    if (plan->profile == PROFILE_READ_LEASES && options->seed % 5 == 0)
         plan->servers = 1; /* read leases have a special rule for a single voter */
     if (options->servers != 0)
         plan->servers = options->servers;
@@ -634,16 +652,16 @@ void plan_make(struct plan *plan, const struct options *options)
     rng.state = rng_mix(options->seed * 8 + 5);
     if (options->nodes)
         choose_for_nodes(plan, &rng);
-    if (plan->profile == PROFILE_LOANS)
-        make_loans(plan, &rng);
+    if (plan->profile == PROFILE_READ_LEASES)
+        make_read_leases(plan, &rng);
     if (options->nodes && plan->profile == PROFILE_FENCES)
-        make_fences(plan, &rng, options->takeovers);
+        make_fences(plan, &rng, options->live_restarts);
     plan->has_fencers = has_fencers(plan, options);
     if (has_far_nodes(plan, options))
         make_far(plan, &rng);
     /* Comparing all possible answers makes a run about a seventh slower, so not all runs do it. */
     plan->compares_answers =
-        !plan->clocks_beyond && (plan->profile == PROFILE_LOANS || plan->far_us != 0 ||
+        !plan->clocks_beyond && (plan->profile == PROFILE_READ_LEASES || plan->far_us != 0 ||
                                  rng_mix(options->seed * 8 + 7) % 2 == 0);
     if ((plan->profile == PROFILE_STORM || plan->profile == PROFILE_WAITS ||
          plan->profile == PROFILE_EXPIRY) &&

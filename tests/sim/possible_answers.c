@@ -34,7 +34,7 @@ struct answer {
 struct inquiry {
     struct requests copy;
     struct tree tree;
-    struct recent_table lookup_rows;
+    struct recent_table lookup_sequences;
     void *memory;
     answer_sink *sink;
     key_test *test_key;
@@ -52,7 +52,7 @@ struct inquiry {
 static void lay_out(struct inquiry *inquiry, struct arena *arena, uint32_t inodes)
 {
     tree_layout(&inquiry->tree, arena, inodes);
-    recent_layout(&inquiry->lookup_rows, arena, sizeof(struct lookup_row), 4);
+    recent_layout(&inquiry->lookup_sequences, arena, sizeof(struct lookup_sequence), 4);
 }
 
 struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink,
@@ -167,7 +167,7 @@ static bool is_right(const struct inquiry *inquiry, const struct answer *shown,
 
 /* Returns true if the leader would have committed all later entries without waiting for this node,
  * even if the node had a read lease for the request's keys. */
-static bool is_missed_by_footprints(struct inquiry *inquiry, const struct target *target)
+static bool is_missed_by_write_sets(struct inquiry *inquiry, const struct target *target)
 {
     struct read_keys keys;
 
@@ -183,13 +183,13 @@ static bool is_missed_by_footprints(struct inquiry *inquiry, const struct target
     return true;
 }
 
-uint64_t inquiry_known_to(const struct command *command, const struct footprint *footprint)
+uint64_t inquiry_known_to(const struct command *command, const struct write_set *write_set)
 {
-    return session__is_known_to_sender(command, footprint) ? command->node : 0;
+    return session__is_known_to_sender(command, write_set) ? command->node : 0;
 }
 
 /* Adjusts the attributes as the node would under a keyed read lease. */
-static void show_as_borrower(const struct inquiry *inquiry, struct node_attr *attr)
+static void show_as_leaseholder(const struct inquiry *inquiry, struct node_attr *attr)
 {
     struct lock_view lock;
 
@@ -213,7 +213,7 @@ static void compare(struct inquiry *inquiry, const char *question,
     const struct answer committed = serve_from(inquiry, inquiry->committed, request);
     inquiry->copy.session->own.paused_ms--;
     if (ground == GROUND_KEYS)
-        show_as_borrower(inquiry, &shown.attr);
+        show_as_leaseholder(inquiry, &shown.attr);
     inquiry->sink(inquiry->context,
                   &(struct possible_answer){.subject = inquiry->subject,
                                             .question = question,
@@ -237,7 +237,7 @@ static void ask(struct inquiry *inquiry, const char *question, struct node_reque
     else if (!requests__needs_read(requests, &target))
         compare(inquiry, question, &request,
                 is_of_attributes ? GROUND_ATTRIBUTES : GROUND_OWN_CLAIM);
-    else if (is_missed_by_footprints(inquiry, &target))
+    else if (is_missed_by_write_sets(inquiry, &target))
         compare(inquiry, question, &request, GROUND_KEYS);
 }
 
@@ -381,8 +381,9 @@ void inquiry_begin(struct inquiry *inquiry, struct node *node, uint64_t now_ms,
     node->step.context = inquiry;
     *requests = *node->requests;
     requests->tree = inquiry->tree;
-    requests->lookup_rows = inquiry->lookup_rows;
-    requests->handles.mirrored = requests->readers.mirrored = requests->slots.mirrored = NULL;
+    requests->lookup_sequences = inquiry->lookup_sequences;
+    requests->handles.checkpointed = requests->readers.checkpointed = requests->slots.checkpointed =
+        NULL;
     requests->handles.touched++;
     requests->readers.touched++;
 }
@@ -407,12 +408,12 @@ void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum qu
 
 void inquiry_end(struct inquiry *inquiry, bool keeps_marks)
 {
-    struct under_way *marks = &inquiry->node->requests->under_way;
+    struct in_flight *marks = &inquiry->node->requests->in_flight;
 
-    if (keeps_marks && (marks->marked != inquiry->copy.under_way.marked ||
-                        marks->term != inquiry->copy.under_way.term))
-        *marks = inquiry->copy.under_way;
+    if (keeps_marks && (marks->marked != inquiry->copy.in_flight.marked ||
+                        marks->term != inquiry->copy.in_flight.term))
+        *marks = inquiry->copy.in_flight;
     inquiry->tree = inquiry->copy.tree;
-    inquiry->lookup_rows = inquiry->copy.lookup_rows;
+    inquiry->lookup_sequences = inquiry->copy.lookup_sequences;
     inquiry->node->step = inquiry->step;
 }

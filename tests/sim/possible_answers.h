@@ -6,7 +6,7 @@
 #define TESTS_SIM_POSSIBLE_ANSWERS_H
 
 #include "fs/node.h"
-#include "fs/state/footprint.h"
+#include "fs/state/write_set.h"
 
 /* What a read is about: a lock directory or an ordinary file, or a name in a directory. */
 struct subject {
@@ -49,7 +49,7 @@ enum questions {
 struct inquiry;
 
 /* Returns the node whose read lease need not delay the commit of this command, or 0. */
-uint64_t inquiry_known_to(const struct command *command, const struct footprint *footprint);
+uint64_t inquiry_known_to(const struct command *command, const struct write_set *write_set);
 
 struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink,
                              key_test *test_key);

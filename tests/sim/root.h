@@ -25,8 +25,8 @@ struct name;
 void root_set_name(struct name *name, uint64_t number);
 bool root_is_in_files(uint64_t number);
 void callers_root_act(struct server *server);
-void callers_root_told(struct server *server, unsigned at, enum node_op op,
-                       const struct node_reply *reply);
+void callers_root_reply(struct server *server, unsigned at, enum node_op op,
+                        const struct node_reply *reply);
 /* Closes and removes all files, except for the lockfiles of dead machines. */
 void callers_root_wind_down(struct server *server);
 

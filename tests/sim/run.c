@@ -114,7 +114,7 @@ static void next(struct sim *sim, unsigned *at_a_time)
 
     if (!schedule_next(sim, &event))
         sim_fail(sim, SIM_LIVENESS, "nothing will ever happen again");
-    for (struct sim *old = sim->predecessor;
+    for (struct sim *old = sim->old_cluster;
          old != NULL && old->schedule.count > 0 && old->schedule.heap[0].us <= event.us;)
         next(old, &(unsigned){0});
     *at_a_time = event.us == sim->now_us ? *at_a_time + 1 : 0;
@@ -262,7 +262,7 @@ static struct sim *run_until_restored(struct sim *old, unsigned *at_a_time)
             disaster = disaster_prepare(old);
     }
     struct sim *sim = make_sim(&old->options, old->shared);
-    sim->predecessor = old;
+    sim->old_cluster = old;
     sim->plan.servers = 1;
     sim->plan.learners = 0;
     sim->plan.weights[FAULT_CHANGE] = 4;
@@ -273,9 +273,9 @@ static struct sim *run_until_restored(struct sim *old, unsigned *at_a_time)
 
 static void destroy(struct sim *sim)
 {
-    if (sim->predecessor != NULL) {
+    if (sim->old_cluster != NULL) {
         disaster_destroy(sim->disaster);
-        destroy(sim->predecessor);
+        destroy(sim->old_cluster);
     }
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
         server_destroy(&sim->servers[slot]);

@@ -58,7 +58,7 @@ static uint64_t true_us_of(const struct server *server, uint64_t clock_ms)
  * clock, up to 8.33 %, which exceeds that bound. */
 static uint64_t draw_rate(struct sim *sim)
 {
-    if (sim->plan.profile == PROFILE_LOANS)
+    if (sim->plan.profile == PROFILE_READ_LEASES)
         return rng_below(&sim->rng, 2) == 0 ? sim->plan.rate_min : sim->plan.rate_max;
     const uint64_t rate = rng_between(&sim->rng, sim->plan.rate_min, sim->plan.rate_max);
     return mutants_slew_clock() ? rate * rng_between(&sim->rng, 916667, 1083333) / 1000000 : rate;

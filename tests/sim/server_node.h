@@ -19,10 +19,10 @@ struct kept_action {
 
 /* State for live restarts, in which a new server continues from the checkpoint of one that has
  * died. */
-struct takeover {
-    struct mirror *mirror;
-    struct mirror_image *image; /* the checkpoint; NULL before it is first written */
-    struct mirror_image *inherited;
+struct live_restart {
+    struct checkpoint *checkpoint;
+    struct checkpoint_image *image; /* the checkpoint; NULL before it is first written */
+    struct checkpoint_image *inherited;
     size_t image_bytes;
     bool catches_up;       /* callers are waiting for the new server to take over */
     uint64_t writes;       /* number of writes in the last commit of the checkpoint */
@@ -93,7 +93,7 @@ struct node_server {
     } lease;
 
     struct node_callers callers;
-    struct takeover takeover;
+    struct live_restart live_restart;
 };
 
 static inline struct node_server *node_kind_of(const struct server *server)
@@ -155,23 +155,23 @@ void node_kind_event_of_disk(struct server *server, const struct item *item,
 /* Discards the node and the in-memory state of its log and snapshots, as a crash does. */
 void node_kind_forget(struct server *server);
 
-/* takeover.c */
+/* live_restart.c */
 
 /* Handles the death of a server. Its callers either wait for a live restart, or lose their open
  * files and claims. */
-void takeover_server_gone(struct server *server, bool for_good);
-/* takeover_is_possible() says before a start whether it can be a live restart. takeover_start() is
- * called after node_init(). */
-bool takeover_is_possible(struct server *server);
-void takeover_start(struct server *server);
+void live_restart_server_gone(struct server *server, bool for_good);
+/* live_restart_is_possible() says before a start whether it can be a live restart.
+ * live_restart_start() is called after node_init(). */
+bool live_restart_is_possible(struct server *server);
+void live_restart_start(struct server *server);
 /* Handles NODE_ACTION_TOOK_OVER. */
-void takeover_done(struct server *server);
+void live_restart_done(struct server *server);
 /* Commits the checkpoint after a step whose actions begin at `first_action`. Returns false if the
  * server has died instead. With `is_awaited`, a caller is in the middle of an operation, so the
  * next server takes over before this function returns. */
-bool takeover_commit(struct server *server, size_t first_action, bool is_awaited);
+bool live_restart_commit(struct server *server, size_t first_action, bool is_awaited);
 /* Called after the oracles have checked the committed step. The server may also die at this
  * point. */
-void takeover_committed(struct server *server, bool is_awaited);
+void live_restart_committed(struct server *server, bool is_awaited);
 
 #endif

@@ -94,7 +94,7 @@ void node_kind_sink(void *context, const struct node_action *action)
     if (fencer_takes(server, action))
         return;
     if (action->type == NODE_ACTION_TOOK_OVER) {
-        takeover_done(server);
+        live_restart_done(server);
         return;
     }
     if (action->type == NODE_ACTION_TIMER) {

@@ -286,7 +286,7 @@ static void after_call(struct server *server, const struct call *call, enum raft
         break;
     case CALL_SNAPSHOT:
     case CALL_STOP:
-    case CALL_COPIED:
+    case CALL_CLONED:
         break;
     }
 }
@@ -294,36 +294,37 @@ static void after_call(struct server *server, const struct call *call, enum raft
 /* Read leases. Requests and grants travel like session messages, and may be lost, late or
  * duplicated. */
 
-static void send_loan(struct server *server, uint64_t to, uint64_t boot, struct raft_loan loan,
-                      uint32_t first_key)
+static void send_read_lease(struct server *server, uint64_t to, uint64_t boot,
+                            struct raft_read_lease read_lease, uint32_t first_key)
 {
     struct message *message = message_make(&(struct raft_message){.from = server->id, .to = to}, 0);
 
     message->session = true;
     message->boot = boot;
-    message->loan = loan;
+    message->read_lease = read_lease;
     message->first_key = first_key;
     network_send(server, message);
 }
 
 /* Serves a read on a follower, which fails unless the follower has a read lease for the whole
  * state. Keyed leases do not help, because every command changes the one register; only
- * oracles_loans.c uses those. */
-static void read_by_loan(struct server *server, const struct call *call)
+ * oracles_read_leases.c uses those. */
+static void read_by_read_lease(struct server *server, const struct call *call)
 {
     struct raft_server *own = kind_of(server);
     const uint64_t leader = raft_get_leader(own->raft);
     uint64_t index;
-    const bool borrows = raft_knows_read_index(own->raft, server->now_ms, &index);
+    const bool has_lease = raft_knows_read_index(own->raft, server->now_ms, &index);
 
-    if (leader != 0 && (!borrows || raft_loan_ends_soon(own->raft, server->now_ms)))
-        send_loan(server, leader, server->boot, (struct raft_loan){.asked_ms = server->now_ms},
-                  footprints_draw_key(server->sim));
-    if (!borrows) {
+    if (leader != 0 && (!has_lease || raft_read_lease_ends_soon(own->raft, server->now_ms)))
+        send_read_lease(server, leader, server->boot,
+                        (struct raft_read_lease){.asked_ms = server->now_ms},
+                        write_sets_draw_key(server->sim));
+    if (!has_lease) {
         server->sim->stats->reads_failed++;
         return;
     }
-    server->sim->stats->reads_by_loan++;
+    server->sim->stats->reads_by_read_lease++;
     add_read(own, call);
     own->reads[own->reads_count - 1].ready_index = index;
     answer_reads(server);
@@ -339,49 +340,49 @@ static void step_quietly(struct server *server, struct raft_event event)
     assert(own->actions.count == 0);
 }
 
-static void lend(struct server *server, const struct message *request)
+static void grant_lease(struct server *server, const struct message *request)
 {
     const struct raft *raft = kind_of(server)->raft;
     const uint64_t to = request->raft.from;
-    const struct raft_keys keys = footprints_keys_from(request->first_key);
-    struct raft_loan loan = request->loan;
+    const struct raft_keys keys = write_sets_keys_from(request->first_key);
+    struct raft_read_lease read_lease = request->read_lease;
 
-    step_quietly(server,
-                 (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {.to = to, .keys = &keys}});
-    loan.term = raft_get_term(raft);
-    loan.index = raft_get_read_index(raft);
-    loan.ms = raft_get_lent_ms(raft, to);
-    if (loan.ms == 0)
-        loan.ms = raft_get_keyed_ms(raft, to, &keys, &loan.lent_keys);
-    server->sim->stats->keyed_loans += loan.lent_keys != 0;
-    if (loan.ms != 0)
-        send_loan(server, to, request->boot, loan, request->first_key);
+    step_quietly(server, (struct raft_event){.type = RAFT_EVENT_GRANT_LEASE,
+                                             .grant_lease = {.to = to, .keys = &keys}});
+    read_lease.term = raft_get_term(raft);
+    read_lease.index = raft_get_read_index(raft);
+    read_lease.ms = raft_get_leased_ms(raft, to);
+    if (read_lease.ms == 0)
+        read_lease.ms = raft_get_keyed_ms(raft, to, &keys, &read_lease.leased_keys);
+    server->sim->stats->keyed_read_leases += read_lease.leased_keys != 0;
+    if (read_lease.ms != 0)
+        send_read_lease(server, to, request->boot, read_lease, request->first_key);
 }
 
-static void take_loan_message(struct server *server, const struct message *message)
+static void take_read_lease_message(struct server *server, const struct message *message)
 {
-    const struct raft_keys keys = footprints_keys_from(message->first_key);
+    const struct raft_keys keys = write_sets_keys_from(message->first_key);
 
-    if (message->loan.ms == 0)
-        lend(server, message);
+    if (message->read_lease.ms == 0)
+        grant_lease(server, message);
     else if (message->boot == server->boot)
-        step_quietly(server, (struct raft_event){.type = RAFT_EVENT_BORROW,
-                                                 .borrow = {message->loan, &keys}});
+        step_quietly(server, (struct raft_event){.type = RAFT_EVENT_ACCEPT_LEASE,
+                                                 .accept_lease = {message->read_lease, &keys}});
     oracle_after_step(server);
 }
 
 /* Returns true if the core waits for the write set of the next entry, and all committed entries are
  * applied (raft.h, duty 14). */
-static bool owes_footprint(const struct raft_server *own)
+static bool owes_write_set(const struct raft_server *own)
 {
-    return raft_wants_footprint(own->raft) && own->machine.applied == raft_get_commit(own->raft);
+    return raft_wants_write_set(own->raft) && own->machine.applied == raft_get_commit(own->raft);
 }
 
-static struct raft_footprint next_footprint(const struct raft_server *own)
+static struct raft_write_set next_write_set(const struct raft_server *own)
 {
     const uint64_t index = own->machine.applied + 1;
 
-    return footprint_of(index, entries_at(&own->log, index)->command);
+    return write_set_of(index, entries_at(&own->log, index)->command);
 }
 
 /* Translates a client's call into an event for the core. Returns false if there is no event to pass
@@ -408,15 +409,15 @@ static bool event_of_call(struct server *server, const struct call *call,
         ret_event->propose.quiet = call->first % 4 != 0;
         return true;
     case CALL_READ:
-        if (sim->plan.profile == PROFILE_LOANS && !server_leads(server)) {
-            read_by_loan(server, call);
+        if (sim->plan.profile == PROFILE_READ_LEASES && !server_leads(server)) {
+            read_by_read_lease(server, call);
             return false;
         }
         ret_event->type = RAFT_EVENT_READ;
         ret_event->read.id = call->first;
         /* Force some reads to use a heartbeat round. Leaseholders often commit before their leader,
          * and the leader lease would otherwise answer nearly all reads. */
-        ret_event->read.by_round = sim->plan.profile == PROFILE_LOANS && call->first % 8 == 0;
+        ret_event->read.by_round = sim->plan.profile == PROFILE_READ_LEASES && call->first % 8 == 0;
         add_read(own, call);
         own->at_once = true;
         return true;
@@ -434,10 +435,10 @@ static bool event_of_call(struct server *server, const struct call *call,
         return false;
     case CALL_STOP:
         return false;
-    case CALL_COPIED:
-        ret_event->type = RAFT_EVENT_COPIED;
-        ret_event->copied.to = call->to;
-        oracle_loans_copied(server);
+    case CALL_CLONED:
+        ret_event->type = RAFT_EVENT_CLONED;
+        ret_event->cloned.to = call->to;
+        oracle_leaseholder_cloned(server);
         return true;
     }
     return false;
@@ -512,7 +513,7 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     struct raft_server *own = kind_of(server);
     struct raft_event event = {.now_ms = now_ms};
     struct raft_member members[RAFT_MEMBERS_MAX];
-    struct raft_footprint footprint;
+    struct raft_write_set write_set;
     enum raft_error error;
 
     own->next = 0;
@@ -527,7 +528,7 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
         return;
     case ITEM_MESSAGE:
         if (item->message->session) {
-            take_loan_message(server, item->message);
+            take_read_lease_message(server, item->message);
             return;
         }
         event.type = RAFT_EVENT_MESSAGE;
@@ -559,11 +560,11 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     case ITEM_APPLY:
         own->applying = false;
         apply(server, false);
-        if (!owes_footprint(own))
+        if (!owes_write_set(own))
             return;
-        footprint = next_footprint(own);
-        event.type = RAFT_EVENT_FOOTPRINT;
-        event.footprint = &footprint;
+        write_set = next_write_set(own);
+        event.type = RAFT_EVENT_WRITE_SET;
+        event.write_set = &write_set;
         break;
     case ITEM_TICK:
         event.type = RAFT_EVENT_TICK;
@@ -620,7 +621,7 @@ static bool carry_out(struct server *server)
         }
         maybe_begin_snapshot(server);
     }
-    if (own->raft != NULL && owes_footprint(own))
+    if (own->raft != NULL && owes_write_set(own))
         apply_later(server);
     return true;
 }
@@ -965,7 +966,7 @@ static bool carry(struct server *server, const struct raft_action *action)
         return send_message(server, &action->send);
     case RAFT_ACTION_COMMIT:
         oracle_commit(server, &own->log, own->commit, action->commit.index);
-        oracle_loans_committed(sim);
+        oracle_read_leases_committed(sim);
         if (action->commit.index > own->log.last)
             return false;
         own->commit = action->commit.index;

@@ -20,7 +20,7 @@
  *   machine.c      a minimal state machine, and its snapshots
  *   server.c       a server's start, turns, pauses, crashes and clock
  *   server_raft.c  a "plain Raft server": the Raft core with the minimal state machine
- *   footprints.c   the keys that the commands of such servers write
+ *   write_sets.c   the keys that the commands of such servers write
  *   callers.c      clients that propose and read
  *   node_kind.h    a server that runs the real node, with its callers and oracles
  *   daemons/       a server that also runs fs/membership/, with faults of its own
@@ -82,16 +82,16 @@ enum sim_exit {
     X(proposals_lost, 1)                                                                           \
     X(reads_answered, 1)                                                                           \
     X(reads_answered_at_once, 1)                                                                   \
-    X(reads_by_loan, 0)                                                                            \
-    X(keyed_loans, 0)                                                                              \
-    X(borrowers_passed, 0)                                                                         \
-    X(loans_checked, 0)                                                                            \
+    X(reads_by_read_lease, 0)                                                                      \
+    X(keyed_read_leases, 0)                                                                        \
+    X(leaseholders_passed, 0)                                                                      \
+    X(read_leases_checked, 0)                                                                      \
     X(commits_held, 0)                                                                             \
-    X(lenders_deposed, 0)                                                                          \
+    X(grantors_deposed, 0)                                                                         \
     X(clocks_stopped, 0)                                                                           \
     X(questions_of_changes, 0)                                                                     \
     X(answers_compared, 0)                                                                         \
-    X(footprints_checked, 0)                                                                       \
+    X(write_sets_checked, 0)                                                                       \
     X(keyed_answers_of_voters, 0)                                                                  \
     X(keyed_answers_of_learners, 0)                                                                \
     X(answers_from_behind, 0)                                                                      \
@@ -150,7 +150,7 @@ enum sim_exit {
     X(long_pauses, 2)                                                                              \
     X(long_cuts, 2)                                                                                \
     X(daemons_restarted, 2)                                                                        \
-    X(takeovers, 0)                                                                                \
+    X(live_restarts, 0)                                                                            \
     X(deaths_in_request, 0)                                                                        \
     X(branches, 0)                                                                                 \
     X(deaths_in_commit, 0)                                                                         \
@@ -172,7 +172,7 @@ enum sim_exit {
     X(dead_for_good, 0)                                                                            \
     X(members_replaced, 0)                                                                         \
     X(members_expired, 0)                                                                          \
-    X(invitations_refused, 0)                                                                      \
+    X(join_tokens_refused, 0)                                                                      \
     X(changes_refused, 1)                                                                          \
     X(transfers_asked, 1)                                                                          \
     X(transfers_refused, 1)                                                                        \
@@ -187,13 +187,13 @@ enum sim_exit {
     X(probes_lost, 0)                                                                              \
     X(probes_after_pause, 2)                                                                       \
     X(clocks_broke_exclusion, 0)                                                                   \
-    X(numbers_presented, 2)                                                                        \
-    X(numbers_refused, 0)                                                                          \
-    X(numbers_refused_old, 2)                                                                      \
+    X(tokens_presented, 2)                                                                         \
+    X(tokens_refused, 0)                                                                           \
+    X(tokens_refused_old, 2)                                                                       \
     X(ranges_asked, 2)                                                                             \
     X(parts_unlocked, 2)                                                                           \
     X(delays_checked, 2)                                                                           \
-    X(deadlocks_told, 0)                                                                           \
+    X(deadlocks_reported, 0)                                                                       \
     X(cluster_ttls_set, 0)                                                                         \
     X(lockfiles_made, 0)                                                                           \
     X(removals_deferred, 0)                                                                        \
@@ -204,12 +204,12 @@ enum sim_exit {
     X(expired_asked_for, 0)                                                                        \
     X(flock_files_locked, 0)                                                                       \
     X(flock_files_evicted, 0)                                                                      \
-    X(makers_invisible, 0)                                                                         \
-    X(signed_protected, 0)                                                                         \
-    X(signed_broken, 0)                                                                            \
-    X(signed_expired, 0)                                                                           \
+    X(creators_invisible, 0)                                                                       \
+    X(with_pid_protected, 0)                                                                       \
+    X(with_pid_broken, 0)                                                                          \
+    X(with_pid_expired, 0)                                                                         \
     X(empty_expired, 0)                                                                            \
-    X(unsigned_set_aside, 0)                                                                       \
+    X(without_pid_set_aside, 0)                                                                    \
     X(containers_ended, 0)                                                                         \
     X(data_kept, 0)                                                                                \
     X(holders_reported, 0)                                                                         \
@@ -220,7 +220,7 @@ enum sim_exit {
     X(killed_at_break, 0)                                                                          \
     X(killed_at_stop, 0)                                                                           \
     X(leases_promised, 0)                                                                          \
-    X(signers_killed, 0)                                                                           \
+    X(pid_owners_killed, 0)                                                                        \
     X(outages, 0)                                                                                  \
     X(file_reads, 2)                                                                               \
     X(file_reads_checked, 2)                                                                       \
@@ -231,7 +231,7 @@ enum sim_exit {
     X(settings_changed, 2)                                                                         \
     X(contents_read, 2)                                                                            \
     X(claims_lost, 2)                                                                              \
-    X(claims_told_late, 0)                                                                         \
+    X(claims_reported_late, 0)                                                                     \
     X(claims_forced, 2)                                                                            \
     X(claims_lost_by_restart, 2)                                                                   \
     X(processes_ended, 0)                                                                          \
@@ -244,7 +244,7 @@ enum sim_exit {
     X(requests_refused, 2)                                                                         \
     X(requests_timed_out, 2)                                                                       \
     X(requests_not_ready, 2)                                                                       \
-    X(claims_told, 2)                                                                              \
+    X(claims_reported, 2)                                                                          \
     X(waits_granted, 2)                                                                            \
     X(claims_found, 2)                                                                             \
     X(interrupts, 2)                                                                               \
@@ -271,9 +271,9 @@ enum sim_exit {
     X(key_changes_failed, 3)                                                                       \
     X(key_changes_overlapping, 3)                                                                  \
     X(machines_locked_out, 3)                                                                      \
-    X(copies_started, 3)                                                                           \
-    X(copies_accepted, 3)                                                                          \
-    X(copies_refused, 3)                                                                           \
+    X(clones_started, 3)                                                                           \
+    X(clones_accepted, 3)                                                                          \
+    X(clones_refused, 3)                                                                           \
     X(originals_refused, 3)                                                                        \
     X(learners_reverted, 3)                                                                        \
     X(learners_cloned, 3)                                                                          \
@@ -286,20 +286,20 @@ enum sim_exit {
     X(lies, 3)                                                                                     \
     X(grants, 3)                                                                                   \
     X(recoveries, 3)                                                                               \
-    X(reversions_unwitnessed, 0)                                                                   \
-    X(majorities_lost, 0)                                                                          \
+    X(reversions_undetected, 0)                                                                    \
+    X(quorums_lost, 0)                                                                             \
     X(steps, 1)                                                                                    \
     X(virtual_ms, 1)
 
 /* The command that has taken the most work. */
-struct sim_dearest {
+struct sim_costliest {
     uint64_t work;
     uint64_t seed;
     unsigned type;
 };
 
 struct sim_stats {
-    struct sim_dearest dearest;
+    struct sim_costliest costliest;
 #define X(name, wanted) uint64_t name;
     SIM_COUNTERS(X)
 #undef X
@@ -354,9 +354,10 @@ struct message {
     /* The sender's `boot` counter in the first message of a session and in a request for a read
      * lease; otherwise 0. */
     uint64_t boot;
-    bool session;          /* a session message; `raft` has only the sender and the receiver */
-    struct raft_loan loan; /* plain Raft servers: a read lease, or a request for one if `ms` is 0 */
-    uint32_t first_key;    /* selects the keys of that request, by footprints_keys_from() */
+    bool session; /* a session message; `raft` has only the sender and the receiver */
+    struct raft_read_lease
+        read_lease;     /* plain Raft servers: a read lease, or a request for one if `ms` is 0 */
+    uint32_t first_key; /* selects the keys of that request, by write_sets_keys_from() */
 };
 
 /* A request of a client to its local server. */
@@ -368,7 +369,7 @@ struct call {
         CALL_TRANSFER,
         CALL_SNAPSHOT,
         CALL_STOP,   /* graceful shutdown; only for servers that run a node */
-        CALL_COPIED, /* plain Raft servers only: a clone of the server `to` has connected */
+        CALL_CLONED, /* plain Raft servers only: a clone of the server `to` has connected */
     } type;
     uint64_t began_us;
     uint64_t first; /* number of the first proposed command, or id of a read */
@@ -586,7 +587,7 @@ enum fault {
     FAULT_FULL_LEADER, /* the leader's disk is full for many election timeouts */
     FAULT_ATTACK,      /* a scripted attack on the lease of one node */
     FAULT_DAMAGE,      /* a disk loses the end of its log; also for plain Raft servers */
-    FAULT_LOANS,       /* a scripted attack on read leases; also for plain Raft servers */
+    FAULT_READ_LEASES, /* a scripted attack on read leases; also for plain Raft servers */
     FAULT_ABSENCE,     /* a node is away until its lockfiles are about to expire */
     FAULT_VOTES,       /* servers stop or stay away, so that their votes move */
     FAULT_FENCES,      /* faults that make the fencer pause or kill holders */
@@ -602,25 +603,25 @@ enum profile {
     PROFILE_MEMBERS,
     PROFILE_HUNTED, /* new leaders are deposed at once, with many uncommitted entries */
     PROFILE_ALL,
-    PROFILE_BEYOND,   /* like PROFILE_ALL, with more clock drift than lockfs allows */
-    PROFILE_DAMAGE,   /* disks lose the end of a log: damage.c */
-    PROFILE_LOANS,    /* all servers read, and the faults target read leases */
-    PROFILE_LEASES,   /* faults outlast leases; profiles from here on need nodes */
-    PROFILE_STORM,    /* no faults, and very many short claims */
-    PROFILE_WAITS,    /* long waits, while one server at a time is silent or has a full disk */
-    PROFILE_ATTACK,   /* scripted attacks on the lease of one node */
-    PROFILE_EXPIRY,   /* scripted attacks on a leader that logs an expiry */
-    PROFILE_NAMES,    /* like `leases`, in locks without a limit, and with a leak check */
-    PROFILE_RESTORE,  /* the quorum is lost, and a new cluster starts from a backup */
-    PROFILE_FILES,    /* the faults of `names`, with programs that lock ordinary files */
-    PROFILE_OPERATOR, /* members are invited, replaced and drained: members.c */
-    PROFILE_BUSY,     /* so many callers that commands are sent in batches, under faults */
-    PROFILE_ROOT,     /* lockfiles and flock files, and long absences: root.h */
-    PROFILE_VOTES,    /* servers stop and are away, and their votes move: votes.c */
-    PROFILE_MANUAL,   /* callers also take manual claims: manual.c */
-    PROFILE_JOBS,     /* callers also run jobs, and choose labels and TTLs: jobs.c */
-    PROFILE_HOLDERS,  /* scripts write their PIDs into lockfiles, lose them and exit */
-    PROFILE_FENCES,   /* programs work under their locks until they are stopped: fences.h */
+    PROFILE_BEYOND,      /* like PROFILE_ALL, with more clock drift than lockfs allows */
+    PROFILE_DAMAGE,      /* disks lose the end of a log: damage.c */
+    PROFILE_READ_LEASES, /* all servers read, and the faults target read leases */
+    PROFILE_LEASES,      /* faults outlast leases; profiles from here on need nodes */
+    PROFILE_STORM,       /* no faults, and very many short claims */
+    PROFILE_WAITS,       /* long waits, while one server at a time is silent or has a full disk */
+    PROFILE_ATTACK,      /* scripted attacks on the lease of one node */
+    PROFILE_EXPIRY,      /* scripted attacks on a leader that logs an expiry */
+    PROFILE_NAMES,       /* like `leases`, in locks without a limit, and with a leak check */
+    PROFILE_RESTORE,     /* the quorum is lost, and a new cluster starts from a backup */
+    PROFILE_FILES,       /* the faults of `names`, with programs that lock ordinary files */
+    PROFILE_OPERATOR,    /* members are invited, replaced and drained: members.c */
+    PROFILE_BUSY,        /* so many callers that commands are sent in batches, under faults */
+    PROFILE_ROOT,        /* lockfiles and flock files, and long absences: root.h */
+    PROFILE_VOTES,       /* servers stop and are away, and their votes move: votes.c */
+    PROFILE_MANUAL,      /* callers also take manual claims: manual.c */
+    PROFILE_JOBS,        /* callers also run jobs, and choose labels and TTLs: jobs.c */
+    PROFILE_HOLDERS,     /* scripts write their PIDs into lockfiles, lose them and exit */
+    PROFILE_FENCES,      /* programs work under their locks until they are stopped: fences.h */
     PROFILES_COUNT,
 };
 
@@ -637,7 +638,7 @@ struct options {
     bool trace;
     const char *mutant; /* name of the deliberate bug to switch on, or NULL */
     bool every_write;   /* fork the run at each checkpoint write, and crash the server there */
-    bool takeovers;     /* simulate live restarts, which callers survive */
+    bool live_restarts; /* simulate live restarts, which callers survive */
     bool fence;         /* nodes have fencers */
     bool far;
     bool nodes;   /* servers run the real node, not just the Raft core */
@@ -958,7 +959,7 @@ struct sim {
     struct site *site;         /* shared state of all machines, if servers are daemons */
     struct attack *attack;     /* NULL before the first attack */
     uint32_t format;           /* the newest format; daemons are upgraded one after another */
-    struct sim *predecessor;   /* in a cluster restored from a backup, the old cluster; else NULL */
+    struct sim *old_cluster;   /* in a cluster restored from a backup, the old cluster; else NULL */
     struct disaster *disaster; /* in such a cluster, the state of the restore; else NULL */
     struct sim_stats *stats;
     struct sim_shared *shared;
@@ -1124,12 +1125,12 @@ void callers_read(struct server *server);
 void callers_transfer(struct server *server);
 uint32_t callers_command_bytes(const struct sim *sim, uint64_t command);
 
-/* footprints.c */
-struct raft_footprint footprint_of(uint64_t index, uint64_t command);
+/* write_sets.c */
+struct raft_write_set write_set_of(uint64_t index, uint64_t command);
 /* The first returns a random key that one of the next commands may write. The second expands such a
  * key into the keys of a read lease request. */
-uint32_t footprints_draw_key(struct sim *sim);
-struct raft_keys footprints_keys_from(uint32_t first);
+uint32_t write_sets_draw_key(struct sim *sim);
+struct raft_keys write_sets_keys_from(uint32_t first);
 
 /* faults.c */
 void faults_event(struct sim *sim);
@@ -1155,8 +1156,8 @@ void adversary_committed(struct server *server);
 void adversary_end(struct sim *sim);
 void adversary_destroy(struct sim *sim);
 
-/* adversary_loans.c */
-void loans_strike(struct sim *sim);
+/* adversary_read_leases.c */
+void read_leases_strike(struct sim *sim);
 void deposal_event(struct sim *sim);
 /* Called before each Raft message is sent, so that the scripted deposal of a leader can react to
  * it. */
@@ -1216,13 +1217,13 @@ void oracle_commit(struct server *server, const struct entries *log, uint64_t fr
 void oracle_leader_complete(struct server *server, const struct entries *log, uint64_t term);
 void oracle_send(struct server *server, const struct message *message, const struct entries *log);
 
-/* oracles_loans.c */
+/* oracles_read_leases.c */
 void oracle_read_confirmed(const struct server *server, const struct call *read, uint64_t index);
 /* Records that a clone has replaced one of the server's peers. */
-void oracle_loans_copied(const struct server *server);
-void oracle_loans_after_step(struct server *server);
-void oracle_loans_committed(struct sim *sim);
-void oracle_loans_append(struct server *server, const struct raft_message *append);
+void oracle_leaseholder_cloned(const struct server *server);
+void oracle_read_leases_after_step(struct server *server);
+void oracle_read_leases_committed(struct sim *sim);
+void oracle_read_leases_append(struct server *server, const struct raft_message *append);
 
 /* oracles_waits.c; these do nothing outside PROFILE_WAITS */
 void waits_silence(struct server *server);

@@ -97,35 +97,35 @@ def test_root():
     counters = ("lockfiles_locked", "lockfiles_expired", "expired_asked_for",
                 "creates_restarted", "unlinks_restarted", "flock_files_locked",
                 "flock_files_evicted", "removals_deferred")
-    for takeovers, events in (([], 300000), (["--takeovers"], 100000)):
-        result = explore("--kind", "node", "--profile", "root", *takeovers, events=events,
-                         counters=() if takeovers else counters)
+    for live_restarts, events in (([], 300000), (["--live-restarts"], 100000)):
+        result = explore("--kind", "node", "--profile", "root", *live_restarts, events=events,
+                         counters=() if live_restarts else counters)
         tried = has_reached(result, counters)
-        ok(result.returncode == 0 and (tried or takeovers),
-           " ".join(["lockfiles go with their machines, and flock files exclude", *takeovers]), result.stdout)
+        ok(result.returncode == 0 and (tried or live_restarts),
+           " ".join(["lockfiles go with their machines, and flock files exclude", *live_restarts]), result.stdout)
 
 
 def test_holders():
-    counters = ("signed_expired", "unsigned_set_aside", "signed_protected", "signed_broken", "holders_reported",
+    counters = ("with_pid_expired", "without_pid_set_aside", "with_pid_protected", "with_pid_broken", "holders_reported",
                 "losers_refused", "losers_reported", "containers_ended", "processes_ended")
-    for takeovers, events, more in (
-            ([], 300000, ("empty_expired", "data_kept", "makers_invisible", "snapshots_installed", "reboots")),
-            (["--takeovers"], 100000, ("takeovers",))):
-        result = explore("--kind", "node", "--profile", "holders", *takeovers, events=events,
+    for live_restarts, events, more in (
+            ([], 300000, ("empty_expired", "data_kept", "creators_invisible", "snapshots_installed", "reboots")),
+            (["--live-restarts"], 100000, ("live_restarts",))):
+        result = explore("--kind", "node", "--profile", "holders", *live_restarts, events=events,
                          counters=counters + more)
         tried = has_reached(result, counters + more)
         ok(result.returncode == 0 and tried,
-           " ".join(["holders are watched, and only lockfiles with a PID go with a machine", *takeovers]), result.stdout)
+           " ".join(["holders are watched, and only lockfiles with a PID go with a machine", *live_restarts]), result.stdout)
 
 
 def test_fences():
     counters = ("workers_resumed", "killed_at_loss", "killed_at_break", "killed_at_stop", "leases_promised", "outages")
-    for takeovers, events in (([], 300000), (["--takeovers"], 50000)):
-        result = explore("--kind", "node", "--profile", "fences", *takeovers, events=events,
-                         counters=() if takeovers else counters)
+    for live_restarts, events in (([], 300000), (["--live-restarts"], 50000)):
+        result = explore("--kind", "node", "--profile", "fences", *live_restarts, events=events,
+                         counters=() if live_restarts else counters)
         tried = has_reached(result, counters)
-        ok(result.returncode == 0 and (tried or takeovers),
-           " ".join(["two jobs never run under one lock", *takeovers]), result.stdout)
+        ok(result.returncode == 0 and (tried or live_restarts),
+           " ".join(["two jobs never run under one lock", *live_restarts]), result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "3533")
     ok(result.returncode == 0, "a cancelled conversion gives no fence to a process that has unlocked", result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "185")
@@ -139,23 +139,23 @@ def test_fences():
 
 def test_manual():
     counters = ("manual_renewed", "manual_expired", "manual_given_back", "manual_forced")
-    for takeovers, events in (([], 150000), (["--takeovers"], 50000)):
-        result = explore("--kind", "node", "--profile", "manual", *takeovers, events=events,
-                         counters=() if takeovers else counters)
+    for live_restarts, events in (([], 150000), (["--live-restarts"], 50000)):
+        result = explore("--kind", "node", "--profile", "manual", *live_restarts, events=events,
+                         counters=() if live_restarts else counters)
         tried = has_reached(result, counters)
-        ok(result.returncode == 0 and (tried or takeovers),
-           " ".join(["manual claims exclude, and last for their time", *takeovers]), result.stdout)
+        ok(result.returncode == 0 and (tried or live_restarts),
+           " ".join(["manual claims exclude, and last for their time", *live_restarts]), result.stdout)
 
 
 def test_jobs():
     counters = ("runs_tried_again", "runs_acknowledged", "runs_found_done", "runs_used_up", "runs_given_up",
                 "labels_checked", "own_ttls_checked")
-    for takeovers, events in (([], 150000), (["--takeovers"], 50000)):
-        result = explore("--kind", "node", "--profile", "jobs", *takeovers, events=events,
-                         counters=() if takeovers else counters)
+    for live_restarts, events in (([], 150000), (["--live-restarts"], 50000)):
+        result = explore("--kind", "node", "--profile", "jobs", *live_restarts, events=events,
+                         counters=() if live_restarts else counters)
         tried = has_reached(result, counters)
-        ok(result.returncode == 0 and (tried or takeovers),
-           " ".join(["jobs keep to their attempts, and their records are true", *takeovers]), result.stdout)
+        ok(result.returncode == 0 and (tried or live_restarts),
+           " ".join(["jobs keep to their attempts, and their records are true", *live_restarts]), result.stdout)
 
 
 def test_operator():
@@ -173,11 +173,11 @@ def test_votes():
 
 
 def test_busy():
-    for takeovers in ([], ["--takeovers"]):
-        result = explore("--kind", "node", "--profile", "busy", *takeovers, events=150000,
+    for live_restarts in ([], ["--live-restarts"]):
+        result = explore("--kind", "node", "--profile", "busy", *live_restarts, events=150000,
                          counters=["turns_behind_batch"])
         ok(result.returncode == 0 and re.search(r"turns_behind_batch +[1-9]", result.stdout),
-           " ".join(["busy nodes send their commands in batches", *takeovers]), result.stdout)
+           " ".join(["busy nodes send their commands in batches", *live_restarts]), result.stdout)
 
 
 def test_damage():
@@ -189,35 +189,35 @@ def test_damage():
            result.stdout)
 
 
-def test_loans():
-    """That the profile finds the deliberate bugs of loans is checked by mutants.t."""
+def test_read_leases():
+    """That the profile finds the deliberate bugs of read leases is checked by mutants.t."""
     for options, events, counters in (
-            ([], 400000, ("reads_by_loan", "keyed_loans", "borrowers_passed", "commits_held", "lenders_deposed",
+            ([], 400000, ("reads_by_read_lease", "keyed_read_leases", "leaseholders_passed", "commits_held", "grantors_deposed",
                             "clocks_stopped")),
-            (["--kind", "node"], 150000, ("loans_checked", "questions_of_changes", "answers_from_behind",
+            (["--kind", "node"], 150000, ("read_leases_checked", "questions_of_changes", "answers_from_behind",
                                            "answers_compared")),
-            (["--kind", "node", "--takeovers"], 60000, ("loans_checked", "takeovers"))):
-        result = explore(*options, "--profile", "loans", events=events, counters=counters)
+            (["--kind", "node", "--live-restarts"], 60000, ("read_leases_checked", "live_restarts"))):
+        result = explore(*options, "--profile", "read-leases", events=events, counters=counters)
         tried = has_reached(result, counters)
         ok(result.returncode == 0 and tried,
-           " ".join(["reads by loan miss nothing, and delay commits by one loan at most", *options]), result.stdout)
+           " ".join(["reads by read lease miss nothing, and delay commits by one read lease at most", *options]), result.stdout)
 
 
 def test_far():
-    """Far nodes read by keyed loans."""
-    for profile in "loans", "loans --takeovers", "names", "files", "root", "holders", "manual", "jobs", "operator":
-        has_learners = profile == "loans"
+    """Far nodes read by keyed read leases."""
+    for profile in "read-leases", "read-leases --live-restarts", "names", "files", "root", "holders", "manual", "jobs", "operator":
+        has_learners = profile == "read-leases"
         result = run(SIM, "--kind", "node", "--far", "--profile", *profile.split(), "--seed", "1", "--events", "6000",
                      *(["--runs", "6"] if has_learners else ["--runs", "2", "--servers", "3"]), "--jobs", "2")
-        counters = ["footprints_checked", "keyed_answers_of_voters"] + ["keyed_answers_of_learners"] * has_learners
+        counters = ["write_sets_checked", "keyed_answers_of_voters"] + ["keyed_answers_of_learners"] * has_learners
         ok(result.returncode == 0 and has_reached(result, counters),
            "far nodes give no stale answer: " + profile, result.stdout)
 
 
-def test_takeovers():
+def test_live_restarts():
     """In the profile `calm`, a claim that is lost is a violation."""
     for profile in ([], ["--profile", "calm"]):
-        result = explore("--kind", "node", "--takeovers", *profile, events=100000, counters=["deaths_in_request"])
+        result = explore("--kind", "node", "--live-restarts", *profile, events=100000, counters=["deaths_in_request"])
         ok(result.returncode == 0 and re.search(r"deaths_in_request +[1-9]", result.stdout),
            " ".join(["workers die in their commits, and others take over", *profile]), result.stdout)
 
@@ -235,7 +235,7 @@ test_operator()
 test_votes()
 test_busy()
 test_damage()
-test_loans()
+test_read_leases()
 test_far()
-test_takeovers()
+test_live_restarts()
 done()

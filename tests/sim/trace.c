@@ -160,16 +160,16 @@ void trace_step(struct server *server, const struct raft_event *event, enum raft
     case RAFT_EVENT_TRANSFER:
         record->a = event->transfer.to;
         break;
-    case RAFT_EVENT_LEND:
-        record->a = event->lend.to;
+    case RAFT_EVENT_GRANT_LEASE:
+        record->a = event->grant_lease.to;
         break;
-    case RAFT_EVENT_BORROW:
-        record->a = event->borrow.loan.ms;
-        record->b = event->borrow.loan.asked_ms;
+    case RAFT_EVENT_ACCEPT_LEASE:
+        record->a = event->accept_lease.read_lease.ms;
+        record->b = event->accept_lease.read_lease.asked_ms;
         break;
-    case RAFT_EVENT_FOOTPRINT:
-        record->a = event->footprint->index;
-        record->b = event->footprint->count;
+    case RAFT_EVENT_WRITE_SET:
+        record->a = event->write_set->index;
+        record->b = event->write_set->count;
         break;
     case RAFT_EVENT_TELL:
         record->a = event->tell.to;
@@ -345,9 +345,9 @@ static void print_event(const struct trace_record *record)
         [RAFT_EVENT_CHANGE] = "CHANGE type %" PRIu64 " of %" PRIu64,
         [RAFT_EVENT_TRANSFER] = "TRANSFER to %" PRIu64,
         [RAFT_EVENT_READ] = "READ %" PRIu64,
-        [RAFT_EVENT_LEND] = "LEND to %" PRIu64,
-        [RAFT_EVENT_BORROW] = "BORROW %" PRIu64 " ms from %" PRIu64,
-        [RAFT_EVENT_FOOTPRINT] = "FOOTPRINT of %" PRIu64 ", %" PRIu64 " keys",
+        [RAFT_EVENT_GRANT_LEASE] = "LEND to %" PRIu64,
+        [RAFT_EVENT_ACCEPT_LEASE] = "BORROW %" PRIu64 " ms from %" PRIu64,
+        [RAFT_EVENT_WRITE_SET] = "WRITE SET of %" PRIu64 ", %" PRIu64 " keys",
         [RAFT_EVENT_PAUSED] = "PAUSED",
         [RAFT_EVENT_PERSISTED] = "PERSISTED %" PRIu64,
         [RAFT_EVENT_PERSIST_FAILED] = "PERSIST_FAILED",

@@ -13,7 +13,7 @@
 
 #include "tests/lib/node_inspect.h"
 
-enum { INVITATION = 1, ZONES = 3, DOWN_ELECTIONS = 10, DRAIN_ELECTIONS = 15 };
+enum { JOIN_TOKEN = 1, ZONES = 3, DOWN_ELECTIONS = 10, DRAIN_ELECTIONS = 15 };
 
 /* The documented times: until a voter counts as down, until it is replaced, and until a vote may
  * move back. */
@@ -57,15 +57,15 @@ bool votes_operate(struct server *server, const struct raft_change *change,
         *ret_command = (struct command){.type = COMMAND_SET_AWAY,
                                         .cluster.away_ms = (sim->options.seed % 3 ? 60 : 5) *
                                                            sim->plan.election_ms};
-    else if (lock_table_check_join(table, INVITATION, 0, 0) == -ENOKEY)
+    else if (lock_table_check_join(table, JOIN_TOKEN, 0, 0) == -ENOKEY)
         *ret_command = (struct command){.type = COMMAND_INVITE,
-                                        .invite.number = INVITATION,
+                                        .invite.number = JOIN_TOKEN,
                                         .invite.uses = UINT32_MAX,
                                         .invite.valid_ms = INT64_MAX};
     else if (next > sim->plan.servers && next <= sim->ids &&
              members <= sim->plan.servers + sim->options.seed / 2 % 4)
         *ret_command = (struct command){
-            .type = COMMAND_JOIN, .member.invitation = INVITATION, .member.identity = next};
+            .type = COMMAND_JOIN, .member.join_token = JOIN_TOKEN, .member.identity = next};
     else if (change->type == RAFT_CHANGE_REMOVE && rng_below(&sim->rng, 10) == 0)
         *ret_command = (struct command){.type = COMMAND_LEAVE, .member.id = change->id};
     else

@@ -63,12 +63,12 @@ def make_cluster(first, second):
     t.wait_until(lambda: second.outside("busybox", "nslookup", "-type=a", SERVER, first.node.host)[0] == 0)
     t.put(first.root + "/etc/lockfs/conf.d/test.conf", "address %s:7101\nmetrics-listen 7102\n" % SERVER, t.PLAIN)
     first.succeeds("lockfs init starts a daemon", "init")
-    invitation = first.lockfs("member", "add", "--print-only")[1].strip()
-    t.ok(invitation.startswith(SERVER + ":7101/"), "the invitation has only a name that the DNS server knows")
-    second.succeeds("a machine joins by that name", "join", invitation)
+    join_token = first.lockfs("member", "add", "--print-only")[1].strip()
+    t.ok(join_token.startswith(SERVER + ":7101/"), "the join token has only a name that the DNS server knows")
+    second.succeeds("a machine joins by that name", "join", join_token)
 
 
-def lock_and_takeover(first, second):
+def lock_and_live_restart(first, second):
     """The command that holds the lock is the server of the page."""
     holder = first.spawn(*first.argv("/bin/lockfs", "run", "/locks/job", "--", "/bin/lockfs", "web"))
     first.node.says("http://")
@@ -76,7 +76,7 @@ def lock_and_takeover(first, second):
     before = first.server()
     first.node.init.run("kill", "-KILL", str(before))
     t.wait_until(lambda: t.outcome(first.server) != before and first.lockfs("ls")[0] == 0)
-    t.ok(second.is_excluded() and holder.poll() is None, "the lock survives a takeover")
+    t.ok(second.is_excluded() and holder.poll() is None, "the lock survives a live restart")
     t.same(first.outside(*first.argv("/sbin/lockfsd", "--reload", str(first.server())))[0], 0, "a reload succeeds")
     t.ok(second.is_excluded() and holder.poll() is None, "the lock survives the reload")
     return holder
@@ -142,7 +142,7 @@ def test():
     nodes = list(c.Cluster())
     first, second, third = (Machine(node, nodes[0].host) for node in nodes)
     make_cluster(first, second)
-    holder = lock_and_takeover(first, second)
+    holder = lock_and_live_restart(first, second)
     reports(first, second)
     holder.terminate()
     t.ok(t.comes_true(lambda: not second.is_excluded()), "the lock is free after its command")

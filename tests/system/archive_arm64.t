@@ -42,7 +42,7 @@ def test():
         node.program = folders["arm64" if node is arm else "amd64"] + "/sbin/lockfsd"
         node.alone = []
     cluster.start()
-    t.ok(cluster.leader() is arm and "qemu" in os.readlink("/proc/%d/exe" % arm.server_pid()), "the emulated node leads")
+    t.ok(cluster.leader() is arm and "qemu" in os.readlink("/proc/%d/exe" % arm.worker_pid()), "the emulated node leads")
 
     # The emulator refuses ioctls that it does not know, and the tool takes locks by those of lockfs.
     tool = folders["amd64"] + "/bin/lockfs"
@@ -65,10 +65,10 @@ def test():
     t.note(repr(digests(first)))
 
     before = arm.server()
-    os.kill(arm.server_pid(), signal.SIGKILL)
+    os.kill(arm.worker_pid(), signal.SIGKILL)
     t.wait_until(lambda: t.outcome(arm.server) != before and arm.serves(), 120)
     t.same(t.outcome(first.eye().flock_file, first.path(NAME + arm.name), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
-           "a lock on arm64 survives a takeover")
+           "a lock on arm64 survives a live restart")
 
 
 if sys.argv[1:] != ["inside"]:

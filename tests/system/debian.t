@@ -18,7 +18,7 @@ PACKAGES = ("apt-get update; apt-get -y dist-upgrade; make packages; "
 INSTALL = "rm -rf /locks; apt-get -y install --reinstall ./build/lockfs_*.deb; ! flock /locks/x true"
 # These rely on how libfuse treats requests, and on the C library's system calls.
 TESTS = (" check-mount TESTS='tests/mount/flock.t tests/mount/kernel.t tests/mount/monitoring.t "
-         "tests/mount/refused_calls.t tests/cluster/takeover_requests.t'")
+         "tests/mount/refused_calls.t tests/cluster/live_restart_requests.t'")
 
 RELEASES = {
     "bullseye": [PACKAGES, MAKE + "QUICK=1" + TESTS],

@@ -83,7 +83,7 @@ def test():
 
     second.environment["LOCKFS_INVITATION"] = first.must("podman exec lockfsd lockfs member add --learner --print-only")
     second.must(DAEMON % ("-e LOCKFS_INVITATION", "--drain-timeout 1"))
-    tokens.append(second.soon(TOKEN, "a second machine joins by an invitation in the environment"))
+    tokens.append(second.soon(TOKEN, "a second machine joins by a join token in the environment"))
 
     second.check(DOCTOR % "'fence +ok +fencing is on'", "the doctor says that fencing works with --pid=host")
     second.must(BREAK + start_job(second, "fenced"))

@@ -84,7 +84,7 @@ def check_examples(scene):
 
 
 def check_learners(scene):
-    scene.soon(K + "exec voter-1 -- lockfs member rekey", "a new key voids the invitations, which new pods need")
+    scene.soon(K + "exec voter-1 -- lockfs member rekey", "a new key voids the join tokens, which new pods need")
     scene.control.check(K + "rollout restart daemonset/learner; " + K + "rollout status --timeout=400s daemonset/learner",
                         "the DaemonSet is rolled out anew", 420)
     scene.check_members("the learners of the old pods have left")

@@ -28,13 +28,13 @@ def three_nodes(boxes):
     first.run("mkdir /locks/job; systemd-run -u holder lockfs run /locks/job -- sleep infinity")
     printed = first.check(invite)
     t.note(printed)
-    invitation = re.search(r"lockfs join (\S+)", printed)[1]
-    join = join.replace("JOIN_TOKEN", invitation)
+    join_token = re.search(r"lockfs join (\S+)", printed)[1]
+    join = join.replace("JOIN_TOKEN", join_token)
 
     second.check(init + "; mkdir /locks/mine")
     t.note(second.check("! flock -o /locks/busy " + join, "a machine that holds a lock does not join"))
     for box in (second, third):
-        t.note(box.check("! lockfs join -w 1s 127.0.0.1:1/" + "B" * 64, "a wrong invitation fails"))
+        t.note(box.check("! lockfs join -w 1s 127.0.0.1:1/" + "B" * 64, "a wrong join token fails"))
         refuses(box, "after a failed join")
         box.shut_down()
         box.boot()
@@ -60,14 +60,14 @@ def three_nodes(boxes):
 
 def first_boot(first, box):
     """The package is installed anew, and configured by files only, as in a machine image."""
-    invitation = first.output("lockfs member add --ephemeral --print-only")
+    join_token = first.output("lockfs member add --ephemeral --print-only")
     box.check("""apt install ./build/*.deb; systemctl stop lockfsd; lockfsd --remove-guard /locks; rmdir /locks
-        printf 'join %%s\\nname fresh\\nmount /srv/locks\\n' '%s' >/etc/lockfs/conf.d/image.conf""" % invitation,
-              "conf.d takes an invitation, a name and a mount point")
+        printf 'join %%s\\nname fresh\\nmount /srv/locks\\n' '%s' >/etc/lockfs/conf.d/image.conf""" % join_token,
+              "conf.d takes a join token, a name and a mount point")
     box.shut_down()
     box.boot()
     box.soon("flock /srv/locks/x test ! -e /locks && lockfs member | grep fresh", "the machine joins as it boots")
-    box.check("lockfs join | grep already", "lockfs join finds the invitation and the mount point in conf.d")
+    box.check("lockfs join | grep already", "lockfs join finds the join token and the mount point in conf.d")
     box.check("apt remove lockfs; ! grep /srv/locks /proc/self/mounts",
               "a removal of the package takes the guard of a configured mount point away")
 

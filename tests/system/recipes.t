@@ -16,7 +16,7 @@ class Site:
         self.nodes = list(c.Cluster(count=7))
         self.hosts = "".join("%s locks.example.com\n" % node.address() for node in self.nodes[:3]) + \
             "%s files.example.com\n" % self.nodes[0].address()
-        self.invitation = None
+        self.join_token = None
 
     def machine(self, layer=None):
         box = s.Container(self.nodes.pop(0), "%s:%s" % (layer, self.image) if layer else self.image)
@@ -25,11 +25,11 @@ class Site:
         return box
 
     def follow(self, title, **boxes):
-        """Types each line on the machine of its prompt. What --print-only prints is the invitation."""
+        """Types each line on the machine of its prompt. What --print-only prints is the join token."""
         for name, line in re.findall(r"^(\w+)# ((?:.*\\\n)*.*)$", s.example(title, PAGE), re.M):
-            said = boxes[name].check(line.replace("JOIN_TOKEN", self.invitation or ""), line)
+            said = boxes[name].check(line.replace("JOIN_TOKEN", self.join_token or ""), line)
             if "--print-only" in line:
-                self.invitation = said.strip()
+                self.join_token = said.strip()
 
 
 def name_of(box):
@@ -79,7 +79,7 @@ def cloud_init(site, web1):
     box.check("""apt install %s; mkdir -p /var/lib/cloud/seed/nocloud; cd /var/lib/cloud/seed/nocloud
         echo 'instance-id: one' >meta-data
         printf 'datasource_list: [NoCloud]\\nnetwork: {config: disabled}\\n' >/etc/cloud/cloud.cfg.d/99.cfg
-        cat >user-data <<'END'\n%sEND""" % (PACKAGES, s.example("cloud-init", PAGE).replace("JOIN_TOKEN", site.invitation)),
+        cat >user-data <<'END'\n%sEND""" % (PACKAGES, s.example("cloud-init", PAGE).replace("JOIN_TOKEN", site.join_token)),
               "cloud-init has the user data, and lockfs is not installed")
     box.shut_down()
     box.boot()

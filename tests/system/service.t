@@ -51,7 +51,7 @@ def survives(box, before, script, name=None):
 def restarts(box):
     before = hold(box)
     box.run("""systemd-run -u reader python3 -c 'import os, signal; os.open("/locks", os.O_DIRECTORY); signal.pause()'""")
-    box.soon("pgrep lockfs-gate", "an open directory keeps the gatekeeper running")
+    box.soon("pgrep lockfs-gate", "an open directory keeps the flock blocker running")
     for script in ("systemctl restart lockfsd", "systemctl try-restart lockfsd", "systemctl reload lockfsd",
                    "kill -9 " + SERVER, "kill -9 " + SUPERVISOR, "kill -9 %s %s" % (SUPERVISOR, SERVER),
                    "systemctl daemon-reexec; systemctl restart lockfsd"):
@@ -162,7 +162,7 @@ def confinement(box):
     """What needs a privilege, apart from fencing."""
     exposure = box.output("systemd-analyze security lockfsd | grep -Po 'Overall exposure.*: \\K[0-9.]+'")
     t.ok("exposure at %s out of" % exposure in t.cat(t.REPOSITORY + "/SECURITY.md"), "SECURITY.md has the exposure " + exposure)
-    box.check("lockfs doctor | grep 'it refuses flock of a directory'", "the gatekeeper works in the confined unit")
+    box.check("lockfs doctor | grep 'it refuses flock of a directory'", "the flock blocker works in the confined unit")
     box.check("""mkdir /locks/whole; mount --make-private /run; touch /run/kept; unshare --mount=/run/kept true
         flock /locks/whole grep . /locks/whole/holders; umount /run/kept""",
               "flock of a lock directory works, for which the daemon enters another mount namespace")

@@ -4,7 +4,7 @@
 import system_test as s
 from system_test import t
 
-# It notes each start and SIGHUP. Its arguments say what else it does. While /tmp/sick exists, it is sick.
+# It notes each start and SIGHUP. Its arguments say what else it does. While /tmp/sick exists, it is unhealthy.
 SERVICE = r"""#!/usr/bin/python3
 import os, signal, socket, sys, time
 def note(word):
@@ -53,7 +53,7 @@ def stops_cleanly(box, name):
 
 
 def install(boxes, unit, argument="", options="", more=""):
-    """The unit as its maker has written it, and the recipe."""
+    """The unit as its creator has written it, and the recipe."""
     recipe = RECIPE.replace("myservice", "myservice " + argument).replace("--standby", "--standby " + options)
     for box in boxes:
         box.check("""cd /etc/systemd/system; mkdir -p myservice.service.d
@@ -151,7 +151,7 @@ def notify(a, b):
     stands_by(a, b, "the machine whose watchdog has fired stands by")
     stops_cleanly(a, "the stop of a standby of Type=notify is clean")
     b.check("touch /tmp/sick")
-    b.soon("journalctl -u myservice | grep 'Watchdog timeout'", "the watchdog works after a takeover")
+    b.soon("journalctl -u myservice | grep 'Watchdog timeout'", "the watchdog works after a live restart")
     b.check("rm /tmp/sick /tmp/notes")
     is_active(b, "the only machine starts the service again")
     stops_cleanly(b, "the stop of a holder of Type=notify is clean")
@@ -166,18 +166,18 @@ def forking(a, b):
     reloads(a, b)
     stops_cleanly(a, "the stop of a forking service is clean")
     is_active(b, "a standby takes a forking service over")
-    stops_cleanly(b, "the stop of a forking service is clean after a takeover")
+    stops_cleanly(b, "the stop of a forking service is clean after a live restart")
 
 
-def sick(a, b, c):
+def unhealthy(a, b, c):
     install((a, b, c), "Type=exec", options="--check 'test ! -e /tmp/sick' --check-every 1s --start-up 0")
     start(a, b, c)
     a.check("touch /tmp/sick")
-    is_active(b, "a standby takes over from a sick service")
-    stands_by(a, b, "the sick machine stands by")
+    is_active(b, "a standby takes over from an unhealthy service")
+    stands_by(a, b, "the unhealthy machine stands by")
     a.check("journalctl -u myservice >log; grep 'check failed 3 times' log; grep status=79 log", "the journal tells of the sickness")
     stops_cleanly(b, "the stop of a checked service is clean")
-    is_active(c, "the sick machine has gone to the end of the queue")
+    is_active(c, "the unhealthy machine has gone to the end of the queue")
     stops_cleanly(a, "the stop of a standby with --check is clean")
     stops_cleanly(c, "the stop of the last holder is clean")
 
@@ -226,7 +226,7 @@ def test():
     simple(a, b, c)
     notify(a, b)
     forking(a, b)
-    sick(a, b, c)
+    unhealthy(a, b, c)
     in_order(a)
     without_recipe(a)
 

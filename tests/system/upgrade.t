@@ -87,9 +87,9 @@ def test():
     for box in boxes:
         shutil.copy(old, "/proc/%d/root/root/old.deb" % box.systemd)
         box.check("apt install ./old.deb")
-    invitation = first.output("lockfs init >/dev/null 2>&1; lockfs member add --uses 2 --print-only")
+    join_token = first.output("lockfs init >/dev/null 2>&1; lockfs member add --uses 2 --print-only")
     for box in others:
-        box.check("lockfs join " + invitation, "the release joins")
+        box.check("lockfs join " + join_token, "the release joins")
     first.soon("[ $(lockfs member | grep -c voter) = 3 ]", "three nodes vote")
     for box in boxes:
         box.check(START % t.zone_at_noon(), "programs take locks of each kind")

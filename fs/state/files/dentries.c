@@ -10,7 +10,7 @@ static const size_t siblings = offsetof(struct dentry, siblings);
 static const size_t in_inode = offsetof(struct dentry, in_inode);
 static const size_t in_order = offsetof(struct dentry, in_order);
 
-static uint64_t maker_hash(const struct lock_table *table, uint64_t incarnation, uint64_t seq)
+static uint64_t creator_hash(const struct lock_table *table, uint64_t incarnation, uint64_t seq)
 {
     return hash_number(secret_hash(table, incarnation) ^ seq);
 }
@@ -62,9 +62,9 @@ uint32_t lock_table__put_dentry(struct lock_table *table, const struct dentry *f
     *dentry = *from;
     store_name(table, slot, name);
     index_add(&table->dentries_by_id, hash_number(dentry->id), slot);
-    if (dentry->maker_seq)
-        index_add(&table->dentries_by_maker,
-                  maker_hash(table, dentry->maker_incarnation, dentry->maker_seq), slot);
+    if (dentry->creator_seq)
+        index_add(&table->dentries_by_creator,
+                  creator_hash(table, dentry->creator_incarnation, dentry->creator_seq), slot);
     list_append(&table->dentries, in_order, &table->dentries_in_order, slot);
     if (dentry->is_former) {
         inode_of_dentry(table, slot)->former_name = slot;
@@ -76,12 +76,12 @@ uint32_t lock_table__put_dentry(struct lock_table *table, const struct dentry *f
     return slot;
 }
 
-void lock_table__forget_maker(struct lock_table *table, uint32_t slot)
+void lock_table__forget_creator(struct lock_table *table, uint32_t slot)
 {
     struct dentry *dentry = dentry_at(table, slot);
-    if (dentry->maker_seq)
-        index_remove(&table->dentries_by_maker, dentry->by_maker.hash, slot);
-    dentry->maker_incarnation = dentry->maker_seq = 0;
+    if (dentry->creator_seq)
+        index_remove(&table->dentries_by_creator, dentry->by_creator.hash, slot);
+    dentry->creator_incarnation = dentry->creator_seq = 0;
 }
 
 void lock_table__detach_dentry(struct lock_table *table, uint32_t slot)
@@ -92,7 +92,7 @@ void lock_table__detach_dentry(struct lock_table *table, uint32_t slot)
     list_remove(&table->dentries, siblings, &directory->dentries, slot);
     lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
     lock_table__note_fence_change(table, dentry_at(table, name_above(table, slot))->holder);
-    lock_table__forget_maker(table, slot);
+    lock_table__forget_creator(table, slot);
 }
 
 void lock_table__drop_dentry(struct lock_table *table, uint32_t slot)
@@ -112,10 +112,10 @@ uint32_t lock_table__name_to_undo(const struct applying *applying)
 {
     const struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    uint32_t slot = index_first(&table->dentries_by_maker,
-                                maker_hash(table, command->undo.incarnation, command->undo.seq));
-    while (slot && (dentry_at(table, slot)->maker_incarnation != command->undo.incarnation ||
-                    dentry_at(table, slot)->maker_seq != command->undo.seq))
-        slot = index_next(&table->dentries_by_maker, slot);
+    uint32_t slot = index_first(&table->dentries_by_creator,
+                                creator_hash(table, command->undo.incarnation, command->undo.seq));
+    while (slot && (dentry_at(table, slot)->creator_incarnation != command->undo.incarnation ||
+                    dentry_at(table, slot)->creator_seq != command->undo.seq))
+        slot = index_next(&table->dentries_by_creator, slot);
     return slot;
 }

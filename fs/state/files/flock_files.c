@@ -29,7 +29,7 @@ void lock_table__list_if_idle(struct lock_table *table, uint32_t slot)
     inode->is_idle = is_only_for_locking(inode) && !lock_table__locks_of(table, inode);
     if (!inode->is_idle)
         return;
-    struct usage *usage = lock_table__usage(table, inode->payer.account);
+    struct usage *usage = lock_table__usage(table, inode->charged_user.account);
     list_append(&table->inodes, in_idle, &usage->idle_files, slot);
     usage->idle_count++;
 }
@@ -39,7 +39,7 @@ void lock_table__unlist_if_idle(struct lock_table *table, uint32_t slot)
     const struct inode *inode = inode_at(table, slot);
     if (!inode->is_idle)
         return;
-    struct usage *usage = lock_table__usage(table, inode->payer.account);
+    struct usage *usage = lock_table__usage(table, inode->charged_user.account);
     list_remove(&table->inodes, in_idle, &usage->idle_files, slot);
     usage->idle_count--;
 }

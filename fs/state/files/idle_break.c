@@ -21,7 +21,8 @@ static bool may_break(const struct command *command, const struct inode *inode,
     const uint32_t write_bits = command->gid == directory.gid ? 020 : 022;
     return command->uid == 0 || command->uid == directory.uid ||
            ((directory.mode & write_bits) == write_bits &&
-            lock_table__is_owner(inode->uid, inode->payer.account, command->uid, command->account));
+            lock_table__is_owner(inode->uid, inode->charged_user.account, command->uid,
+                                 command->account));
 }
 
 static int unlink_from_root(struct applying *applying, struct span name)

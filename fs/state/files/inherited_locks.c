@@ -35,14 +35,14 @@ static void supersede(struct lock_table *table, struct inode *inode)
     lock_table__drop_dentry(table, inode->former_name);
 }
 
-void lock_table__pass_lock(struct lock_table *table, uint32_t slot, uint32_t heir)
+void lock_table__pass_lock(struct lock_table *table, uint32_t slot, uint32_t recreated)
 {
     const struct inode *inode = inode_at(table, slot);
-    const enum inode_role role = inode_at(table, heir)->role;
+    const enum inode_role role = inode_at(table, recreated)->role;
     lock_table__drop_dentry(table, inode->former_name);
-    lock_table__set_lock_number(table, slot, lock_number_of(inode), ROLE_PREDECESSOR);
-    lock_table__set_lock_number(table, heir, lock_number_of(inode),
-                                role == ROLE_PREDECESSOR ? ROLE_FLOCK_FILE : role);
+    lock_table__set_lock_number(table, slot, lock_number_of(inode), ROLE_UNLINKED);
+    lock_table__set_lock_number(table, recreated, lock_number_of(inode),
+                                role == ROLE_UNLINKED ? ROLE_FLOCK_FILE : role);
 }
 
 /* Whether a file with a different lock may take the name of an unlinked file that is still locked.
@@ -69,10 +69,10 @@ static bool keeps_own_lock(const struct applying *applying, const struct inode *
     const struct command *command = applying->command;
     return lock_table__locks_of(applying->table, inode) ||
            (command->type == COMMAND_FILE_LINK &&
-            !lock_table__has_right_to_bearer(command, inode_at(applying->table, 0), inode, 4));
+            !lock_table__may_access_current(command, inode_at(applying->table, 0), inode, 4));
 }
 
-int lock_table__take_former_name(struct applying *applying, uint32_t directory, uint32_t heir)
+int lock_table__take_former_name(struct applying *applying, uint32_t directory, uint32_t recreated)
 {
     struct lock_table *table = applying->table;
     const uint32_t slot = removed_file(applying, directory);
@@ -80,14 +80,15 @@ int lock_table__take_former_name(struct applying *applying, uint32_t directory, 
     if (!slot)
         return 0;
     if (lock_table__locks_of(table, removed)) {
-        const bool has_own_lock = keeps_own_lock(applying, inode_at(table, heir));
-        const bool diverts = has_own_lock || inode_at(table, heir)->type != FILE_PLAIN;
-        if (!heir || is_reserved(applying, removed) || (diverts && !may_divert(applying, removed)))
+        const bool has_own_lock = keeps_own_lock(applying, inode_at(table, recreated));
+        const bool diverts = has_own_lock || inode_at(table, recreated)->type != FILE_PLAIN;
+        if (!recreated || is_reserved(applying, removed) ||
+            (diverts && !may_divert(applying, removed)))
             return -EEXIST;
         if (!has_own_lock) {
-            lock_table__pass_lock(table, slot, heir);
+            lock_table__pass_lock(table, slot, recreated);
             lock_table__relist(table, slot);
-            lock_table__relist(table, heir);
+            lock_table__relist(table, recreated);
             return 0;
         }
     }
@@ -105,12 +106,12 @@ int lock_table__check_former_name(const struct applying *applying, uint32_t dire
                                                                                          : 0;
 }
 
-void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t heir)
+void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t recreated)
 {
     struct lock_table *table = applying->table;
     const uint32_t slot = removed_file(applying, directory);
     struct inode *removed = inode_at(table, slot);
-    struct inode *made = inode_at(table, heir);
+    struct inode *made = inode_at(table, recreated);
     if (!slot)
         return;
     if (lock_table__locks_of(table, removed)) {
@@ -119,11 +120,11 @@ void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t
          * unlinked files were ever locked. */
         made->was_locked = made->role == ROLE_FLOCK_FILE && removed->role == ROLE_FLOCK_FILE &&
                            removed->was_locked;
-        lock_table__pass_lock(table, slot, heir);
+        lock_table__pass_lock(table, slot, recreated);
         lock_table__relist(table, slot);
     } else if (made->type == FILE_PLAIN && made->uid == removed->uid &&
                !(removed->mode & ~made->mode & MODE_OTHERS_READ)) {
-        lock_table__pass_lock(table, slot, heir);
+        lock_table__pass_lock(table, slot, recreated);
     } else {
         supersede(table, removed);
     }
@@ -131,17 +132,17 @@ void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t
 
 /* The caller's groups are not known here. The caller is assumed to be in the group of the file that
  * it has opened, unless that file grants the permission to everybody. */
-bool lock_table__has_right_to_bearer(const struct command *command, const struct inode *opened,
-                                     const struct inode *bearer, uint32_t right)
+bool lock_table__may_access_current(const struct command *command, const struct inode *opened,
+                                    const struct inode *current, uint32_t right)
 {
-    const bool is_in_group = opened->id && opened->gid == bearer->gid && !(opened->mode & right);
-    return !command->uid || command->uid == bearer->uid ||
-           bearer->mode >> (is_in_group ? 3 : 0) & right;
+    const bool is_in_group = opened->id && opened->gid == current->gid && !(opened->mode & right);
+    return !command->uid || command->uid == current->uid ||
+           current->mode >> (is_in_group ? 3 : 0) & right;
 }
 
 bool lock_table_is_unnamed(const struct lock_table *table, uint64_t id)
 {
     const struct inode *inode = inode_at(table, lock_table__inode(table, id));
-    return inode_at(table, lock_table__bearer(table, lock_number_of(inode)))->former_name &&
+    return inode_at(table, lock_table__current_inode(table, lock_number_of(inode)))->former_name &&
            !inode->content_len;
 }

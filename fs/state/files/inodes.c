@@ -33,9 +33,9 @@ uint64_t inode_of_lock_name(struct span name)
     return id;
 }
 
-uint64_t inode_owner_mask(uint64_t heir)
+uint64_t inode_owner_mask(uint64_t recreated)
 {
-    return heir ? hash_number(heir) : 0;
+    return recreated ? hash_number(recreated) : 0;
 }
 
 uint32_t lock_table__inode(const struct lock_table *table, uint64_t id)
@@ -43,13 +43,13 @@ uint32_t lock_table__inode(const struct lock_table *table, uint64_t id)
     return id ? lock_table__find_id(table, &table->inodes_by_id, id) : 0;
 }
 
-uint32_t lock_table__bearer(const struct lock_table *table, uint64_t lock_number)
+uint32_t lock_table__current_inode(const struct lock_table *table, uint64_t lock_number)
 {
     const uint32_t first = lock_table__inode(table, lock_number);
     const struct inode *inode = inode_at(table, first);
-    if (!lock_number || (first && !inode->inherited_lock && inode->role != ROLE_PREDECESSOR))
+    if (!lock_number || (first && !inode->inherited_lock && inode->role != ROLE_UNLINKED))
         return first;
-    return index_find(&table->bearers_by_inherited_lock, offsetof(struct inode, inherited_lock),
+    return index_find(&table->inodes_by_inherited_lock, offsetof(struct inode, inherited_lock),
                       lock_number);
 }
 
@@ -57,12 +57,12 @@ void lock_table__set_lock_number(struct lock_table *table, uint32_t slot, uint64
                                  enum inode_role role)
 {
     struct inode *inode = inode_at(table, slot);
-    if (inode->inherited_lock && inode->role != ROLE_PREDECESSOR)
-        index_remove(&table->bearers_by_inherited_lock, hash_number(inode->inherited_lock), slot);
+    if (inode->inherited_lock && inode->role != ROLE_UNLINKED)
+        index_remove(&table->inodes_by_inherited_lock, hash_number(inode->inherited_lock), slot);
     inode->inherited_lock = lock_number == inode->id ? 0 : lock_number;
     inode->role = (uint8_t)role;
-    if (inode->inherited_lock && inode->role != ROLE_PREDECESSOR)
-        index_add(&table->bearers_by_inherited_lock, hash_number(inode->inherited_lock), slot);
+    if (inode->inherited_lock && inode->role != ROLE_UNLINKED)
+        index_add(&table->inodes_by_inherited_lock, hash_number(inode->inherited_lock), slot);
 }
 
 uint32_t lock_table__make_inode(struct lock_table *table, uint64_t id)
@@ -172,27 +172,29 @@ int lock_table__admit_growth(struct applying *applying, struct inode *inode, uin
                              uint32_t bytes)
 {
     struct lock_table *table = applying->table;
-    const struct payer payer = lock_table__sender_as(applying, inode->payer.account);
-    const bool moves =
-        inode->list == INODES_IN_USE && payer_number(payer) != payer_number(inode->payer);
+    const struct charged_user charged_user =
+        lock_table__sender_as(applying, inode->charged_user.account);
+    const bool moves = inode->list == INODES_IN_USE && charged_user_number(charged_user) !=
+                                                           charged_user_number(inode->charged_user);
     const uint32_t moved_files = moves ? files_of(inode) : 0;
     const uint32_t moved_bytes = moves ? inode->content_len : 0;
     /* Root may exceed anybody's quota, except on a learner. Nobody else may use the part of the
      * pool that is reserved for root, not even by creating links to root's files. */
     const uint32_t caller = applying->command->account;
-    const uint32_t account = payer.account && (caller || payer.learner) ? payer.account : caller;
+    const uint32_t account =
+        charged_user.account && (caller || charged_user.learner) ? charged_user.account : caller;
     if (!has_room(table, files, bytes))
         return -ENOSPC;
     if (!admit(applying, account, files, bytes) ||
-        (payer.learner && !admit(applying, 0, files + moved_files, bytes + moved_bytes)))
+        (charged_user.learner && !admit(applying, 0, files + moved_files, bytes + moved_bytes)))
         return -EDQUOT;
     /* Charge before refunding. If the account's usage dropped to 0, its record would be freed
      * together with its list of idle files. */
-    lock_table__charge(table, payer, POOL_FILES, moved_files);
-    lock_table__charge(table, payer, POOL_FILE_BYTES, moved_bytes);
-    lock_table__refund(table, inode->payer, POOL_FILES, moved_files);
-    lock_table__refund(table, inode->payer, POOL_FILE_BYTES, moved_bytes);
-    inode->payer = payer;
+    lock_table__charge(table, charged_user, POOL_FILES, moved_files);
+    lock_table__charge(table, charged_user, POOL_FILE_BYTES, moved_bytes);
+    lock_table__refund(table, inode->charged_user, POOL_FILES, moved_files);
+    lock_table__refund(table, inode->charged_user, POOL_FILE_BYTES, moved_bytes);
+    inode->charged_user = charged_user;
     return 0;
 }
 
@@ -241,7 +243,7 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
         .lock = inode->lock,
         .lock_number = lock_number_of(inode),
         .parent = parent ? inode_at(table, parent)->id : 0,
-        .maker = inode->maker,
+        .creator = inode->creator,
         .losses = inode->losses,
         .type = (enum file_type)inode->type,
         .mode = permissions.mode,
@@ -258,10 +260,10 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
     return true;
 }
 
-bool lock_table_get_bearer(const struct lock_table *table, struct span lock_name,
-                           struct inode_view *ret_view)
+bool lock_table_current_inode(const struct lock_table *table, struct span lock_name,
+                              struct inode_view *ret_view)
 {
-    const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(lock_name));
+    const uint32_t slot = lock_table__current_inode(table, inode_of_lock_name(lock_name));
     return lock_table_get_inode(table, inode_at(table, slot)->id, ret_view);
 }
 

@@ -45,7 +45,7 @@ struct inode_view {
     uint64_t lock;        /* id of its top directory, which holds the claims on it */
     uint64_t lock_number; /* the number under which it is locked; for inode_lock_name() */
     uint64_t parent;      /* the directory of its first name; 0 if it has no name */
-    uint64_t maker;       /* the node that created it; 0 if it was restored from a backup */
+    uint64_t creator;     /* the node that created it; 0 if it was restored from a backup */
     uint32_t losses;
     enum file_type type;
     uint32_t mode;
@@ -72,8 +72,8 @@ bool lock_table_get_dentry(const struct lock_table *table, uint64_t id,
                            struct dentry_view *ret_view);
 /* Gets the current inode for a name from inode_lock_name(). If a file was unlinked and recreated,
  * several inodes share that lock, and the newest is the current one. */
-bool lock_table_get_bearer(const struct lock_table *table, struct span lock_name,
-                           struct inode_view *ret_view);
+bool lock_table_current_inode(const struct lock_table *table, struct span lock_name,
+                              struct inode_view *ret_view);
 /* The first name in a directory with an id above `after`. Fast if `after` still exists. */
 bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, uint64_t after,
                             struct dentry_view *ret_view);
@@ -104,7 +104,7 @@ struct lockfile_view {
     uint32_t uid;
     int64_t stamp_ms;
     struct process process; /* the process whose PID is in the file, or else its creator */
-    bool is_signed;
+    bool has_pid;
     bool has_ended; /* the file contains a PID, and that process has exited */
     size_t path_len;
     char path[LIMIT_PATH_BYTES]; /* relative to the top directory */
@@ -130,8 +130,8 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
 /* Whether the inode `id` is a lockfile of `node`, is a file in such a lockfile directory, or would
  * become a lockfile if a PID were written into it. If so, `ret_namespace` receives the PID
  * namespace of the process that created it or wrote the PID. */
-bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
-                                   struct pid_namespace *ret_namespace);
+bool lock_table_get_lockfile_creator(const struct lock_table *table, uint64_t id, uint64_t node,
+                                     struct pid_namespace *ret_namespace);
 bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
 /* Whether an inode is an empty flock file that has been locked, and so is used only for locking.
  */
@@ -159,7 +159,7 @@ uint64_t inode_of_lock_name(struct span name);
 /* Returns the value to XOR into fcntl owners for a recreated file with this inode id. Pass 0 for a
  * file that has not inherited its lock. This makes a process a different owner in each of the files
  * that share a lock, so that closing one of them does not unlock another. */
-uint64_t inode_owner_mask(uint64_t heir);
+uint64_t inode_owner_mask(uint64_t recreated);
 /* Returns the name of a claim as users see it. For a lock on an inode, this is the path relative to
  * the top directory, or `#ID` if the inode has no name. `buffer` must have LIMIT_PATH_BYTES. */
 struct span lock_table_shown_name(const struct lock_table *table, struct span name, char *buffer);

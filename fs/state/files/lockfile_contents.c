@@ -82,30 +82,29 @@ bool lock_table__is_named(const struct lock_table *table, uint32_t slot, bool (*
 
 /* PIDs in lockfiles */
 
-uint32_t lockfile_first_number(struct span text)
+uint32_t lockfile_parse_pid(struct span text)
 {
     uint32_t number = 0;
-    if (text.len > LIMIT_SIGNATURE_BYTES)
-        text.len = LIMIT_SIGNATURE_BYTES;
+    if (text.len > LIMIT_PID_TEXT_BYTES)
+        text.len = LIMIT_PID_TEXT_BYTES;
     size_t at = skip(text, 0, " \t");
-    for (; is_digit(char_at(text, at)) && number <= LIMIT_PROCESS_NUMBER; at++)
+    for (; is_digit(char_at(text, at)) && number <= LIMIT_PID; at++)
         number = 10 * number + (uint32_t)(text.data[at] - '0');
     /* Reject a hash, version, address or date, whose first digits may equal a PID by chance. */
     const char next = char_at(text, at);
     if (is_letter(next) || ((next == '.' || next == '-') && is_digit(char_at(text, at + 1))))
         return 0;
-    return number <= LIMIT_PROCESS_NUMBER ? number : 0;
+    return number <= LIMIT_PID ? number : 0;
 }
 
-bool lock_table__has_number(const struct lock_table *table, const struct inode *inode,
-                            uint32_t number)
+bool lock_table__contains_pid(const struct lock_table *table, const struct inode *inode,
+                              uint32_t number)
 {
-    char buffer[LIMIT_SIGNATURE_BYTES];
+    char buffer[LIMIT_PID_TEXT_BYTES];
     for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
-        if (lock_table__has_number(table, inode_of_dentry(table, slot), number))
+        if (lock_table__contains_pid(table, inode_of_dentry(table, slot), number))
             return true;
-    return number &&
-           lockfile_first_number(read_text(table, inode, buffer, sizeof buffer)) == number;
+    return number && lockfile_parse_pid(read_text(table, inode, buffer, sizeof buffer)) == number;
 }
 
 bool lock_table__has_no_bytes(const struct lock_table *table, const struct inode *inode)
@@ -116,16 +115,16 @@ bool lock_table__has_no_bytes(const struct lock_table *table, const struct inode
     return !slot && !inode->content_len;
 }
 
-bool lock_table__is_signed(const struct lock_table *table, uint32_t slot)
+bool lock_table__has_pid(const struct lock_table *table, uint32_t slot)
 {
     const struct inode *inode = inode_of_dentry(table, slot);
     const uint32_t number = holder_at(table, dentry_at(table, slot)->holder)->number;
     /* An empty file still counts, because the holder may truncate it in order to rewrite it. */
-    return number &&
-           (lock_table__has_no_bytes(table, inode) || lock_table__has_number(table, inode, number));
+    return number && (lock_table__has_no_bytes(table, inode) ||
+                      lock_table__contains_pid(table, inode, number));
 }
 
-bool lock_table__awaits_number(const struct lock_table *table, const struct inode *inode)
+bool lock_table__may_get_pid(const struct lock_table *table, const struct inode *inode)
 {
     uint32_t slot = inode->dentries.head;
     while (slot && inode_of_dentry(table, slot)->content_len)
@@ -135,7 +134,7 @@ bool lock_table__awaits_number(const struct lock_table *table, const struct inod
 
 bool lock_table__begins_with_digit(const struct lock_table *table, const struct inode *inode)
 {
-    char buffer[LIMIT_SIGNATURE_BYTES];
+    char buffer[LIMIT_PID_TEXT_BYTES];
     for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
         if (lock_table__begins_with_digit(table, inode_of_dentry(table, slot)))
             return true;
@@ -223,7 +222,7 @@ bool lock_table__is_data(const struct lock_table *table, uint32_t slot)
 {
     const bool names_holder =
         dentry_at(table, slot)->holder
-            ? lock_table__is_signed(table, slot)
+            ? lock_table__has_pid(table, slot)
             : lock_table__begins_with_digit(table, inode_of_dentry(table, slot));
     return !names_holder && has_data(table, slot);
 }
@@ -233,5 +232,5 @@ bool lock_table__is_alias(const struct lock_table *table, uint32_t slot)
     const uint32_t oldest = inode_of_dentry(table, slot)->names.head;
     return dentry_at(table, slot)->holder && !dentry_at(table, oldest)->lockfile.session &&
            lock_table__is_named(table, oldest, lockfile_has_name) &&
-           !lock_table__is_signed(table, slot);
+           !lock_table__has_pid(table, slot);
 }

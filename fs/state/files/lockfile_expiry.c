@@ -57,7 +57,7 @@ static void set_aside(struct applying *applying, uint32_t slot, enum effect_caus
     } while (!is_free_name(table, dentry->directory, name));
     announce_loss(applying, slot, cause, name);
     lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
-    lock_table__forget_maker(table, slot);
+    lock_table__forget_creator(table, slot);
     lock_table__rename_dentry(table, slot, name);
     lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
     lock_table__renumber_inode(table, dentry->inode);
@@ -92,11 +92,11 @@ static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cau
     const bool is_alias = lock_table__is_alias(table, slot);
     if (is_revoked_lockfile(table, slot)) {
         end_lockfile(applying, slot, CAUSE_FORCED);
-    } else if (lock_table__is_signed(table, slot) ||
+    } else if (lock_table__has_pid(table, slot) ||
                (lock_table__has_no_bytes(table, inode) && !is_alias)) {
         end_lockfile(applying, slot, cause);
     } else if (is_alias || lock_table__is_data(table, slot) ||
-               !has_room_aside(table, inode->payer.account)) {
+               !has_room_aside(table, inode->charged_user.account)) {
         lock_table__drop_holder(table, dentry_at(table, slot)->holder);
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
     } else {
@@ -121,7 +121,7 @@ static void lose_lockfile(struct lock_table *table, uint32_t slot)
 {
     dentry_at(table, slot)->lockfile.state = LOCKFILE_LOST;
     lock_table__note_fence_change(table, dentry_at(table, slot)->holder);
-    if (inode_of_dentry(table, slot)->was_locked && !lock_table__is_signed(table, slot))
+    if (inode_of_dentry(table, slot)->was_locked && !lock_table__has_pid(table, slot))
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
 }
 
@@ -189,7 +189,7 @@ int lock_table__expire_lockfiles(struct applying *applying)
 
 /* Whether a lockfile has a fenced holder that may still be running. That is possible on a machine
  * that was removed from the cluster, but not on one that has rebooted. */
-static bool has_job_to_stop(const struct lock_table *table, uint32_t slot)
+static bool must_kill_holder(const struct lock_table *table, uint32_t slot)
 {
     const uint32_t holder = dentry_at(table, slot)->holder;
     return lock_table__is_fenced(table, slot) &&
@@ -226,7 +226,7 @@ static void revoke_contents(struct lock_table *table, uint32_t slot)
     const uint32_t breaker = holder_at(table, dentry_at(table, slot)->holder)->fence.breaker;
     for (uint32_t in = inode_of_dentry(table, slot)->dentries.head; in;
          in = dentry_at(table, in)->siblings.next)
-        if (has_job_to_stop(table, in) && !is_revoked_lockfile(table, in))
+        if (must_kill_holder(table, in) && !is_revoked_lockfile(table, in))
             lock_table__set_revoked(table, dentry_at(table, in)->holder, true, breaker);
 }
 
@@ -304,11 +304,12 @@ int lock_table__break_lockfile(struct applying *applying)
     if (!slot || inode->lock != command->lock)
         return -ENODATA;
     if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
-        !lock_table__is_owner(inode->uid, inode->payer.account, command->uid, command->account))
+        !lock_table__is_owner(inode->uid, inode->charged_user.account, command->uid,
+                              command->account))
         return -EPERM;
-    if (!has_job_to_stop(table, slot) && contains(table, slot, has_job_to_stop))
+    if (!must_kill_holder(table, slot) && contains(table, slot, must_kill_holder))
         return -EBUSY;
-    if (!has_job_to_stop(table, slot) ||
+    if (!must_kill_holder(table, slot) ||
         (command->file.is_dead && is_revoked_lockfile(table, slot)))
         end_lockfile(applying, slot, CAUSE_FORCED);
     else if (!is_revoked_lockfile(table, slot))

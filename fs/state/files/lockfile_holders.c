@@ -81,7 +81,7 @@ void lock_table__put_holder(struct lock_table *table, const struct holder *from)
         dentry_at(table, from->dentry)->holder = slot;
     else
         index_add(&table->losers_by_path, loss_hash(table, from->node, from->path), slot);
-    lock_table__charge(table, from->payer, POOL_HOLDERS, 1);
+    lock_table__charge(table, from->charged_user, POOL_HOLDERS, 1);
 }
 
 void lock_table__drop_holder(struct lock_table *table, uint32_t slot)
@@ -98,7 +98,7 @@ void lock_table__drop_holder(struct lock_table *table, uint32_t slot)
         dentry_at(table, holder->dentry)->holder = 0;
     else
         index_remove(&table->losers_by_path, loss_hash(table, holder->node, holder->path), slot);
-    lock_table__refund(table, holder->payer, POOL_HOLDERS, 1);
+    lock_table__refund(table, holder->charged_user, POOL_HOLDERS, 1);
     slab_give(&table->holders, slot);
 }
 
@@ -131,7 +131,7 @@ static int check_room(struct applying *applying)
 static bool gives_way(const struct lock_table *table, const struct holder *holder, uint64_t sender,
                       int error)
 {
-    const bool is_own = payer_number(holder->payer) == sender;
+    const bool is_own = charged_user_number(holder->charged_user) == sender;
     if (has_lockfile(table, holder))
         return false;
     if (holder->state == HOLDER_LOST && holder->fence.key)
@@ -144,7 +144,7 @@ int lock_table__make_room_for_holder(struct applying *applying)
     struct lock_table *table = applying->table;
     if (!command_may_make_lockfile(applying->command) || !names_holder(applying))
         return 0;
-    const uint64_t sender = payer_number(lock_table__sender(applying));
+    const uint64_t sender = charged_user_number(lock_table__sender(applying));
     int error = check_room(applying);
     for (uint32_t slot = table->holders_in_order.head, next; error && slot; slot = next) {
         const struct holder *holder = holder_at(table, slot);
@@ -191,8 +191,8 @@ void lock_table__set_holder(struct applying *applying, uint32_t dentry, struct h
                             .number = verdict->number,
                             .state = HOLDER_LIVES,
                             .fence = fence,
-                            .payer =
-                                old ? holder_at(table, old)->payer : lock_table__sender(applying)};
+                            .charged_user = old ? holder_at(table, old)->charged_user
+                                                : lock_table__sender(applying)};
     memcpy(holder.processes, verdict->processes, sizeof holder.processes);
     replace(table, old, &holder);
     forget_losses(table, &holder);

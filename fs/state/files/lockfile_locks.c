@@ -37,9 +37,9 @@ static bool is_holders_claim(const struct lock_table *table, uint32_t slot,
                      (struct process){.pid = claim->pid, .start = claim->process_start},
                      (struct process){.pid = claim->opener_pid, .start = claim->opener_start}) ||
            (lockfile->session == claim->session && claim->session &&
-            claim->order <= lockfile->last_token && lock_table__is_signed(table, slot) &&
-            lock_table__is_owner(inode->uid, inode->payer.account, claim->uid,
-                                 claim->payer.account));
+            claim->order <= lockfile->last_token && lock_table__has_pid(table, slot) &&
+            lock_table__is_owner(inode->uid, inode->charged_user.account, claim->uid,
+                                 claim->charged_user.account));
 }
 
 /* Only the oldest claims are examined. The holder's claim is among them, however many readers have
@@ -54,7 +54,7 @@ bool lock_table__is_locked_by_holder(const struct lock_table *table, uint32_t sl
             return true;
     uint32_t claim =
         inode->claims_count ? file_at(table, lock_table__locks_of(table, inode))->claims.head : 0;
-    for (uint32_t seen = 0; claim && seen < LIMIT_OVERDUE_CLAIMS; seen++) {
+    for (uint32_t seen = 0; claim && seen < LIMIT_RESUMABLE_CLAIMS; seen++) {
         if (is_holders_claim(table, slot, claim_at(table, claim)))
             return true;
         claim = claim_at(table, claim)->in_file.next;
@@ -82,7 +82,7 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
         ret_view->uid = inode->uid;
         ret_view->stamp_ms = dentry->lockfile.stamp_ms;
         ret_view->process = dentry->lockfile.process;
-        ret_view->is_signed = lock_table__is_signed(table, slot);
+        ret_view->has_pid = lock_table__has_pid(table, slot);
         ret_view->has_ended = holder_at(table, dentry->holder)->state == HOLDER_ENDED;
         return true;
     }
@@ -102,7 +102,7 @@ static void review_request(struct applying *applying, uint32_t slot)
     if (is_holder(table, slot, command->node, command->process,
                   (struct process){.pid = command->claim.opener.pid,
                                    .start = command->claim.opener.start}) &&
-        !lock_table__is_signed(table, slot))
+        !lock_table__has_pid(table, slot))
         lock_table__await_pid(table, slot);
 }
 

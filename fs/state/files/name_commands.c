@@ -39,8 +39,8 @@ static void add_name(struct applying *applying, uint32_t directory, uint32_t ino
     struct dentry dentry = {
         .id = applying->table->next_id++, .directory = directory, .inode = inode};
     if (command_can_be_undone(command)) {
-        dentry.maker_incarnation = command->incarnation;
-        dentry.maker_seq = command->seq;
+        dentry.creator_incarnation = command->incarnation;
+        dentry.creator_seq = command->seq;
     }
     lock_table__name_added(applying,
                            lock_table__put_dentry(applying->table, &dentry, command->name));
@@ -83,13 +83,13 @@ static bool is_for_manual_claim(const struct inode *inode)
 /* Whether a claim taken through the unlinked inode `opened` may become a manual claim on the
  * current inode. Not if that is a lockfile, whose holder could then not remove it, and not if it is
  * a symlink, whose lock no path can reach. */
-static bool may_keep_bearer(const struct applying *applying, uint32_t opened,
-                            const struct inode *bearer)
+static bool may_keep_current(const struct applying *applying, uint32_t opened,
+                             const struct inode *current)
 {
     const struct lock_table *table = applying->table;
-    return bearer->type == FILE_PLAIN && !lock_table__lockfile_of(table, bearer) &&
-           (is_for_manual_claim(bearer) ||
-            lock_table__has_right_to_bearer(applying->command, inode_at(table, opened), bearer, 2));
+    return current->type == FILE_PLAIN && !lock_table__lockfile_of(table, current) &&
+           (is_for_manual_claim(current) ||
+            lock_table__may_access_current(applying->command, inode_at(table, opened), current, 2));
 }
 
 bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t opened)
@@ -100,7 +100,7 @@ bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t 
     char buffer[LIMIT_NAME_BYTES];
     const struct span name = {buffer, former->name_len};
     if (!inode->former_name)
-        return inode->links && (opened == slot || may_keep_bearer(applying, opened, inode));
+        return inode->links && (opened == slot || may_keep_current(applying, opened, inode));
     chunks_read(&table->chunks, former->name, 0, buffer, name.len);
     /* Only an empty file gets its name back. Data that somebody has removed must not reappear. */
     if (!opened || !lock_table__keeps_former_name(inode) || inode_at(table, opened)->content_len)
@@ -205,8 +205,8 @@ static void describe_inode(struct applying *applying, struct inode *inode,
     if (inode->type == FILE_DIRECTORY)
         inode->mode |= above.mode & MODE_SETGID;
     inode->lock = directory->lock;
-    inode->maker = command->node;
-    inode->payer = lock_table__sender(applying);
+    inode->creator = command->node;
+    inode->charged_user = lock_table__sender(applying);
 }
 
 static uint32_t make_inode(struct applying *applying, uint32_t directory)
@@ -275,7 +275,7 @@ static int link_name(struct applying *applying, uint32_t directory, uint32_t *re
     if (inode->type == FILE_DIRECTORY)
         return -EPERM;
     const uint32_t account = applying->command->account;
-    if (account && account != inode->payer.account && inode->links >= LIMIT_LINKS_BY_OTHERS)
+    if (account && account != inode->charged_user.account && inode->links >= LIMIT_LINKS_BY_OTHERS)
         return -EDQUOT;
     /* Skip the limit while restoring a backup, which has no session. A backup from release 0.9.0
      * may have more links. */
@@ -303,7 +303,8 @@ static bool may_remove(const struct applying *applying, uint32_t slot)
         lock_table__permissions(table, inode_at(table, dentry_at(table, slot)->directory));
     const uint32_t uid = applying->command->uid;
     return !(directory.mode & MODE_STICKY) || uid == directory.uid ||
-           lock_table__is_owner(inode->uid, inode->payer.account, uid, applying->command->account);
+           lock_table__is_owner(inode->uid, inode->charged_user.account, uid,
+                                applying->command->account);
 }
 
 /* Whether a name may not be removed or moved, because it is somebody else's protected lockfile
@@ -395,7 +396,7 @@ static void replace(struct applying *applying, uint32_t target, uint32_t inode)
     struct lock_table *table = applying->table;
     struct dentry *dentry = dentry_at(table, target);
     const uint32_t replaced = dentry->inode;
-    lock_table__forget_maker(table, target);
+    lock_table__forget_creator(table, target);
     lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
     list_remove(&table->dentries, in_inode, &inode_at(table, replaced)->names, target);
     dentry->inode = inode;
@@ -519,7 +520,7 @@ void lock_table__undo_name(struct applying *applying)
     if (!slot)
         return;
     const uint32_t inode = dentry_at(table, slot)->inode;
-    lock_table__forget_maker(table, slot);
+    lock_table__forget_creator(table, slot);
     if (!is_adopted(table, inode_at(table, inode)))
         lock_table__withdraw_name(applying, slot);
 }

@@ -11,8 +11,7 @@ static const size_t in_list = offsetof(struct inode, in_list);
 
 static bool is_locked(const struct lock_table *table, const struct inode *inode)
 {
-    return inode->role == ROLE_PREDECESSOR ? inode->claims_count
-                                           : lock_table__locks_of(table, inode);
+    return inode->role == ROLE_UNLINKED ? inode->claims_count : lock_table__locks_of(table, inode);
 }
 
 void lock_table__list_inode(struct lock_table *table, uint32_t slot)
@@ -28,8 +27,8 @@ void lock_table__list_inode(struct lock_table *table, uint32_t slot)
     list->files += files_of(inode);
     list->bytes += inode->content_len;
     if (inode->list == INODES_IN_USE) {
-        lock_table__charge(table, inode->payer, POOL_FILES, files_of(inode));
-        lock_table__charge(table, inode->payer, POOL_FILE_BYTES, inode->content_len);
+        lock_table__charge(table, inode->charged_user, POOL_FILES, files_of(inode));
+        lock_table__charge(table, inode->charged_user, POOL_FILE_BYTES, inode->content_len);
     }
     lock_table__list_if_idle(table, slot);
 }
@@ -44,8 +43,8 @@ void lock_table__begin_change(struct lock_table *table, uint32_t slot)
     list->files -= files_of(inode);
     list->bytes -= inode->content_len;
     if (inode->list == INODES_IN_USE) {
-        lock_table__refund(table, inode->payer, POOL_FILES, files_of(inode));
-        lock_table__refund(table, inode->payer, POOL_FILE_BYTES, inode->content_len);
+        lock_table__refund(table, inode->charged_user, POOL_FILES, files_of(inode));
+        lock_table__refund(table, inode->charged_user, POOL_FILE_BYTES, inode->content_len);
     }
 }
 
@@ -120,7 +119,7 @@ void lock_table__relist(struct lock_table *table, uint32_t slot)
  * have become an orphan, or may no longer be one. */
 static void locks_changed(struct lock_table *table, struct span name)
 {
-    const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(name));
+    const uint32_t slot = lock_table__current_inode(table, inode_of_lock_name(name));
     if (slot)
         lock_table__relist(table, slot);
 }
@@ -132,8 +131,7 @@ void lock_table__count_claim(struct lock_table *table, const struct claim *claim
     if (!slot)
         return;
     inode->claims_count += (uint32_t)change;
-    if (inode->role == ROLE_PREDECESSOR &&
-        is_locked(table, inode) != (inode->list == INODES_IN_USE))
+    if (inode->role == ROLE_UNLINKED && is_locked(table, inode) != (inode->list == INODES_IN_USE))
         lock_table__relist(table, slot);
 }
 
@@ -145,9 +143,9 @@ void lock_table__note_locked(struct lock_table *table, uint64_t id)
 }
 
 uint32_t lock_table__make_file(struct lock_table *table, uint32_t lock, struct span name,
-                               struct payer payer)
+                               struct charged_user charged_user)
 {
-    uint32_t slot = lock_table__put_file(table, lock, name, table->next_id, payer);
+    uint32_t slot = lock_table__put_file(table, lock, name, table->next_id, charged_user);
     table->next_id += slot != 0;
     locks_changed(table, name);
     return slot;

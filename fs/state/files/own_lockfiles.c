@@ -31,7 +31,7 @@ bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64
     *ret_lockfile =
         (struct own_lockfile){.name_id = name->id,
                               .inode = inode_of_dentry(table, slot)->id,
-                              .made_by = {name->maker_incarnation, name->maker_seq},
+                              .made_by = {name->creator_incarnation, name->creator_seq},
                               .lifetime_ms = lock_table__lockfile_lifetime_ms(table, slot),
                               .is_protected = lock_table__is_name_protected(&applying, slot)};
     return true;

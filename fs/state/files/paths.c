@@ -141,8 +141,8 @@ void lock_table__add_whole_path(const struct lock_table *table, uint32_t lock, u
 struct span lock_table_shown_name(const struct lock_table *table, struct span name, char *buffer)
 {
     const uint64_t id = inode_of_lock_name(name);
-    const uint32_t bearer = lock_table__bearer(table, id);
-    const uint32_t slot = bearer ? bearer : lock_table__inode(table, id);
+    const uint32_t current = lock_table__current_inode(table, id);
+    const uint32_t slot = current ? current : lock_table__inode(table, id);
     struct text path = {.data = buffer, .size = LIMIT_PATH_BYTES};
     if (!id)
         return name;

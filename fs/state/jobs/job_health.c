@@ -181,7 +181,7 @@ static int64_t deadline_of_attempts(const struct lock_table *table, const struct
     const int64_t length_s = end_s - begin_s;
     if (!run)
         return begin_s + 1;
-    if (run->end == RUN_UNDER_WAY)
+    if (run->end == RUN_IN_PROGRESS)
         return run->start_ms / 1000 + longest_run_s(table, job, length_s) + leeway_s(length_s);
     if (progress.is_broken || (job->attempts_max && progress.attempts >= job->attempts_max))
         return run->stop_ms / 1000;

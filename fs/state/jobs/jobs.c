@@ -92,7 +92,7 @@ bool run_has_succeeded(const struct run *run)
 
 static bool has_failed(const struct run *run)
 {
-    return run->end != RUN_UNDER_WAY && !run_has_succeeded(run);
+    return run->end != RUN_IN_PROGRESS && !run_has_succeeded(run);
 }
 
 /* Tallies */
@@ -283,7 +283,7 @@ uint32_t lock_table__put_job(struct lock_table *table, const struct job *from)
     list_append(&table->jobs, in_order, &table->jobs_in_order, slot);
     index_add(&table->jobs_by_id, hash_number(job->id), slot);
     index_add(&table->jobs_by_path, job_path_hash(path_of(job)), slot);
-    lock_table__charge(table, job->payer, POOL_JOBS, 1);
+    lock_table__charge(table, job->charged_user, POOL_JOBS, 1);
     return slot;
 }
 
@@ -297,8 +297,9 @@ static void count_run(struct lock_table *table, uint32_t slot, int change)
                                                 slot);
     struct job *job = job_at(table, run->job);
     job->kept_count += change;
-    if (run->end == RUN_UNDER_WAY) {
-        (change > 0 ? lock_table__charge : lock_table__refund)(table, run->payer, POOL_RUNS, 1);
+    if (run->end == RUN_IN_PROGRESS) {
+        (change > 0 ? lock_table__charge : lock_table__refund)(table, run->charged_user, POOL_RUNS,
+                                                               1);
     } else if (change > 0) {
         uint32_t before = job->ended_runs.tail;
         while (before && run_at(table, before)->id > run->id)
@@ -351,7 +352,7 @@ static void remove_job(struct lock_table *table, uint32_t slot)
     const struct job *job = job_at(table, slot);
     while (job->kept_runs.head)
         remove_run(table, job->kept_runs.head);
-    lock_table__refund(table, job->payer, POOL_JOBS, 1);
+    lock_table__refund(table, job->charged_user, POOL_JOBS, 1);
     list_remove(&table->jobs, in_order, &table->jobs_in_order, slot);
     index_remove(&table->jobs_by_id, hash_number(job->id), slot);
     index_remove(&table->jobs_by_path, job_path_hash(path_of(job)), slot);
@@ -364,7 +365,7 @@ static bool is_running(const struct lock_table *table, const struct job *job)
 {
     for (uint32_t slot = job->kept_runs.head; slot; slot = run_at(table, slot)->in_job.next) {
         const struct run *run = run_at(table, slot);
-        if (run->end == RUN_UNDER_WAY && run->period_end_s)
+        if (run->end == RUN_IN_PROGRESS && run->period_end_s)
             return true;
     }
     return false;
@@ -373,7 +374,7 @@ static bool is_running(const struct lock_table *table, const struct job *job)
 static bool is_idle(const struct lock_table *table, const struct job *job)
 {
     uint32_t slot = job->kept_runs.tail;
-    while (slot && run_at(table, slot)->end != RUN_UNDER_WAY)
+    while (slot && run_at(table, slot)->end != RUN_IN_PROGRESS)
         slot = run_at(table, slot)->in_job.prev;
     return !slot;
 }
@@ -433,8 +434,8 @@ static int64_t periods_end_s(const struct job *job)
  * ids. */
 static bool is_inherited(const struct applying *applying, const struct job *job)
 {
-    return job->learner && job->payer.invitation &&
-           job->payer.invitation == lock_table__sender(applying).invitation &&
+    return job->learner && job->charged_user.join_token &&
+           job->charged_user.join_token == lock_table__sender(applying).join_token &&
            !lock_table__member(applying->table, job->learner);
 }
 
@@ -454,7 +455,7 @@ static uint32_t job_to_drop(const struct applying *applying)
         const int64_t used_s =
             most(periods_end_s(job), run_at(table, job->kept_runs.tail)->start_ms / 1000);
         const bool is_own =
-            job->payer.account == command->account &&
+            job->charged_user.account == command->account &&
             (!applying->learner || job->learner == command->node || is_inherited(applying, job));
         if (used_s < best_s && periods_end_s(job) <= now_s &&
             (is_own || used_s <= now_s - LIMIT_JOB_IDLE_S) && is_idle(table, job)) {
@@ -471,11 +472,10 @@ static int make_room_for_job(struct applying *applying)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    const bool has_share =
-        quota_is_share(table->limits.jobs, table->used[POOL_JOBS],
-                       lock_table_used_by(table, command->account, POOL_JOBS) + 1) &&
-        lock_table__leaves_room(applying, command->account, POOL_JOBS, 1);
-    const uint32_t slot = has_share ? 0 : job_to_drop(applying);
+    const bool in_quota = quota_fits(table->limits.jobs, table->used[POOL_JOBS],
+                                     lock_table_used_by(table, command->account, POOL_JOBS) + 1) &&
+                          lock_table__leaves_room(applying, command->account, POOL_JOBS, 1);
+    const uint32_t slot = in_quota ? 0 : job_to_drop(applying);
     if (slot) {
         table->jobs_dropped_s = most(table->jobs_dropped_s, periods_end_s(job_at(table, slot)));
         forget(applying, slot);
@@ -501,7 +501,7 @@ bool lock_table__subject_of(const struct lock_table *table, const struct claim *
     ret_subject->uid = lock->uid;
     ret_subject->group_lock = !file->locks_inode && lock_table__is_for_group(lock) ? lock->id : 0;
     if (file->locks_inode) {
-        const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(name));
+        const uint32_t slot = lock_table__current_inode(table, inode_of_lock_name(name));
         const struct inode *inode = inode_at(table, slot);
         dentry = inode->names.head ? inode->names.head : inode->former_name;
         if (!slot || !dentry)
@@ -597,7 +597,7 @@ static void add_run(struct applying *applying, uint32_t slot, const struct claim
                       .incarnation = command->incarnation,
                       .begin_seq = command->seq,
                       .uid = command->uid,
-                      .payer = lock_table__sender(applying),
+                      .charged_user = lock_table__sender(applying),
                       .due_s = begin->due_s,
                       .period_begin_s = begin->period_begin_s,
                       .period_end_s = begin->period_end_s,
@@ -652,7 +652,7 @@ int lock_table__begin_run(struct applying *applying)
     uint32_t slot = lock_table__job_of_run(table, command, &subject);
     struct job fresh = {.learner = applying->learner ? command->node : 0,
                         .uid = subject.uid ? subject.uid : command->uid,
-                        .payer = lock_table__sender(applying),
+                        .charged_user = lock_table__sender(applying),
                         .first_ms = command->stamp_ms,
                         .known_from_s = table->jobs_dropped_s,
                         .path_len = (uint32_t)subject.path_len};
@@ -664,7 +664,7 @@ int lock_table__begin_run(struct applying *applying)
         return error;
     if (!lock_table__admit(applying, POOL_RUNS, 1))
         return -EDQUOT;
-    if (table->used[POOL_RUNS] == runs_under_way_max(&table->limits))
+    if (table->used[POOL_RUNS] == runs_in_progress_max(&table->limits))
         return -ENOSPC;
     if (!slot) {
         if ((error = make_room_for_job(applying)))
@@ -756,7 +756,7 @@ void lock_table__close_run(struct applying *applying, uint64_t token, enum effec
         applying->table->used[POOL_RUNS] ? unreported_run(applying->table, token) : 0;
     const struct run_outcome outcome = {.end = end_by(applying->command, cause),
                                         .stop_ms = applying->command->stamp_ms};
-    if (slot && run_at(applying->table, slot)->end == RUN_UNDER_WAY)
+    if (slot && run_at(applying->table, slot)->end == RUN_IN_PROGRESS)
         set_end(applying, slot, &outcome, false);
 }
 

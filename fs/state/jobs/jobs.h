@@ -13,8 +13,8 @@
 #define FS_STATE_JOBS_JOBS_H
 
 #include "fs/base/memory.h"
+#include "fs/state/charged_user.h"
 #include "fs/state/lock_table.h"
-#include "fs/state/payer.h"
 
 /* A summary of the attempts in one period. Times are Unix times in seconds. */
 struct job_tally {
@@ -39,7 +39,7 @@ struct job {
     uint64_t lock;
     uint64_t learner; /* the only node that has run the job, if that is a learner; else 0 */
     uint32_t uid;
-    struct payer payer;
+    struct charged_user charged_user;
     bool is_shared; /* the owner's latest run accepted other users (RUN_ANY_OWNER) */
     int64_t first_ms;
     int64_t last_success_ms; /* when the last successful run ended; 0: there was none */
@@ -79,7 +79,7 @@ struct run {
     uint64_t incarnation;
     uint64_t begin_seq; /* `seq` of the BEGIN_RUN, by which that report identifies the run */
     uint32_t uid;
-    struct payer payer;
+    struct charged_user charged_user;
     int64_t due_s;
     int64_t period_begin_s; /* the period's bounds; both 0 for a run without a period */
     int64_t period_end_s;

@@ -19,12 +19,12 @@ static bool is_elsewhere(const struct lock_table *table, uint32_t session, uint6
 
 /* Checks the user's quota and the file's limit on ranges. A request that only changes the mode of a
  * claim needs no additional room. */
-static bool admit_claim(struct applying *applying, const struct claim *request, uint32_t holding)
+static bool admit_claim(struct applying *applying, const struct claim *request, uint32_t range_set)
 {
     const struct lock_table *table = applying->table;
-    const bool converts = holding &&
-                          !lock_table__new_edges(table, holding, request->start, request->end) &&
-                          lock_table__frees_a_claim(table, holding, request->start, request->end);
+    const bool converts = range_set &&
+                          !lock_table__new_bounds(table, range_set, request->start, request->end) &&
+                          lock_table__frees_a_claim(table, range_set, request->start, request->end);
     return (request->kind != CLAIM_FCNTL ||
             lock_table__file_has_room(table, request->file, !converts)) &&
            (converts || lock_table__admit(applying, POOL_CLAIMS, 1));
@@ -33,13 +33,13 @@ static bool admit_claim(struct applying *applying, const struct claim *request, 
 static bool admit_grant(struct applying *applying, const struct claim *request, uint32_t file)
 {
     const struct lock_table *table = applying->table;
-    uint32_t holding = request->kind == CLAIM_FCNTL
-                           ? lock_table__holding(table, request->session, request->owner, file)
-                           : 0;
+    uint32_t range_set = request->kind == CLAIM_FCNTL
+                             ? lock_table__range_set(table, request->session, request->owner, file)
+                             : 0;
     return (table->claims.used < table->limits.claims ||
-            lock_table__frees_a_claim(table, holding, request->start, request->end)) &&
-           lock_table__can_cut(table, holding, request->start, request->end, false) &&
-           admit_claim(applying, request, holding);
+            lock_table__frees_a_claim(table, range_set, request->start, request->end)) &&
+           lock_table__can_cut(table, range_set, request->start, request->end, false) &&
+           admit_claim(applying, request, range_set);
 }
 
 /* Checks that there is room to queue a request. Quotas are not checked again when a waiter is
@@ -85,7 +85,7 @@ static struct claim request_of(const struct applying *applying, uint32_t lock)
                            ? command->claim.outer_token
                            : 0,
         .yields = may_nest && command->claim.yields,
-        .heir = opened == inode_of_lock_name(command->name) ? 0 : opened,
+        .recreated = opened == inode_of_lock_name(command->name) ? 0 : opened,
         .handle = command->handle,
         .seq = command->seq,
         .owner = command->claim.kind == CLAIM_FCNTL ? command->claim.owner : 0,
@@ -97,7 +97,7 @@ static struct claim request_of(const struct applying *applying, uint32_t lock)
         .opener_pid = command->claim.opener.pid,
         .shows_opener = command->claim.shows_opener,
         .uid = command->uid,
-        .payer = lock_table__sender(applying),
+        .charged_user = lock_table__sender(applying),
         .ttl_ms = command->claim.ttl_ms,
         .ttl_is_chosen =
             command->claim.ttl_is_chosen && is_valid_ttl(applying->table, command->claim.ttl_ms),
@@ -123,8 +123,8 @@ static int find_held(struct applying *applying, uint32_t held, const struct clai
     struct lock_table *table = applying->table;
     const struct claim *claim = claim_at(table, held);
     if (request->kind == CLAIM_FCNTL &&
-        (!lock_table__can_cut(table, claim->holding, request->start, request->end, false) ||
-         (lock_table__new_edges(table, claim->holding, request->start, request->end) &&
+        (!lock_table__can_cut(table, claim->range_set, request->start, request->end, false) ||
+         (lock_table__new_bounds(table, claim->range_set, request->start, request->end) &&
           (!lock_table__file_has_room(table, claim->file, 1) ||
            !lock_table__admit(applying, POOL_CLAIMS, 1)))))
         return -ENOLCK;

@@ -26,7 +26,7 @@ uint32_t lock_table__file(const struct lock_table *table, uint32_t lock, struct 
 }
 
 uint32_t lock_table__put_file(struct lock_table *table, uint32_t lock, struct span name,
-                              uint64_t id, struct payer payer)
+                              uint64_t id, struct charged_user charged_user)
 {
     uint32_t chunks;
     /* There is a file record for every possible claim and waiter, but they can still run out
@@ -39,8 +39,8 @@ uint32_t lock_table__put_file(struct lock_table *table, uint32_t lock, struct sp
     file->lock = lock;
     file->name = chunks;
     file->name_len = (uint32_t)name.len;
-    file->payer = payer;
-    lock_table__charge(table, payer, POOL_NAMES, name.len);
+    file->charged_user = charged_user;
+    lock_table__charge(table, charged_user, POOL_NAMES, name.len);
     file->locks_inode = inode_of_lock_name(name) != 0;
     index_add(&table->files_by_id, hash_number(file->id), slot);
     index_add(&table->files_by_name, file_hash(table, lock, name), slot);
@@ -61,7 +61,7 @@ void lock_table__drop_file(struct lock_table *table, uint32_t slot, struct span 
     index_remove(&table->files_by_name, file_hash(table, file->lock, name), slot);
     list_remove(&table->files, offsetof(struct file, siblings), &lock_at(table, file->lock)->files,
                 slot);
-    lock_table__refund(table, file->payer, POOL_NAMES, file->name_len);
+    lock_table__refund(table, file->charged_user, POOL_NAMES, file->name_len);
     lock_table__free_name(table, &file->name, file->name_len);
     slab_give(&table->files, slot);
 }
@@ -77,20 +77,21 @@ int lock_table__resize_content(struct lock_table *table, uint32_t slot, uint64_t
     bool fits = chunks_resize(&table->chunks, &file->content, file->content_len, (size_t)len);
     assert(fits); /* there are enough chunks for the limit that was checked above */
     table->contents_bytes = table->contents_bytes - file->content_len + len;
-    lock_table__refund(table, file->content_payer, POOL_CONTENTS, file->content_len);
-    lock_table__charge(table, file->content_payer, POOL_CONTENTS, len);
+    lock_table__refund(table, file->content_charged_user, POOL_CONTENTS, file->content_len);
+    lock_table__charge(table, file->content_charged_user, POOL_CONTENTS, len);
     if (!len)
-        file->content_payer = (struct payer){0};
+        file->content_charged_user = (struct charged_user){0};
     file->content_len = (uint32_t)len;
     return 0;
 }
 
-void lock_table__set_content_payer(struct lock_table *table, uint32_t slot, struct payer payer)
+void lock_table__set_content_charged_user(struct lock_table *table, uint32_t slot,
+                                          struct charged_user charged_user)
 {
     struct file *file = file_at(table, slot);
-    lock_table__refund(table, file->content_payer, POOL_CONTENTS, file->content_len);
-    file->content_payer = file->content_len ? payer : (struct payer){0};
-    lock_table__charge(table, payer, POOL_CONTENTS, file->content_len);
+    lock_table__refund(table, file->content_charged_user, POOL_CONTENTS, file->content_len);
+    file->content_charged_user = file->content_len ? charged_user : (struct charged_user){0};
+    lock_table__charge(table, charged_user, POOL_CONTENTS, file->content_len);
 }
 
 uint32_t lock_table__locks_of(const struct lock_table *table, const struct inode *inode)
@@ -115,7 +116,7 @@ static uint64_t lock_number_of_claim(const struct lock_table *table, const struc
 uint32_t lock_table__inode_of_claim(const struct lock_table *table, const struct claim *claim)
 {
     const uint64_t number = lock_number_of_claim(table, claim);
-    const uint32_t slot = lock_table__inode(table, claim->heir ? claim->heir : number);
+    const uint32_t slot = lock_table__inode(table, claim->recreated ? claim->recreated : number);
     return slot && lock_number_of(inode_at(table, slot)) == number ? slot : 0;
 }
 
@@ -123,15 +124,16 @@ uint64_t lock_table__opened_id(const struct applying *applying)
 {
     const struct command *command = applying->command;
     const uint64_t number = inode_of_lock_name(command->name);
-    return number && command->type == COMMAND_ACQUIRE && command->claim.heir ? command->claim.heir
-                                                                             : number;
+    return number && command->type == COMMAND_ACQUIRE && command->claim.recreated
+               ? command->claim.recreated
+               : number;
 }
 
 /* Count the loss on two inodes: the holder may be writing to the file that it has locked, or to one
  * that was since recreated under the same name. */
 void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
 {
-    const uint32_t slot = lock_table__bearer(table, lock_number_of_claim(table, claim));
+    const uint32_t slot = lock_table__current_inode(table, lock_number_of_claim(table, claim));
     const uint32_t opened = lock_table__inode_of_claim(table, claim);
     if (slot)
         inode_at(table, slot)->losses++;

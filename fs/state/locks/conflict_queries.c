@@ -8,16 +8,16 @@ bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint6
                            struct range_view *ret_view)
 {
     uint32_t claim = lock_table__claim(table, token);
-    uint32_t slot = claim ? claim_at(table, claim)->pieces.head : 0;
-    while (slot && piece_at(table, slot)->range.start < start)
-        slot = piece_at(table, slot)->in_claim.next;
+    uint32_t slot = claim ? claim_at(table, claim)->ranges.head : 0;
+    while (slot && range_at(table, slot)->range.start < start)
+        slot = range_at(table, slot)->in_claim.next;
     if (!slot)
         return false;
-    const struct range *range = &piece_at(table, slot)->range;
+    const struct range *range = &range_at(table, slot)->range;
     *ret_view =
         (struct range_view){.start = range->start, .end = range->end, .mode = range_mode(range)};
-    while ((slot = piece_at(table, slot)->in_claim.next)) {
-        range = &piece_at(table, slot)->range;
+    while ((slot = range_at(table, slot)->in_claim.next)) {
+        range = &range_at(table, slot)->range;
         if (range->start != ret_view->end + 1 || range_mode(range) != ret_view->mode)
             break;
         ret_view->end = range->end;
@@ -26,21 +26,21 @@ bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint6
 }
 
 /* Returns the range in which an owner holds `byte` in this mode, or NULL. */
-static const struct range *held_at(const struct lock_table *table, uint32_t holding, uint64_t byte,
-                                   enum claim_mode mode)
+static const struct range *held_at(const struct lock_table *table, uint32_t range_set,
+                                   uint64_t byte, enum claim_mode mode)
 {
-    const uint32_t slot = lock_table__next_piece(table, holding, 0, byte, byte);
-    const struct range *range = &piece_at(table, slot)->range;
+    const uint32_t slot = lock_table__next_range(table, range_set, 0, byte, byte);
+    const struct range *range = &range_at(table, slot)->range;
     return slot && range_mode(range) == mode ? range : NULL;
 }
 
 /* Extends a range over the adjacent bytes that its owner holds in the same mode. */
-static void widen(const struct lock_table *table, uint32_t holding, struct range_view *view)
+static void widen(const struct lock_table *table, uint32_t range_set, struct range_view *view)
 {
     const struct range *range;
-    while (view->start && (range = held_at(table, holding, view->start - 1, view->mode)))
+    while (view->start && (range = held_at(table, range_set, view->start - 1, view->mode)))
         view->start = range->start;
-    while (view->end < UINT64_MAX && (range = held_at(table, holding, view->end + 1, view->mode)))
+    while (view->end < UINT64_MAX && (range = held_at(table, range_set, view->end + 1, view->mode)))
         view->end = range->end;
 }
 
@@ -61,9 +61,9 @@ static struct claim request_by(const struct lock_table *table, uint32_t file,
 static uint32_t next_conflict(const struct lock_table *table, const struct queue *queue,
                               uint32_t slot, const struct claim *request)
 {
-    while ((slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, queue->pieces, slot, request->start,
+    while ((slot = ranges_next(&table->ranges, RANGE_OF_QUEUE, queue->ranges, slot, request->start,
                                request->end, request->mode == CLAIM_SHARED)) &&
-           !lock_table__is_obstacle(claim_at(table, piece_at(table, slot)->claim), request))
+           !lock_table__is_obstacle(claim_at(table, range_at(table, slot)->claim), request))
         ;
     return slot;
 }
@@ -72,19 +72,19 @@ static uint32_t next_conflict(const struct lock_table *table, const struct queue
  * first token, and then by their first byte. */
 static bool is_behind(const struct lock_table *table, uint32_t slot, uint64_t since, uint64_t byte)
 {
-    const struct piece *piece = piece_at(table, slot);
-    uint64_t own_since = lock_table__since_of(table, claim_at(table, piece->claim));
-    return own_since > since || (own_since == since && piece->range.start > byte);
+    const struct byte_range *byte_range = range_at(table, slot);
+    uint64_t own_since = lock_table__since_of(table, claim_at(table, byte_range->claim));
+    return own_since > since || (own_since == since && byte_range->range.start > byte);
 }
 
 /* Describes a conflicting range as F_GETLK reports it. */
 static void view_conflict(const struct lock_table *table, uint32_t slot,
                           struct claim_view *ret_view)
 {
-    const struct claim *claim = claim_at(table, piece_at(table, slot)->claim);
-    const struct range *range = &piece_at(table, slot)->range;
+    const struct claim *claim = claim_at(table, range_at(table, slot)->claim);
+    const struct range *range = &range_at(table, slot)->range;
     struct range_view view = {.start = range->start, .end = range->end, .mode = range_mode(range)};
-    widen(table, claim->holding, &view);
+    widen(table, claim->range_set, &view);
     lock_table__view_claim(table, claim, false, ret_view);
     ret_view->claim_mode = view.mode;
     ret_view->range_start = view.start;
@@ -125,8 +125,8 @@ bool lock_table_get_obstacle(const struct lock_table *table, uint64_t lock, stru
             continue;
         if (!first ||
             !is_behind(table, slot,
-                       lock_table__since_of(table, claim_at(table, piece_at(table, first)->claim)),
-                       piece_at(table, first)->range.start))
+                       lock_table__since_of(table, claim_at(table, range_at(table, first)->claim)),
+                       range_at(table, first)->range.start))
             first = slot;
     }
     if (first)
@@ -141,7 +141,7 @@ bool lock_table_find_obstacle(const struct lock_table *table, uint64_t lock, str
     struct claim request;
     const struct queue *queue = queue_in_the_way(table, lock, name, by, &request);
     for (uint32_t slot = 0; queue && (slot = next_conflict(table, queue, slot, &request));) {
-        lock_table__view_claim(table, claim_at(table, piece_at(table, slot)->claim), false,
+        lock_table__view_claim(table, claim_at(table, range_at(table, slot)->claim), false,
                                ret_view);
         if (!counts(context, ret_view))
             continue;
@@ -157,12 +157,12 @@ bool lock_table_get_own_range(const struct lock_table *table, uint64_t lock, str
 {
     const uint32_t lock_slot = lock_table__lock(table, lock);
     const uint32_t file = lock_slot ? lock_table__file(table, lock_slot, name) : 0;
-    const uint32_t holding =
-        file ? lock_table__holding(table, lock_table__session(table, by->node), by->owner, file)
+    const uint32_t range_set =
+        file ? lock_table__range_set(table, lock_table__session(table, by->node), by->owner, file)
              : 0;
     for (uint32_t slot = 0;
-         (slot = lock_table__next_piece(table, holding, slot, by->start, by->end));) {
-        lock_table__view_claim(table, claim_at(table, piece_at(table, slot)->claim), false,
+         (slot = lock_table__next_range(table, range_set, slot, by->start, by->end));) {
+        lock_table__view_claim(table, claim_at(table, range_at(table, slot)->claim), false,
                                ret_view);
         if (!counts(context, ret_view))
             continue;
@@ -240,7 +240,7 @@ static bool fits_bytes_beside(const struct lock_table *table, const struct queue
 {
     for (uint32_t slot = 0; (slot = next_conflict(table, queue, slot, request));) {
         struct claim_view view;
-        lock_table__view_claim(table, claim_at(table, piece_at(table, slot)->claim), false, &view);
+        lock_table__view_claim(table, claim_at(table, range_at(table, slot)->claim), false, &view);
         if (counts(context, &view))
             return false;
     }

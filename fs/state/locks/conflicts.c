@@ -57,7 +57,7 @@ static uint32_t next_of_handle(const struct lock_table *table, const struct inde
 uint32_t lock_table__claim_of(const struct lock_table *table, uint32_t session, uint64_t handle,
                               uint32_t slot)
 {
-    if (!table->holdings.used) /* shortcut: the table has no fcntl claims at all */
+    if (!table->range_sets.used) /* shortcut: the table has no fcntl claims at all */
         return next_of_kind(table, &table->claims_by_handle, session, handle, slot, false);
     return next_of_handle(table, &table->claims_by_handle, session, handle, slot);
 }
@@ -81,7 +81,7 @@ uint32_t lock_table__waiter_of(const struct lock_table *table, uint32_t session,
  * files. */
 static uint64_t kernel_owner(const struct claim *claim)
 {
-    return claim->owner ^ inode_owner_mask(claim->heir);
+    return claim->owner ^ inode_owner_mask(claim->recreated);
 }
 
 uint64_t lock_table__actor_hash(const struct lock_table *table, const struct claim *claim)
@@ -145,8 +145,8 @@ static uint32_t older_of(const struct lock_table *table, const struct claim *req
         return lock_table__flock_of(table, request->session, request->handle);
     if (request->kind != CLAIM_FCNTL)
         return 0;
-    uint32_t holding = lock_table__holding(table, request->session, request->owner, file);
-    return lock_table__first_within(table, holding, request->start, request->end);
+    uint32_t range_set = lock_table__range_set(table, request->session, request->owner, file);
+    return lock_table__first_within(table, range_set, request->start, request->end);
 }
 
 uint32_t lock_table__claim(const struct lock_table *table, uint64_t token)
@@ -246,13 +246,13 @@ bool lock_table__is_obstacle(const struct claim *claim, const struct claim *requ
 static bool is_of_handle_only(const struct lock_table *table, const struct claim *who,
                               const struct queue *queue)
 {
-    struct holding *holding = holding_at(table, who->holding);
-    for (uint32_t slot = 0; holding->handles == HANDLES_UNKNOWN;) {
+    struct range_set *range_set = range_set_at(table, who->range_set);
+    for (uint32_t slot = 0; range_set->handles == HANDLES_UNKNOWN;) {
         slot = lock_table__next_of_owner(table, who, queue, slot);
         if (!slot || claim_at(table, slot)->handle != who->handle)
-            holding->handles = slot ? HANDLES_SEVERAL : HANDLES_ONE;
+            range_set->handles = slot ? HANDLES_SEVERAL : HANDLES_ONE;
     }
-    return holding->handles == HANDLES_ONE;
+    return range_set->handles == HANDLES_ONE;
 }
 
 bool lock_table__is_other(const struct lock_table *table, const struct queue *queue,
@@ -297,7 +297,7 @@ static bool owns_by_handle(const struct lock_table *table, const struct claim *r
                            uint64_t start, uint64_t end)
 {
     uint32_t slot = 0;
-    uint32_t pieces = 0;
+    uint32_t ranges = 0;
     if (request->file && separates_kinds(table, file_at(table, request->file)))
         return false; /* flock and fcntl are independent of each other on this file */
     if (next_but_fcntl(table, request->session, request->handle, 0))
@@ -306,15 +306,15 @@ static bool owns_by_handle(const struct lock_table *table, const struct claim *r
         return false; /* the caller looks up the owner's fcntl claims by byte range */
     while ((slot = lock_table__claim_of(table, request->session, request->handle, slot))) {
         const struct claim *claim = claim_at(table, slot);
-        pieces += claim->pieces_count;
+        ranges += claim->ranges_count;
         /* Give up on a long search and answer yes. The answer affects only the order of waiters, so
          * a wrong yes is safe. */
-        if (is_whole(start, end) || pieces > LIMIT_RANGES_BESIDE_FLOCK)
+        if (is_whole(start, end) || ranges > LIMIT_RANGES_BESIDE_FLOCK)
             return true;
-        for (uint32_t piece = claim->pieces.head; piece;
-             piece = piece_at(table, piece)->in_claim.next)
-            if (ranges_overlap(piece_at(table, piece)->range.start,
-                               piece_at(table, piece)->range.end, start, end))
+        for (uint32_t byte_range = claim->ranges.head; byte_range;
+             byte_range = range_at(table, byte_range)->in_claim.next)
+            if (ranges_overlap(range_at(table, byte_range)->range.start,
+                               range_at(table, byte_range)->range.end, start, end))
                 return true;
     }
     return false;
@@ -328,7 +328,7 @@ bool lock_table__owns_within(const struct lock_table *table, const struct queue 
     if (request->kind != CLAIM_FCNTL)
         return lock_table__next_of_owner(table, request, queue, 0) != 0;
     return lock_table__holds_some(
-        table, lock_table__holding(table, request->session, request->owner, request->file), start,
+        table, lock_table__range_set(table, request->session, request->owner, request->file), start,
         end);
 }
 
@@ -337,9 +337,9 @@ static bool are_bytes_free(const struct lock_table *table, const struct queue *q
                            const struct claim *request)
 {
     uint32_t slot = 0;
-    while ((slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, queue->pieces, slot, request->start,
+    while ((slot = ranges_next(&table->ranges, RANGE_OF_QUEUE, queue->ranges, slot, request->start,
                                request->end, request->mode == CLAIM_SHARED)))
-        if (lock_table__is_other(table, queue, claim_at(table, piece_at(table, slot)->claim),
+        if (lock_table__is_other(table, queue, claim_at(table, range_at(table, slot)->claim),
                                  request))
             return false;
     return true;

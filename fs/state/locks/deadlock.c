@@ -112,8 +112,8 @@ static void add_waiter(struct deadlock_search *search, uint32_t slot)
 static bool conflicts(const struct lock_table *table, const struct claim *claim,
                       const struct claim *request)
 {
-    for (uint32_t slot = claim->pieces.head; slot; slot = piece_at(table, slot)->in_claim.next) {
-        const struct range *range = &piece_at(table, slot)->range;
+    for (uint32_t slot = claim->ranges.head; slot; slot = range_at(table, slot)->in_claim.next) {
+        const struct range *range = &range_at(table, slot)->range;
         if (ranges_overlap(range->start, range->end, request->start, request->end) &&
             (range->exclusive || request->mode == CLAIM_EXCLUSIVE))
             return true;
@@ -162,9 +162,9 @@ static void mark_blocked_waiters(struct deadlock_search *search, const struct cl
     const struct file *file = file_at(table, claim->file);
     const struct lock *lock = lock_at(table, file->lock);
     struct queue stuck = {0};
-    const uint64_t pieces = claim->pieces_count;
+    const uint64_t ranges = claim->ranges_count;
     if (!queue->waiters.head ||
-        !spend_steps(search, pieces * (limit ? lock->waiters_count : file->waiters_count) +
+        !spend_steps(search, ranges * (limit ? lock->waiters_count : file->waiters_count) +
                                  (has_bytes(limit) ? 0 : lock->claims_count)))
         return;
     if (!has_bytes(limit))
@@ -274,9 +274,9 @@ static bool decide_request(struct deadlock_search *search, const struct queue *q
                                    : (uint64_t)file->claims_count + file->waiters_count))
         return false;
     while (has_bytes(limit) &&
-           (slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, queue->pieces, slot, request->start,
+           (slot = ranges_next(&table->ranges, RANGE_OF_QUEUE, queue->ranges, slot, request->start,
                                request->end, request->mode == CLAIM_SHARED))) {
-        const struct claim *claim = claim_at(table, piece_at(table, slot)->claim);
+        const struct claim *claim = claim_at(table, range_at(table, slot)->claim);
         if (claim->search == search->number && lock_table__is_other(table, queue, claim, request))
             return true;
     }

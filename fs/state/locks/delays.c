@@ -38,7 +38,7 @@ uint32_t lock_table__put_delay(struct lock_table *table, const struct delay *fro
         file_at(table, delay->file)->fcntl_queue.delay = slot;
         /* Charge the delay like a claim. It keeps its file record in use, and those are sized only
          * for the claims and waiters. */
-        lock_table__charge(table, file_at(table, delay->file)->payer, POOL_CLAIMS, 1);
+        lock_table__charge(table, file_at(table, delay->file)->charged_user, POOL_CLAIMS, 1);
     }
     lock->delays_count++;
     return slot;
@@ -53,7 +53,7 @@ struct queue *lock_table__remove_delay(struct lock_table *table, uint32_t slot)
     queue->delay = 0;
     if (delay->file) {
         file_at(table, delay->file)->fcntl_queue.delay = 0;
-        lock_table__refund(table, file_at(table, delay->file)->payer, POOL_CLAIMS, 1);
+        lock_table__refund(table, file_at(table, delay->file)->charged_user, POOL_CLAIMS, 1);
     }
     lock->delays_count--;
     list_remove(&table->delays, offsetof(struct delay, links), &table->delays_in_order, slot);

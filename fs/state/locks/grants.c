@@ -81,22 +81,22 @@ struct granted lock_table__grant(struct applying *applying, const struct claim *
 
     struct granted granted = {0};
     if (claim.kind == CLAIM_FCNTL) {
-        struct list pieces;
-        uint32_t holding = lock_table__enter_holding(table, &claim, claim.order);
+        struct list ranges;
+        uint32_t range_set = lock_table__ref_range_set(table, &claim, claim.order);
         /* The new claim may replace earlier claims on these bytes. The holder's node relies on
          * their TTL until it learns of the new claim, so the new TTL must not be shorter. */
-        uint32_t ttl_ms = lock_table__ttl_within(table, holding, claim.start, claim.end);
+        uint32_t ttl_ms = lock_table__ttl_within(table, range_set, claim.start, claim.end);
         if (ttl_ms > claim.ttl_ms)
             claim.ttl_ms = ttl_ms;
-        granted.converted = lock_table__replace_range(applying, holding, &claim, &pieces);
+        granted.converted = lock_table__replace_range(applying, range_set, &claim, &ranges);
         granted.slot = lock_table__put_claim(table, &claim, claim.order);
-        lock_table__leave_holding(table, holding); /* the new claim now keeps the set alive */
-        lock_table__give_pieces(table, granted.slot, pieces);
+        lock_table__unref_range_set(table, range_set); /* the new claim now keeps the set alive */
+        lock_table__give_ranges(table, granted.slot, ranges);
     } else {
         granted.slot = lock_table__put_claim(table, &claim, 0);
-        struct piece piece = {
+        struct byte_range byte_range = {
             .range = {.end = UINT64_MAX, .exclusive = claim.mode == CLAIM_EXCLUSIVE}};
-        lock_table__add_piece(table, granted.slot, &piece);
+        lock_table__add_range(table, granted.slot, &byte_range);
         lock_table__give_number(table, granted.slot);
     }
     granted.may_unblock =
@@ -123,18 +123,18 @@ static struct grant_check check_waiter(struct applying *applying, const struct q
                                        const struct claim *waiter)
 {
     const struct lock_table *table = applying->table;
-    const uint32_t ranges = file_at(table, waiter->file)->ranges;
-    uint64_t pieces = 1;
+    const uint32_t fcntl_ranges = file_at(table, waiter->file)->fcntl_ranges;
+    uint64_t ranges = 1;
     if (waiter->kind == CLAIM_FCNTL) {
-        const uint32_t holding =
-            lock_table__holding(table, waiter->session, waiter->owner, waiter->file);
+        const uint32_t range_set =
+            lock_table__range_set(table, waiter->session, waiter->owner, waiter->file);
         for (uint32_t slot = 0;
-             (slot = lock_table__next_piece(table, holding, slot, waiter->start, waiter->end));)
-            pieces += 2;
-    } else if (ranges && lock_table__claim_of(table, waiter->session, waiter->handle, 0)) {
-        pieces += ranges;
+             (slot = lock_table__next_range(table, range_set, slot, waiter->start, waiter->end));)
+            ranges += 2;
+    } else if (fcntl_ranges && lock_table__claim_of(table, waiter->session, waiter->handle, 0)) {
+        ranges += fcntl_ranges;
     }
-    applying->grant_steps += SEARCH_STEPS * pieces;
+    applying->grant_steps += SEARCH_STEPS * ranges;
     return lock_table__check_grant(table, queue, limit_of_file(table, waiter->file), waiter);
 }
 
@@ -167,7 +167,7 @@ uint32_t lock_table__held_already(const struct lock_table *table, const struct c
 {
     if (request->kind == CLAIM_FCNTL)
         return lock_table__held_by_one(
-            table, lock_table__holding(table, request->session, request->owner, file), request);
+            table, lock_table__range_set(table, request->session, request->owner, file), request);
     if (request->kind != CLAIM_FLOCK)
         return 0;
     uint32_t slot = lock_table__flock_of(table, request->session, request->handle);
@@ -182,7 +182,7 @@ static void downgrade(struct applying *applying, uint32_t slot)
     struct claim *claim = claim_at(table, slot);
     const uint8_t before = lock_table__counted_mode(table, claim, claim->file);
     lock_table__free_number(table, slot);
-    lock_table__share_piece(table, claim->pieces.head);
+    lock_table__share_range(table, claim->ranges.head);
     lock_table__update_mode(claim);
     lock_table__count_owner(lock_table__queue_of(table, claim->file, claim->kind), before,
                             lock_table__counted_mode(table, claim, claim->file));
@@ -197,7 +197,7 @@ bool lock_table__confirm_held(struct applying *applying, uint32_t held, const st
     if (downgrades)
         downgrade(applying, held);
     else if (request->kind == CLAIM_FCNTL)
-        lock_table__confirm_range(applying->table, claim->holding, request->start, request->end);
+        lock_table__confirm_range(applying->table, claim->range_set, request->start, request->end);
     return downgrades;
 }
 
@@ -386,11 +386,11 @@ static bool is_crowded(const struct lock_table *table, uint32_t lock, uint32_t f
     const struct lock *of = lock_at(table, lock);
     const struct queue *queue = lock_table__queue_for(table, lock, file, CLAIM_FLOCK);
     const uint32_t waiters = of->limit ? of->waiters_count : file_at(table, file)->waiters_count;
-    return file_at(table, file)->ranges > LIMIT_CROWD || queue->partial > LIMIT_CROWD ||
+    return file_at(table, file)->fcntl_ranges > LIMIT_CROWD || queue->partial > LIMIT_CROWD ||
            (waiters > LIMIT_CROWD && (queue->partial || queue->bypass_count));
 }
 
-bool lock_table_may_be_dear(const struct lock_table *table, const struct command *command)
+bool lock_table_may_be_expensive(const struct lock_table *table, const struct command *command)
 {
     const uint32_t lock = lock_table__lock(table, command->lock);
     if (lock && command->type == COMMAND_SET_LOCK)

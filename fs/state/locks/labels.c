@@ -9,20 +9,21 @@
 
 #include "fs/state/lock_table_internal.h"
 
-uint32_t lock_table__put_label(struct lock_table *table, struct label label, struct payer payer)
+uint32_t lock_table__put_label(struct lock_table *table, struct label label,
+                               struct charged_user charged_user)
 {
     const uint32_t slot = label_is_empty(label) ? 0 : slab_take(&table->labels);
     if (!slot)
         return 0;
     struct label_record *record = slab_at(&table->labels, slot);
-    record->payer = payer;
+    record->charged_user = charged_user;
     record->command_len = (uint8_t)label.command.len;
     record->reason_len = (uint8_t)label.reason.len;
     if (label.command.len)
         memcpy(record->command, label.command.data, label.command.len);
     if (label.reason.len)
         memcpy(record->reason, label.reason.data, label.reason.len);
-    lock_table__charge(table, payer, POOL_LABELS, 1);
+    lock_table__charge(table, charged_user, POOL_LABELS, 1);
     return slot;
 }
 
@@ -48,6 +49,6 @@ void lock_table__drop_label(struct lock_table *table, uint32_t slot)
     if (!slot)
         return;
     const struct label_record *record = slab_at(&table->labels, slot);
-    lock_table__refund(table, record->payer, POOL_LABELS, 1);
+    lock_table__refund(table, record->charged_user, POOL_LABELS, 1);
     slab_give(&table->labels, slot);
 }

@@ -32,20 +32,21 @@ uint32_t lock_table__child(const struct lock_table *table, uint32_t parent, stru
 
 static void charge_lock(struct lock_table *table, const struct lock *lock)
 {
-    lock_table__charge(table, lock->payer, POOL_LOCKS, 1);
-    lock_table__charge(table, lock->payer, POOL_NAMES, lock->name_len);
+    lock_table__charge(table, lock->charged_user, POOL_LOCKS, 1);
+    lock_table__charge(table, lock->charged_user, POOL_NAMES, lock->name_len);
 }
 
 static void refund_lock(struct lock_table *table, const struct lock *lock)
 {
-    lock_table__refund(table, lock->payer, POOL_LOCKS, 1);
-    lock_table__refund(table, lock->payer, POOL_NAMES, lock->name_len);
+    lock_table__refund(table, lock->charged_user, POOL_LOCKS, 1);
+    lock_table__refund(table, lock->charged_user, POOL_NAMES, lock->name_len);
 }
 
-void lock_table__set_lock_payer(struct lock_table *table, struct lock *lock, struct payer payer)
+void lock_table__set_lock_charged_user(struct lock_table *table, struct lock *lock,
+                                       struct charged_user charged_user)
 {
     refund_lock(table, lock);
-    lock->payer = payer;
+    lock->charged_user = charged_user;
     charge_lock(table, lock);
 }
 

@@ -53,7 +53,7 @@ bool lock_table__put_manual(struct lock_table *table, uint32_t claim, const stru
     claim_at(table, claim)->manual = slot;
     *manual_at(table, slot) = *from;
     manual_at(table, slot)->view.token = claim_at(table, claim)->order;
-    lock_table__charge(table, claim_at(table, claim)->payer, POOL_MANUAL_CLAIMS, 1);
+    lock_table__charge(table, claim_at(table, claim)->charged_user, POOL_MANUAL_CLAIMS, 1);
     return true;
 }
 
@@ -86,7 +86,7 @@ static int make_manual(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    const uint32_t inode = lock_table__bearer(table, inode_of_lock_name(command->name));
+    const uint32_t inode = lock_table__current_inode(table, inode_of_lock_name(command->name));
     struct claim *claim = claim_at(table, slot);
     if (!slot)
         return command->handle && command->token ? -ESTALE : -ENODATA;
@@ -96,7 +96,7 @@ static int make_manual(struct applying *applying, uint32_t slot)
         return -EBUSY;
     if (table->manuals.used == table->manuals.capacity)
         return -ENOSPC;
-    if (!lock_table__admit_for(applying, claim->payer.account, POOL_MANUAL_CLAIMS, 1))
+    if (!lock_table__admit_for(applying, claim->charged_user.account, POOL_MANUAL_CLAIMS, 1))
         return -EDQUOT;
     if (inode &&
         !lock_table__ensure_name(applying, inode, lock_table__inode_of_claim(table, claim)))

@@ -16,18 +16,18 @@ int lock_table__unlock_range(struct applying *applying, uint64_t owner, uint32_t
                              uint64_t start, uint64_t end)
 {
     struct lock_table *table = applying->table;
-    uint32_t holding = lock_table__holding(table, applying->session, owner, file);
-    if (!lock_table__holds_some(table, holding, start, end))
+    uint32_t range_set = lock_table__range_set(table, applying->session, owner, file);
+    if (!lock_table__holds_some(table, range_set, start, end))
         return 0;
-    const bool leaves_hole = lock_table__leaves_hole(table, holding, start, end);
+    const bool leaves_hole = lock_table__leaves_hole(table, range_set, start, end);
     /* The file's limit on ranges also applies to merely shortening a range. That leaves a gap,
      * which becomes a new range if a waiter is granted it. */
-    if (!lock_table__can_cut(table, holding, start, end, true) ||
+    if (!lock_table__can_cut(table, range_set, start, end, true) ||
         (!lock_table__file_has_room(table, file, leaves_hole) &&
-         lock_table__cuts_piece(table, holding, start, end)) ||
+         lock_table__cuts_range(table, range_set, start, end)) ||
         (leaves_hole && !lock_table__admit(applying, POOL_CLAIMS, 1)))
         return -ENOLCK;
-    lock_table__cut_out(applying, holding, start, end);
+    lock_table__cut_out(applying, range_set, start, end);
     return 0;
 }
 

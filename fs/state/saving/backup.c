@@ -511,7 +511,8 @@ static bool put_lock(struct lock_table *table, int64_t time_ms, struct span path
         return false;
     }
     if (lock->parent)
-        lock_table__set_lock_payer(table, lock, (struct payer){.account = saved->lock.uid});
+        lock_table__set_lock_charged_user(table, lock,
+                                          (struct charged_user){.account = saved->lock.uid});
     saved_copy(PART_LOCKS, saved, true, lock);
     return true;
 }
@@ -587,7 +588,7 @@ static bool restore_file(struct lock_table *table, struct backup_restoring *rest
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, 0);
     saved_copy(PART_INODES, &saved, true, inode);
-    inode->payer.account = inode->uid;
+    inode->charged_user.account = inode->uid;
     lock_table__end_change(table, slot);
     return true;
 }
@@ -648,7 +649,7 @@ static uint32_t file_to_claim(struct lock_table *table, uint32_t lock, struct sp
     if (file)
         return has_bytes(lock_at(table, lock)->limit) ? 0 : file;
     lock_table__note_locked(table, inode_of_lock_name(name));
-    return lock_table__make_file(table, lock, name, claim->payer);
+    return lock_table__make_file(table, lock, name, claim->charged_user);
 }
 
 static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct span name,
@@ -658,7 +659,7 @@ static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct spa
     const uint32_t slot_number = claim->slot_number;
     claim->slot_number = 0;
     claim->handle = claim->order;
-    claim->payer.account = claim->uid;
+    claim->charged_user.account = claim->uid;
     claim->end = UINT64_MAX;
     claim->kind = CLAIM_FLOCK;
     claim->mode = CLAIM_EXCLUSIVE;
@@ -666,8 +667,8 @@ static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct spa
         !(claim->file = file_to_claim(table, lock, name, claim)))
         return false;
     const uint32_t slot = lock_table__put_claim(table, claim, 0);
-    lock_table__add_piece(table, slot,
-                          &(struct piece){.range = {.end = UINT64_MAX, .exclusive = true}});
+    lock_table__add_range(table, slot,
+                          &(struct byte_range){.range = {.end = UINT64_MAX, .exclusive = true}});
     lock_at(table, lock)->last_token = table->token = claim->order;
     /* A slot number that is already taken is dropped. */
     lock_table__restore_number(table, slot, slot_number);
@@ -715,7 +716,7 @@ static bool restore_job(struct lock_table *table, struct backup_restoring *resto
     saved.name = path;
     saved.job.id = restoring->cursor.job = table->next_id++;
     saved.job.lock = has_lock ? lock_on(table, path) : 0;
-    saved.job.payer.account = saved.job.uid;
+    saved.job.charged_user.account = saved.job.uid;
     return saved_put_job(table, &saved);
 }
 
@@ -729,7 +730,7 @@ static bool restore_run(struct lock_table *table, struct backup_restoring *resto
         return false;
     run->id = table->next_id++;
     run->job = lock_table__job_by_id(table, restoring->cursor.job);
-    if (run->job && run->end == RUN_UNDER_WAY) {
+    if (run->job && run->end == RUN_IN_PROGRESS) {
         run->end = RUN_MACHINE_LOST;
         run->stop_ms = restoring->time_ms > run->start_ms ? restoring->time_ms : run->start_ms;
         job_at(table, run->job)->failures++;

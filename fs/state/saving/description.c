@@ -37,14 +37,14 @@ static const char *const type_words[] = {
      .offset = offsetof(struct saved, member),                                                     \
      .size = SAVED_SIZE(member),                                                                   \
      ROW_##how(member, argument)},
-#define ROW_NUMBER(member, most)    .max = (uint64_t)(most) == ANY ? LARGEST(member) : (most)
-#define ROW_MODE                    ROW_NUMBER
-#define ROW_WORD(member, array)     .max = COUNT_OF(array) - 1, .words = array
-#define ROW_PAYER(member, any)      .max = ANY
-#define ROW_REFERENCE(member, kind) .max = ANY, TO_##kind
-#define ROW_TEXT(member, any)       .max = SAVED_SIZE(member) - 1
-#define ROW_ARRAY(member, any)      .max = SAVED_SIZE(member)
-#define ROW_SPAN(member, most)      .max = (most)
+#define ROW_NUMBER(member, most)      .max = (uint64_t)(most) == ANY ? LARGEST(member) : (most)
+#define ROW_MODE                      ROW_NUMBER
+#define ROW_WORD(member, array)       .max = COUNT_OF(array) - 1, .words = array
+#define ROW_CHARGED_USER(member, any) .max = ANY
+#define ROW_REFERENCE(member, kind)   .max = ANY, TO_##kind
+#define ROW_TEXT(member, any)         .max = SAVED_SIZE(member) - 1
+#define ROW_ARRAY(member, any)        .max = SAVED_SIZE(member)
+#define ROW_SPAN(member, most)        .max = (most)
 #define ROW_GROUP(member, list)                                                                    \
     .max = ANY, .element = {list##_ROWS, list##_ROWS + COUNT_OF(list##_ROWS)}
 #define ROW_LIST(member, list)                                                                     \
@@ -57,8 +57,8 @@ static const char *const type_words[] = {
     }
 /* NOLINTEND(bugprone-macro-parentheses) */
 
-static const struct saved_field INVITATION_ROWS[] = {INVITATION_FIELDS(ROW)};
-static const struct saved_field PIECE_ROWS[] = {PIECE_FIELDS(ROW)};
+static const struct saved_field JOIN_TOKEN_ROWS[] = {JOIN_TOKEN_FIELDS(ROW)};
+static const struct saved_field RANGE_ROWS[] = {RANGE_FIELDS(ROW)};
 static const struct saved_field TALLY_ROWS[] = {TALLY_FIELDS(ROW)};
 
 static const struct {
@@ -132,9 +132,9 @@ static char *put_field(char *at, uint32_t number, const struct lock_table *table
     const void *member = base + field->offset;
     const struct span *span = member;
     switch (field->type) {
-    case SAVED_PAYER:
-        return flat_put_field(at, number, FLAT_VARINT, payer_number(*(const struct payer *)member),
-                              NULL);
+    case SAVED_CHARGED_USER:
+        return flat_put_field(at, number, FLAT_VARINT,
+                              charged_user_number(*(const struct charged_user *)member), NULL);
     case SAVED_REFERENCE: {
         const void *slab = (const char *)table + field->slab_offset;
         const uint64_t *id = slab_at(slab, *(const uint32_t *)member);
@@ -192,8 +192,8 @@ static bool take_field(const struct flat_field *from, const struct lock_table *t
         from->value > field->max)
         return false;
     switch (field->type) {
-    case SAVED_PAYER:
-        *(struct payer *)member = payer_from_number(from->value);
+    case SAVED_CHARGED_USER:
+        *(struct charged_user *)member = charged_user_from_number(from->value);
         return true;
     case SAVED_REFERENCE:
         *(uint32_t *)member = field->find(table, from->value);

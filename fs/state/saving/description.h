@@ -9,7 +9,7 @@
  *     NUMBER     an integer, enum or bool              its largest valid value, or ANY
  *     MODE       permissions, in octal in a backup     its largest valid value
  *     WORD       an enum or bool, a word in a backup   the array of words in description.c
- *     `PAYER`    the user charged for the record
+ *     `CHARGED_USER`    the user charged for the record
  *     REFERENCE  a slot, which is saved as an id       the kind of record that it refers to
  *     TEXT       a string in an array
  *     ARRAY      an array of bytes
@@ -43,11 +43,11 @@ struct saved {
     struct span content;
     uint32_t offset; /* position of `content` within an inode's data */
     uint32_t size;
-    bool is_claimed; /* an inode with ROLE_PREDECESSOR has claims or waiters of its own */
+    bool is_claimed; /* an inode with ROLE_UNLINKED has claims or waiters of its own */
     bool is_creator; /* this is the O_EXCL claim that created its file */
     struct label label;
-    struct holding holding;
-    struct piece piece;
+    struct range_set range_set;
+    struct byte_range byte_range;
     union {
         struct lock_table table;
         struct member_view member;
@@ -91,8 +91,8 @@ struct saved {
     F(NUMBER, table.jobs_dropped_s, ANY, NO) \
     F(NUMBER, table.last_member, ANY, NO) \
     F(NUMBER, table.member_changes, ANY, NO) \
-    F(NUMBER, table.invitations_count, LIMIT_INVITATIONS, NO) \
-    F(LIST, table.invitations, INVITATION, NO) \
+    F(NUMBER, table.join_tokens_count, LIMIT_JOIN_TOKENS, NO) \
+    F(LIST, table.join_tokens, JOIN_TOKEN, NO) \
     F(NUMBER, table.history.seq, INT64_MAX, NO) \
     F(NUMBER, table.history.today, ANY, NO) \
     F(NUMBER, table.history.days, ANY, NO) \
@@ -102,14 +102,14 @@ struct saved {
     F(NUMBER, table.history.classes[1].dropped_ms, ANY, NO) \
     F(NUMBER, count, ANY, NO)
 
-#define INVITATION_FIELDS(F) \
-    F(NUMBER, table.invitations[0].number, ANY, NO) \
-    F(NUMBER, table.invitations[0].expires_ms, ANY, NO) \
-    F(NUMBER, table.invitations[0].replaces, ANY, NO) \
-    F(NUMBER, table.invitations[0].uses, ANY, NO) \
-    F(NUMBER, table.invitations[0].learner, ANY, NO) \
-    F(NUMBER, table.invitations[0].ephemeral, ANY, NO) \
-    F(TEXT, table.invitations[0].only, ANY, NO)
+#define JOIN_TOKEN_FIELDS(F) \
+    F(NUMBER, table.join_tokens[0].number, ANY, NO) \
+    F(NUMBER, table.join_tokens[0].expires_ms, ANY, NO) \
+    F(NUMBER, table.join_tokens[0].replaces, ANY, NO) \
+    F(NUMBER, table.join_tokens[0].uses, ANY, NO) \
+    F(NUMBER, table.join_tokens[0].learner, ANY, NO) \
+    F(NUMBER, table.join_tokens[0].ephemeral, ANY, NO) \
+    F(TEXT, table.join_tokens[0].only, ANY, NO)
 
 #define MEMBER_FIELDS(F) \
     F(NUMBER, member.id, ANY, NO) \
@@ -120,7 +120,7 @@ struct saved {
     F(NUMBER, member.ephemeral, ANY, NO) \
     F(NUMBER, member.expired, ANY, NO) \
     F(NUMBER, member.replaces, ANY, NO) \
-    F(NUMBER, member.invitation, ANY, NO) \
+    F(NUMBER, member.join_token, ANY, NO) \
     F(NUMBER, member.stops, ANY, NO) \
     F(TEXT, member.address, ANY, NO) \
     F(TEXT, member.name, ANY, NO) \
@@ -167,21 +167,21 @@ struct saved {
     F(WORD, lock.release, release_words, KEPT) \
     F(NUMBER, lock.delay_ms, ANY, KEPT) \
     F(WORD, lock.is_unfenced, fence_words, KEPT_IF_SET) \
-    F(PAYER, lock.payer, ANY, NO) \
+    F(CHARGED_USER, lock.charged_user, ANY, NO) \
     F(NUMBER, lock.last_token, ANY, NO) \
     F(NUMBER, lock.stamp_ms, ANY, NO) \
     F(NUMBER, lock.mtime_ns, ANY, NO) \
     F(NUMBER, lock.learner, ANY, NO) \
-    F(NUMBER, lock.maker_incarnation, ANY, NO) \
-    F(NUMBER, lock.maker_seq, ANY, NO)
+    F(NUMBER, lock.creator_incarnation, ANY, NO) \
+    F(NUMBER, lock.creator_seq, ANY, NO)
 
 #define FILE_FIELDS(F) \
     F(NUMBER, file.id, ANY, NO) \
     F(REFERENCE, file.lock, lock, NO) \
     F(SPAN, name, LIMIT_NAME_BYTES, NO) \
-    F(PAYER, file.payer, ANY, NO) \
+    F(CHARGED_USER, file.charged_user, ANY, NO) \
     F(SPAN, content, LIMIT_CONTENT_BYTES, NO) \
-    F(PAYER, file.content_payer, ANY, NO) \
+    F(CHARGED_USER, file.content_charged_user, ANY, NO) \
     F(MODE, file.permissions.mode, 07777, NO) \
     F(NUMBER, file.permissions.uid, ANY, NO) \
     F(NUMBER, file.permissions.gid, ANY, NO) \
@@ -190,13 +190,13 @@ struct saved {
 
 /* Each byte range of a claim after the first follows the claim in a separate record, which has only
  * these members. */
-#define FURTHER_PIECE_FIELDS(F) \
+#define FURTHER_RANGE_FIELDS(F) \
     F(NUMBER, claim.order, ANY, NO) \
-    F(GROUP, piece, PIECE, NO)
+    F(GROUP, byte_range, RANGE, NO)
 
 /* A claim with its first byte range, or a waiter with the range that it requests. */
 #define CLAIM_FIELDS(F) \
-    FURTHER_PIECE_FIELDS(F) \
+    FURTHER_RANGE_FIELDS(F) \
     F(NUMBER, claim.kind, CLAIM_FCNTL, NO) \
     F(REFERENCE, claim.file, file, NO) \
     F(NUMBER, node, ANY, NO) \
@@ -206,21 +206,21 @@ struct saved {
     F(NUMBER, claim.ttl_ms, ANY, NO) \
     F(NUMBER, claim.stamp_ms, ANY, NO) \
     F(NUMBER, claim.uid, ANY, NO) \
-    F(PAYER, claim.payer, ANY, NO) \
+    F(CHARGED_USER, claim.charged_user, ANY, NO) \
     F(NUMBER, claim.pid, ANY, NO) \
     F(NUMBER, claim.process_start, ANY, NO) \
     F(TEXT, claim.comm, ANY, NO) \
     F(NUMBER, is_creator, ANY, NO) \
     F(NUMBER, claim.owner, ANY, NO) \
-    F(NUMBER, holding.since, ANY, NO) \
-    F(NUMBER, holding.lost_at, ANY, NO) \
+    F(NUMBER, range_set.since, ANY, NO) \
+    F(NUMBER, range_set.lost_at, ANY, NO) \
     F(NUMBER, claim.opener_pid, ANY, NO) \
     F(NUMBER, claim.opener_start, ANY, NO) \
     F(NUMBER, claim.shows_opener, ANY, NO) \
     F(NUMBER, claim.pid_namespace.pid, ANY, NO) \
     F(NUMBER, claim.pid_namespace.start, ANY, NO) \
     F(NUMBER, claim.outer_token, ANY, NO) \
-    F(NUMBER, claim.heir, ANY, NO) \
+    F(NUMBER, claim.recreated, ANY, NO) \
     F(NUMBER, claim.slot_number, ANY, NO) \
     F(NUMBER, claim.revoked, ANY, NO) \
     F(NUMBER, claim.may_bypass_queue, ANY, NO) \
@@ -232,12 +232,12 @@ struct saved {
     F(SPAN, label.command, LIMIT_LABEL_COMMAND_BYTES, NO) \
     F(SPAN, label.reason, LIMIT_REASON_BYTES, NO)
 
-#define PIECE_FIELDS(F) \
-    F(NUMBER, piece.range.start, ANY, NO) \
-    F(NUMBER, piece.range.end, ANY, NO) \
-    F(NUMBER, piece.range.exclusive, ANY, NO) \
-    F(NUMBER, piece.before, CLAIM_EXCLUSIVE, NO) \
-    F(NUMBER, piece.open, ANY, NO)
+#define RANGE_FIELDS(F) \
+    F(NUMBER, byte_range.range.start, ANY, NO) \
+    F(NUMBER, byte_range.range.end, ANY, NO) \
+    F(NUMBER, byte_range.range.exclusive, ANY, NO) \
+    F(NUMBER, byte_range.before, CLAIM_EXCLUSIVE, NO) \
+    F(NUMBER, byte_range.open, ANY, NO)
 
 #define DELAY_FIELDS(F) \
     F(NUMBER, delay.id, ANY, NO) \
@@ -271,13 +271,13 @@ struct saved {
     F(NUMBER, inode.mtime_ns, ANY, KEPT) \
     F(NUMBER, inode.stamp_ms, ANY, NO) \
     F(NUMBER, inode.lock, ANY, NO) \
-    F(PAYER, inode.payer, ANY, NO) \
+    F(CHARGED_USER, inode.charged_user, ANY, NO) \
     F(NUMBER, inode.links, ANY, NO) \
     F(NUMBER, inode.losses, ANY, NO) \
-    F(NUMBER, inode.maker, ANY, NO) \
+    F(NUMBER, inode.creator, ANY, NO) \
     F(NUMBER, inode.last_use, ANY, NO) \
     F(NUMBER, inode.list, INODE_LISTS - 1, NO) \
-    F(NUMBER, inode.role, ROLE_PREDECESSOR, NO) \
+    F(NUMBER, inode.role, ROLE_UNLINKED, NO) \
     F(NUMBER, inode.inherited_lock, ANY, NO) \
     F(NUMBER, inode.was_locked, ANY, NO) \
     F(NUMBER, inode.awaits_name, ANY, NO) \
@@ -292,8 +292,8 @@ struct saved {
     F(REFERENCE, dentry.directory, inode, NO) \
     F(REFERENCE, dentry.inode, inode, NO) \
     F(SPAN, name, LIMIT_NAME_BYTES, NO) \
-    F(NUMBER, dentry.maker_incarnation, ANY, NO) \
-    F(NUMBER, dentry.maker_seq, ANY, NO) \
+    F(NUMBER, dentry.creator_incarnation, ANY, NO) \
+    F(NUMBER, dentry.creator_seq, ANY, NO) \
     F(NUMBER, dentry.is_former, ANY, NO) \
     F(NUMBER, node, ANY, NO) \
     F(NUMBER, incarnation, ANY, NO) \
@@ -317,7 +317,7 @@ struct saved {
     F(NUMBER, holder.lock, ANY, NO) \
     F(NUMBER, holder.lock_number, ANY, NO) \
     F(REFERENCE, holder.dentry, dentry, NO) \
-    F(PAYER, holder.payer, ANY, NO) \
+    F(CHARGED_USER, holder.charged_user, ANY, NO) \
     F(NUMBER, holder.number, ANY, NO) \
     F(NUMBER, holder.processes[0].pid, ANY, NO) \
     F(NUMBER, holder.processes[0].start, ANY, NO) \
@@ -330,7 +330,7 @@ struct saved {
     F(NUMBER, holder.fence.lifetime_ms, ANY, NO) \
     F(NUMBER, holder.fence.uid, ANY, NO) \
     F(NUMBER, holder.fence.breaker, ANY, NO) \
-    F(NUMBER, holder.fence.needs_signature, ANY, NO) \
+    F(NUMBER, holder.fence.needs_pid, ANY, NO) \
     F(NUMBER, holder.fence.is_copy, ANY, NO) \
     F(NUMBER, holder.fence.is_broken, ANY, NO)
 
@@ -340,7 +340,7 @@ struct saved {
     F(SPAN, name, LIMIT_JOB_PATH_BYTES, NO) \
     F(NUMBER, job.lock, ANY, NO) \
     F(NUMBER, job.learner, ANY, NO) \
-    F(PAYER, job.payer, ANY, NO) \
+    F(CHARGED_USER, job.charged_user, ANY, NO) \
     F(NUMBER, job.uid, ANY, KEPT) \
     F(NUMBER, job.is_shared, ANY, KEPT) \
     F(NUMBER, job.first_ms, ANY, KEPT) \
@@ -379,7 +379,7 @@ struct saved {
     F(NUMBER, run.node, ANY, NO) \
     F(NUMBER, run.incarnation, ANY, NO) \
     F(NUMBER, run.begin_seq, ANY, NO) \
-    F(PAYER, run.payer, ANY, NO) \
+    F(CHARGED_USER, run.charged_user, ANY, NO) \
     F(NUMBER, run.token, ANY, KEPT) \
     F(NUMBER, run.uid, ANY, KEPT) \
     F(NUMBER, run.due_s, LIMIT_JOB_TIME_S, KEPT) \
@@ -440,7 +440,7 @@ enum saved_type {
     SAVED_NUMBER,
     SAVED_MODE,
     SAVED_WORD,
-    SAVED_PAYER,
+    SAVED_CHARGED_USER,
     SAVED_REFERENCE,
     SAVED_TEXT, /* from here on the types are written as bytes, not as numbers */
     SAVED_ARRAY,
@@ -501,7 +501,7 @@ bool saved_put_run(struct lock_table *table, const struct saved *saved);
 #define BYTES_OF_NUMBER(size, member, max)     (size * 8 + 6) / 7
 #define BYTES_OF_MODE                          BYTES_OF_NUMBER
 #define BYTES_OF_WORD                          BYTES_OF_NUMBER
-#define BYTES_OF_PAYER                         BYTES_OF_NUMBER
+#define BYTES_OF_CHARGED_USER                  BYTES_OF_NUMBER
 #define BYTES_OF_REFERENCE(size, member, kind) BYTES_OF_NUMBER(sizeof(uint64_t), member, ANY)
 #define BYTES_OF_TEXT(size, member, any)       2 + size
 #define BYTES_OF_ARRAY                         BYTES_OF_TEXT

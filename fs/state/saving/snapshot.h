@@ -13,7 +13,7 @@ struct lock_table_cursor {
     uint32_t part;
     uint32_t lock;
     uint32_t slot;
-    uint32_t piece;
+    uint32_t byte_range;
     uint32_t offset; /* position in the content of the ordinary file being saved */
     uint64_t seq;
     uint64_t records; /* number of records written so far */

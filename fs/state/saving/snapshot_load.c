@@ -73,7 +73,7 @@ static bool restore_result(struct lock_table *table, uint64_t node, const struct
 static bool restore_root(struct lock_table *table, const struct saved *saved)
 {
     if (saved->lock.id != LOCK_TABLE_ROOT || saved->lock.parent || saved->name.len ||
-        payer_number(saved->lock.payer))
+        charged_user_number(saved->lock.charged_user))
         return false;
     saved_copy(PART_LOCKS, saved, false, lock_at(table, lock_table__lock(table, LOCK_TABLE_ROOT)));
     return true;
@@ -115,7 +115,7 @@ static bool restore_file(struct lock_table *table, const struct saved *saved)
         lock_table__file_by_id(table, file->id))
         return false;
     const uint32_t slot =
-        lock_table__put_file(table, file->lock, saved->name, file->id, file->payer);
+        lock_table__put_file(table, file->lock, saved->name, file->id, file->charged_user);
     if (!slot)
         return false;
     saved_copy(PART_FILES, saved, false, file_at(table, slot));
@@ -127,12 +127,12 @@ static bool restore_file(struct lock_table *table, const struct saved *saved)
 
 /* Whether a byte range is valid for a claim. Only fcntl can lock part of a file, and only if the
  * lock is unlimited or has limit 1. */
-static bool is_piece_of(const struct lock_table *table, const struct claim *claim,
-                        const struct piece *piece)
+static bool is_range_of(const struct lock_table *table, const struct claim *claim,
+                        const struct byte_range *byte_range)
 {
     const bool is_fcntl = claim->kind == CLAIM_FCNTL;
-    return piece->range.start <= piece->range.end && (is_fcntl || !piece->open) &&
-           (is_whole(piece->range.start, piece->range.end) ||
+    return byte_range->range.start <= byte_range->range.end && (is_fcntl || !byte_range->open) &&
+           (is_whole(byte_range->range.start, byte_range->range.end) ||
             (is_fcntl && has_bytes(limit_of_file(table, claim->file))));
 }
 
@@ -142,35 +142,36 @@ static bool complete_claim(struct lock_table *table, struct saved *saved)
 {
     struct claim *claim = &saved->claim;
     claim->session = (uint16_t)lock_table__session_of(table, saved->node, saved->incarnation);
-    claim->mode = (uint8_t)range_mode(&saved->piece.range);
-    claim->start = saved->piece.range.start;
-    claim->end = saved->piece.range.end;
+    claim->mode = (uint8_t)range_mode(&saved->byte_range.range);
+    claim->start = saved->byte_range.range.start;
+    claim->end = saved->byte_range.range.end;
     const bool is_manual = !saved->node && !saved->incarnation && claim->handle == claim->order &&
                            claim->kind == CLAIM_FLOCK && claim->mode == CLAIM_EXCLUSIVE &&
                            !claim->revoked;
     if (!(claim->session || is_manual) || !claim->file || claim->kind < CLAIM_CREATE ||
-        !is_piece_of(table, claim, &saved->piece))
+        !is_range_of(table, claim, &saved->byte_range))
         return false;
     if (label_is_empty(saved->label))
         return true;
     if (!text_is_plain(saved->label.command) || !text_is_plain(saved->label.reason))
         return false;
-    claim->label = lock_table__put_label(table, saved->label, claim->payer);
+    claim->label = lock_table__put_label(table, saved->label, claim->charged_user);
     return claim->label != 0;
 }
 
 /* Restores the next byte range of a claim. It must not overlap another range of the same owner. */
-static bool restore_piece(struct lock_table *table, uint32_t slot, const struct piece *piece)
+static bool restore_range(struct lock_table *table, uint32_t slot,
+                          const struct byte_range *byte_range)
 {
     struct claim *claim = claim_at(table, slot);
-    const struct range *range = &piece->range;
-    const uint32_t last = claim->pieces.tail;
-    if (!slot || !is_piece_of(table, claim, piece) ||
-        (last && piece_at(table, last)->range.end >= range->start) ||
-        lock_table__holds_some(table, claim->holding, range->start, range->end) ||
-        !lock_table__can_cut(table, claim->holding, range->start, range->end, true))
+    const struct range *range = &byte_range->range;
+    const uint32_t last = claim->ranges.tail;
+    if (!slot || !is_range_of(table, claim, byte_range) ||
+        (last && range_at(table, last)->range.end >= range->start) ||
+        lock_table__holds_some(table, claim->range_set, range->start, range->end) ||
+        !lock_table__can_cut(table, claim->range_set, range->start, range->end, true))
         return false;
-    lock_table__add_piece(table, slot, piece);
+    lock_table__add_range(table, slot, byte_range);
     lock_table__update_mode(claim);
     return true;
 }
@@ -181,7 +182,7 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
     struct claim *claim = &saved->claim;
     if (!claim->kind)
         return claim->order == restoring->last &&
-               restore_piece(table, lock_table__claim(table, claim->order), &saved->piece);
+               restore_range(table, lock_table__claim(table, claim->order), &saved->byte_range);
     if (!is_next_number(restoring, claim->order) || !complete_claim(table, saved) ||
         claim->may_bypass_queue || claim->bypasses_queue || claim->deadlock ||
         claim->ttl_is_chosen || claim->is_standby || claim->yields ||
@@ -191,24 +192,24 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
     const struct lock *lock = lock_at(table, file->lock);
     const uint32_t creator = file->create_claim;
     const bool is_fcntl = claim->kind == CLAIM_FCNTL;
-    const uint32_t holding =
-        is_fcntl ? lock_table__holding(table, claim->session, claim->owner, claim->file) : 0;
-    if (claim->order > lock->last_token || saved->holding.since > claim->order ||
-        is_fcntl != (saved->holding.since != 0) ||
-        (holding && holding_at(table, holding)->since != saved->holding.since) ||
-        (holding && holding_at(table, holding)->lost_at != saved->holding.lost_at) ||
-        (holding && !has_bytes(lock->limit)) ||
+    const uint32_t range_set =
+        is_fcntl ? lock_table__range_set(table, claim->session, claim->owner, claim->file) : 0;
+    if (claim->order > lock->last_token || saved->range_set.since > claim->order ||
+        is_fcntl != (saved->range_set.since != 0) ||
+        (range_set && range_set_at(table, range_set)->since != saved->range_set.since) ||
+        (range_set && range_set_at(table, range_set)->lost_at != saved->range_set.lost_at) ||
+        (range_set && !has_bytes(lock->limit)) ||
         (claim->kind == CLAIM_CREATE && claim->mode != CLAIM_EXCLUSIVE) ||
         (saved->is_creator && (claim->kind != CLAIM_CREATE || creator)))
         return false;
     const uint32_t slot_number = claim->slot_number;
     claim->slot_number = 0;
-    const uint32_t slot = lock_table__put_claim(table, claim, saved->holding.since);
+    const uint32_t slot = lock_table__put_claim(table, claim, saved->range_set.since);
     if (is_fcntl)
-        holding_at(table, claim_at(table, slot)->holding)->lost_at = saved->holding.lost_at;
+        range_set_at(table, claim_at(table, slot)->range_set)->lost_at = saved->range_set.lost_at;
     if (!saved->is_creator)
         file->create_claim = creator;
-    return restore_piece(table, slot, &saved->piece) &&
+    return restore_range(table, slot, &saved->byte_range) &&
            lock_table__restore_number(table, slot, slot_number);
 }
 
@@ -251,9 +252,9 @@ static bool has_valid_role(const struct lock_table *table, const struct inode *i
     if (inherited && (inherited >= table->next_id || inherited == inode->id ||
                       inode->lock != LOCK_TABLE_ROOT || inode->type == FILE_DIRECTORY))
         return false;
-    if (inode->role == ROLE_PREDECESSOR)
+    if (inode->role == ROLE_UNLINKED)
         return !inode->links && inode->type != FILE_DIRECTORY;
-    return !lock_table__bearer(table, lock_number_of(inode)) &&
+    return !lock_table__current_inode(table, lock_number_of(inode)) &&
            (!inode->role || ((inode->type == FILE_PLAIN || inherited) && inode->links <= 1));
 }
 
@@ -371,7 +372,8 @@ bool saved_put_run(struct lock_table *table, const struct saved *saved)
     const struct run *run = &saved->run;
     if (!run->job || run->id >= table->next_id ||
         run->id <= run_at(table, job_at(table, run->job)->kept_runs.tail)->id ||
-        (run->end == RUN_UNDER_WAY && table->used[POOL_RUNS] == runs_under_way_max(&table->limits)))
+        (run->end == RUN_IN_PROGRESS &&
+         table->used[POOL_RUNS] == runs_in_progress_max(&table->limits)))
         return false;
     lock_table__put_run(table, run);
     return true;
@@ -399,7 +401,7 @@ static bool are_inodes_complete(const struct lock_table *table)
             links++;
         /* The check of the depth also refuses directories that contain each other. */
         if (links != inode->links ||
-            (inode->role == ROLE_PREDECESSOR &&
+            (inode->role == ROLE_UNLINKED &&
              (inode->former_name || !inode->claims_count == (inode->list == INODES_IN_USE))) ||
             (inode->subdirectories && dentry_at(table, inode->names.head)->lockfile.session) ||
             (inode->type == FILE_DIRECTORY && lock_table__depth(table, slot) > LIMIT_DEPTH))

@@ -18,13 +18,13 @@ from .machines import patiently
 
 GROUPS = {
     "network": ["isolate", "isolate_leader", "halves", "bridge", "one_way", "deaf_leader", "lossy", "flap"],
-    "process": ["pause_server", "pause_both", "kill_server", "kill_server_often", "kill_all_servers",
+    "process": ["pause_worker", "pause_both", "kill_worker", "kill_worker_often", "kill_all_workers",
                 "kill_supervisor", "kill_both", "kill_everything", "stop", "reload", "freeze_disk",
                 "fill_disks", "power", "power_all"],
     "members": ["add", "add_learner", "remove", "drain", "replace", "lead", "rekey", "change_ttl", "damage_log",
                 "damage_snapshot"],
     # No caller may notice these.
-    "takeovers": ["take_over"],
+    "live_restarts": ["take_over"],
 }
 # The contents of an unlinked file would stay for an hour, and fill the disks of a long run.
 DROP_BALLAST = "truncate -c -s0 files/ballast*"
@@ -172,24 +172,24 @@ class Faults:
         self.last()
         machine.signal(signal.SIGCONT)
 
-    def pause_server(self):
+    def pause_worker(self):
         machine = self.victim()
         self.pause(machine, machine.server())
 
     def pause_both(self):
         self.pause(self.victim(), None)
 
-    def kill_server(self):
+    def kill_worker(self):
         machine = self.victim()
         machine.signal(signal.SIGKILL, machine.server())
 
-    def kill_server_often(self):
+    def kill_worker_often(self):
         machine = self.victim()
         for _ in range(8):
             machine.signal(signal.SIGKILL, machine.server())
             time.sleep(self.rng.uniform(0.05, 0.6))
 
-    def kill_all_servers(self):
+    def kill_all_workers(self):
         for machine, pids in [(machine, machine.server()) for machine in self.established()]:
             machine.signal(signal.SIGKILL, pids)
 

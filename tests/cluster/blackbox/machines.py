@@ -251,11 +251,11 @@ class Fleet:
 
     def join(self, leader, machine, *words):
         """Invites the machine by `lockfs member WORDS`, and starts it. Returns whether it did."""
-        code, invitation = leader.member(*words, "--print-only")
+        code, join_token = leader.member(*words, "--print-only")
         if code == 0:
             machine.wipe()
             machine.excuse(True)
-            machine.options, machine.is_learner = ("--join", invitation), "--learner" in words
+            machine.options, machine.is_learner = ("--join", join_token), "--learner" in words
             machine.start()
             self.members = self.members + [machine]
         return code == 0

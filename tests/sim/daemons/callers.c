@@ -239,7 +239,7 @@ static void write_order(struct host *host)
         return;
     }
     run->order_handle = opened->handle;
-    run->made_invitation.number = 0;
+    run->made_join_token.number = 0;
     ask(host, SLOT_OPERATOR,
         (struct node_request){.op = NODE_OP_WRITE,
                               .inode = run->order_inode,
@@ -266,10 +266,10 @@ static void finish_order(struct host *host)
     struct process_state *run = &host->run;
     struct site *site = host->sim->site;
 
-    if (run->replies[SLOT_OPERATOR].type != NODE_REPLY_ERROR && run->made_invitation.number != 0 &&
+    if (run->replies[SLOT_OPERATOR].type != NODE_REPLY_ERROR && run->made_join_token.number != 0 &&
         !run->is_dying) {
-        site->invitation = run->made_invitation;
-        site->invitation_is_of_learner =
+        site->join_token = run->made_join_token;
+        site->join_token_is_of_learner =
             strstr(run->order, "learner") || strstr(run->order, "ephemeral");
     }
     ask_at_once(host, (struct node_request){.op = NODE_OP_RELEASE,

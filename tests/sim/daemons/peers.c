@@ -71,15 +71,15 @@ bool peers_derive_key(const struct peer_key *key, uint64_t id, struct peer_key *
     return true;
 }
 
-static bool write_invitation(void *context, struct invitation *invitation,
-                             const struct peer_key *key, char ret_text[INVITATION_BYTES])
+static bool write_join_token(void *context, struct join_token *join_token,
+                             const struct peer_key *key, char ret_text[JOIN_TOKEN_BYTES])
 {
     struct host *host = context;
 
-    mix_secret(key->bytes, invitation->number, invitation->secret);
+    mix_secret(key->bytes, join_token->number, join_token->secret);
     strcpy(ret_text, "invitation");
-    host->run.made_invitation = *invitation;
-    oracle_invited(host, invitation->number);
+    host->run.made_join_token = *join_token;
+    oracle_invited(host, join_token->number);
     return true;
 }
 
@@ -91,8 +91,8 @@ static void choose_key(const struct peers *peers, const struct peer *peer,
     const struct peer_keys *keys = peers->options.keys;
 
     if (keys == NULL) {
-        connection->invitation = peers->options.invitation->number;
-        memcpy(connection->key.bytes, peers->options.invitation->secret, PEER_KEY_BYTES);
+        connection->join_token = peers->options.join_token->number;
+        memcpy(connection->key.bytes, peers->options.join_token->secret, PEER_KEY_BYTES);
         return;
     }
     connection->learner = keys->learner;
@@ -107,11 +107,11 @@ static enum peer_refusal shake_hands(const struct peers *peers, struct connectio
     const struct peer_key *found = peer_keys_find(keys, connection->key.number);
     struct peer_key key = found != NULL ? *found : keys->items[0];
 
-    if (connection->invitation == 0 && to != peers->options.id &&
+    if (connection->join_token == 0 && to != peers->options.id &&
         !(connection->learner != 0 && to == PEER_ANYONE))
         return PEER_REFUSED_HANDSHAKE;
-    if (connection->invitation != 0 || connection->learner != 0)
-        mix_secret(key.bytes, connection->invitation | connection->learner, key.bytes);
+    if (connection->join_token != 0 || connection->learner != 0)
+        mix_secret(key.bytes, connection->join_token | connection->learner, key.bytes);
     return memcmp(key.bytes, connection->key.bytes, PEER_KEY_BYTES) == 0 ? PEER_WELCOME
                                                                          : PEER_REFUSED_KEY;
 }
@@ -533,7 +533,7 @@ static void dial(struct host *host, struct peer *peer)
     if (peer->id == PEER_JOINING)
         hello.identity = host->run.marks.identity;
     hello.credential =
-        connection->invitation != 0 ? connection->invitation : connection->key.number;
+        connection->join_token != 0 ? connection->join_token : connection->key.number;
     hello.learner = connection->learner != 0;
     struct blob *blob = make_packet(PACKET_HELLO, connection, ACCEPTOR, hello.carried);
     packet_of(blob)->hello = hello;
@@ -806,27 +806,27 @@ static bool was_probed(void *context)
     return ((const struct host *)context)->run.was_probed;
 }
 
-void peers_fill_edge(struct membership_edge *edge)
+void peers_fill_io(struct membership_io *io)
 {
-    edge->derive_learner_key = peers_derive_key;
-    edge->write_invitation = write_invitation;
-    edge->open = open_peers;
-    edge->send_raft = send_raft;
-    edge->send_ping = send_ping;
-    edge->send = send_session;
-    edge->is_connected = is_connected;
-    edge->connect = connect_peer;
-    edge->disconnect = disconnect;
-    edge->move = move;
-    edge->set_name = set_name;
-    edge->set_wanted = set_wanted;
-    edge->set_format = set_format;
-    edge->dial_now = dial_now;
-    edge->ask = ask;
-    edge->reconnect = reconnect;
-    edge->key_changed = key_changed;
-    edge->resolve = resolve;
-    edge->send_probe = send_probe;
-    edge->listen_for_probe = listen_for_probe;
-    edge->was_probed = was_probed;
+    io->derive_learner_key = peers_derive_key;
+    io->write_join_token = write_join_token;
+    io->open = open_peers;
+    io->send_raft = send_raft;
+    io->send_ping = send_ping;
+    io->send = send_session;
+    io->is_connected = is_connected;
+    io->connect = connect_peer;
+    io->disconnect = disconnect;
+    io->move = move;
+    io->set_name = set_name;
+    io->set_wanted = set_wanted;
+    io->set_format = set_format;
+    io->dial_now = dial_now;
+    io->ask = ask;
+    io->reconnect = reconnect;
+    io->key_changed = key_changed;
+    io->resolve = resolve;
+    io->send_probe = send_probe;
+    io->listen_for_probe = listen_for_probe;
+    io->was_probed = was_probed;
 }

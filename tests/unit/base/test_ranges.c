@@ -188,7 +188,7 @@ static void test_own_ranges(void)
            "adjacent ranges are reported as one");
     unlock(&world, 1, 0, END);
     const struct lock_table_counts counts = lock_table_get_counts(world.table);
-    tap_ok(!counts.claims && !counts.pieces, "unlocking all leaves nothing");
+    tap_ok(!counts.claims && !counts.ranges, "unlocking all leaves nothing");
     tap_equal(count_effects(&world, EFFECT_ENDED), 2, "unlocking all ends each claim once");
     free(world.memory);
 }
@@ -386,7 +386,7 @@ static void test_full(void)
     tap_equal(at, (3 * (limits.claims + limits.waiters) - 2) / 2,
               "unlocks cut holes until the byte ranges are used up");
     tap_equal(unlock(&world, 1, at * 2 + 1, at * 2 + 1), -ENOLCK, "one hole too many: ENOLCK");
-    tap_equal(counts.pieces, at + 1, "the refused unlock changes nothing");
+    tap_equal(counts.ranges, at + 1, "the refused unlock changes nothing");
     tap_equal(lock(&world, 2, CLAIM_EXCLUSIVE, 1, 1).error, -ENOLCK,
               "a grant is refused without room for byte ranges");
     tap_equal(wait_for(&world, 2, CLAIM_EXCLUSIVE, 0, 0).error, -ENOLCK,
@@ -394,7 +394,7 @@ static void test_full(void)
     tap_equal(unlock(&world, 1, 0, 1), 0, "an unlock that needs no room succeeds");
     tap_equal(unlock(&world, 1, 0, END), 0, "an unlock of the whole file succeeds");
     counts = lock_table_get_counts(world.table);
-    tap_ok(counts.pieces == 0 && counts.claims == 0,
+    tap_ok(counts.ranges == 0 && counts.claims == 0,
            "the unlocks leave no byte range and no claim");
 
     /* A waiter that gets between many ranges of its own fills the gaps. */
@@ -554,7 +554,7 @@ static void test_random(uint64_t steps)
         unlock(&world, owner, 0, END);
     const struct lock_table_counts counts = lock_table_get_counts(world.table);
     tap_ok(ok, "%" PRIu64 " of %" PRIu64 " random commands agree with single bytes", step, steps);
-    tap_ok(granted > steps / 20 && !counts.claims && !counts.pieces,
+    tap_ok(granted > steps / 20 && !counts.claims && !counts.ranges,
            "%" PRIu64 " grants, and nothing is left", granted);
     free(world.memory);
 }

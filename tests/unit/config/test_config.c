@@ -206,13 +206,13 @@ static void test_durations(void)
 static void test_join(void)
 {
     accepted(JOIN " --listen 0.0.0.0:1 --address a.example:2 /m");
-    tap_ok(config.joins && config.invitation.addresses[0].port == 7101 &&
+    tap_ok(config.joins && config.join_token.addresses[0].port == 7101 &&
                strcmp(config.cluster.listen, "0.0.0.0:1") == 0 &&
                strcmp(config.cluster.address, "a.example:2") == 0,
            "--join, --listen and --address are stored");
     accepted("--data /nowhere/d --join - /m");
-    tap_ok(config.joins && !config.invitation.number,
-           "--join - leaves the invitation to standard input");
+    tap_ok(config.joins && !config.join_token.number,
+           "--join - leaves the join token to standard input");
     refused("--join 192.0.2.1:7101 /m", "lockfs member add");
     refused("--join 192.0.2.1:7101/" CODE " /m", "not a complete join token");
     refused("--listen 127.0.0.1 /m", "a port is missing");
@@ -262,7 +262,7 @@ static void fits(const char *line, const char *complaint)
     static struct cluster known;
     accepted(JOIN " /m");
     config_get_cluster(&config, &known);
-    known.number = config.invitation.cluster;
+    known.number = config.join_token.cluster;
     known.ttl_began_ms = 8000; /* it was changed to 10 seconds */
     accepted(line);
     bool fine = config_merge(&config, &known, message, sizeof message);
@@ -569,38 +569,38 @@ static void test_drop_ins(void)
 
 static bool is_invited_to(uint16_t port)
 {
-    return config.joins && config.invitation.number && config.invitation.addresses[0].port == port;
+    return config.joins && config.join_token.number && config.join_token.addresses[0].port == port;
 }
 
-static void test_sources_of_invitations(void)
+static void test_sources_of_join_tokens(void)
 {
     static const char in_file[] = "join a:1/q" CODE;
     char line[2 * PATH_MAX];
 
     parse_file(in_file, strlen(in_file), "--config");
     tap_ok(is_invited_to(1) && !config_handover(&config),
-           "an invitation is read from the configuration");
+           "a join token is read from the configuration");
     setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
     parse_file(in_file, strlen(in_file), "--config");
     tap_ok(is_invited_to(2) && !getenv("LOCKFS_INVITATION"),
-           "an invitation in the environment wins, and is removed from the environment");
-    const struct invitation whole = config.invitation;
+           "a join token in the environment wins, and is removed from the environment");
+    const struct join_token whole = config.join_token;
     putenv(config_handover(&config));
     accepted("--data /nowhere/d --join a:2/r" CODE " /m");
-    tap_ok(memcmp(config.invitation.secret, whole.secret, sizeof whole.secret) == 0 &&
-               config.invitation.cluster == whole.cluster,
-           "a handed-over invitation replaces the wiped command line");
+    tap_ok(memcmp(config.join_token.secret, whole.secret, sizeof whole.secret) == 0 &&
+               config.join_token.cluster == whole.cluster,
+           "a handed-over join token replaces the wiped command line");
     tap_ok(config_handover(&config) && strstr(config_handover(&config), "=a:2/q" CODE),
-           "a handed-over invitation is handed over again");
+           "a handed-over join token is handed over again");
     snprintf(line, sizeof line, "--data /nowhere/d --join-file %s/invitation /m", base);
     accepted(line);
-    tap_ok(config.joins && !config.invitation.number, "a missing --join-file begins no cluster");
+    tap_ok(config.joins && !config.join_token.number, "a missing --join-file begins no cluster");
     put_in_base("invitation", "a:3/q" CODE "\n");
     setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
     accepted(line);
     tap_ok(is_invited_to(3), "--join-file counts before the environment");
     put_in_base("invitation", "a:3/q");
-    refused(line, "invitation: this is not a complete join token");
+    refused(line, "join token: this is not a complete join token");
     in_base("invitation", line);
     remove(line);
 }
@@ -882,7 +882,7 @@ int main(void)
     test_default_data();
     test_file();
     test_drop_ins();
-    test_sources_of_invitations();
+    test_sources_of_join_tokens();
     test_help();
     test_escape();
     test_escape_cut();

@@ -67,10 +67,10 @@ static void test_redial(void)
     tap_ok(!redials(m[1], m[3]), "a hello does not disturb a connection that is being made");
     machine_hear_welcome(m[1], &m[3]->file, of_three);
     tap_ok(!redials(m[1], m[3]), "a hello does not end a connection to the original");
-    m[3]->file.is_copy = true;
+    m[3]->file.is_clone = true;
     machine_hear_welcome(m[1], &m[3]->file, of_three);
     tap_ok(!redials(m[1], m[3]), "a clone's hello does not end a connection to that clone");
-    m[3]->file.is_copy = false;
+    m[3]->file.is_clone = false;
     tap_ok(redials(m[1], m[3]), "a clone that has become the original is dialled anew");
     strcpy(m[3]->file.address, "10.0.0.50:0");
     tap_ok(!redials(m[1], m[3]), "an original without a valid address is not dialled anew");
@@ -79,12 +79,12 @@ static void test_redial(void)
 
 /* Two clones of node 3 were accepted at the same time, and node 1 has dialled the one that
  * loses. */
-static void test_later_copy(void)
+static void test_later_clone(void)
 {
     struct site *site = site_open(3, 0, 0);
     struct machine **m = site->machines;
     machine_start(m[1]);
-    m[3]->file.is_copy = true;
+    m[3]->file.is_clone = true;
     machine_hear_welcome(m[1], &m[3]->file, of_three);
     strcpy(m[3]->file.address, "10.0.0.50:1");
     tap_ok(!redials(m[1], m[3]), "a second clone does not end the connection to the first");
@@ -114,17 +114,17 @@ static void test_open(void)
     tap_ok(!membership__address_of("10.0.0.1:0", "10.0.0.1", address) &&
                !membership__address_of("0.0.0.0:1", "a b", address),
            "a member's address needs a valid host and a port");
-    struct invitation invitation = {.number = 1};
-    tap_ok(!invitation_add_address(&invitation, "[:") &&
-               !invitation_add_address(&invitation, "10.0.0.1:0"),
-           "an invitation takes no address that cannot be dialled");
+    struct join_token join_token = {.number = 1};
+    tap_ok(!join_token_add_address(&join_token, "[:") &&
+               !join_token_add_address(&join_token, "10.0.0.1:0"),
+           "a join token takes no address that cannot be dialled");
 }
 
 int main(void)
 {
     test_hellos();
     test_redial();
-    test_later_copy();
+    test_later_clone();
     test_open();
     return tap_done();
 }

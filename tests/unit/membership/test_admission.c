@@ -8,7 +8,7 @@
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 
-enum { INVITATION = 5, STRANGER = 9 };
+enum { JOIN_TOKEN = 5, STRANGER = 9 };
 
 static struct cluster given;
 static struct cluster scratch;
@@ -20,7 +20,7 @@ static enum peer_refusal knock(const struct machine *member, uint64_t id, const 
 {
     const struct peer_hello hello = {.from = PEER_JOINING,
                                      .to = PEER_JOINING,
-                                     .credential = INVITATION,
+                                     .credential = JOIN_TOKEN,
                                      .identity = 100 + id,
                                      .was_reached = was_reached,
                                      .carried = {address, strlen(address)}};
@@ -41,7 +41,7 @@ static enum peer_refusal join(const struct machine *member, uint64_t id)
 static struct member_view *admitted(const struct machine *member, uint64_t id)
 {
     struct member_view *record = machine_record(member, id);
-    record->invitation = INVITATION;
+    record->join_token = JOIN_TOKEN;
     return record;
 }
 
@@ -71,7 +71,7 @@ static void test_welcome(void)
     tap_ok(knock(spare, STRANGER, "10.6.6.6:1", false) == PEER_WELCOME &&
                machine_said(spare, "from 10.0.0.8\n"),
            "a learner is known by the host from which it connects, whatever it says");
-    spare->edge.derive_learner_key = refuse_key;
+    spare->io.derive_learner_key = refuse_key;
     tap_equal(join(spare, STRANGER), PEER_REFUSED_YET,
               "a learner whose key cannot be derived gets no key");
     site_close(site);
@@ -107,7 +107,7 @@ static void test_unfit_member(void)
     site = site_open_running(1, 0, 0);
     const struct command invite = {
         .type = COMMAND_INVITE,
-        .invite = {.number = INVITATION, .uses = 1, .valid_ms = INVITATION_FOR_EVER}};
+        .invite = {.number = JOIN_TOKEN, .uses = 1, .valid_ms = JOIN_TOKEN_FOR_EVER}};
     nodes_event(site->nodes, 1,
                 &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &invite});
     site_run(site, 100);
@@ -134,12 +134,12 @@ static void test_lost_data(void)
     for (uint64_t id = 3; id <= 7; id++)
         admitted(member, id);
     strcpy(machine_record(member, 6)->name, "web6");
-    tap_equal(join(member, 3), PEER_REFUSED_INVITATION, "a voter does not join again");
-    tap_equal(join(member, 4), PEER_REFUSED_INVITATION,
+    tap_equal(join(member, 3), PEER_REFUSED_JOIN_TOKEN, "a voter does not join again");
+    tap_equal(join(member, 4), PEER_REFUSED_JOIN_TOKEN,
               "a member with a session does not join again");
-    tap_equal(join(member, 5), PEER_REFUSED_INVITATION,
+    tap_equal(join(member, 5), PEER_REFUSED_JOIN_TOKEN,
               "a member whose start is known does not join again");
-    tap_equal(join(member, 6), PEER_REFUSED_INVITATION, "a member with a name does not join again");
+    tap_equal(join(member, 6), PEER_REFUSED_JOIN_TOKEN, "a member with a name does not join again");
     tap_equal(join(member, 7), PEER_WELCOME, "a known member that has never run may ask again");
     site_close(site);
 }

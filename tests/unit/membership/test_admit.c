@@ -7,7 +7,7 @@
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 
-enum { INVITATION = 5, IDENTITY = 999, STRANGER = 9 };
+enum { JOIN_TOKEN = 5, IDENTITY = 999, STRANGER = 9 };
 
 static struct cluster speaker;
 static struct cluster scratch;
@@ -17,7 +17,7 @@ static void invite(struct site *site, uint64_t number)
 {
     const struct command command = {
         .type = COMMAND_INVITE,
-        .invite = {.number = number, .uses = 1, .valid_ms = INVITATION_FOR_EVER}};
+        .invite = {.number = number, .uses = 1, .valid_ms = JOIN_TOKEN_FOR_EVER}};
     nodes_event(
         site->nodes, 1,
         &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &command});
@@ -28,10 +28,10 @@ static struct site *open_site(void)
 {
     struct site *site = site_open_running(1, 0, 0);
     nodes_at(site->nodes, 1)->peers[0] =
-        (struct node_edge_peer){.id = 1, .up = true, .identity = 101, .address = "10.0.0.1:7101"};
+        (struct node_io_peer){.id = 1, .up = true, .identity = 101, .address = "10.0.0.1:7101"};
     site_run(site, LIMIT_PING_MS);
-    invite(site, INVITATION);
-    invite(site, INVITATION + 1);
+    invite(site, JOIN_TOKEN);
+    invite(site, JOIN_TOKEN + 1);
     return site;
 }
 
@@ -43,12 +43,12 @@ static enum peer_refusal hear(struct site *site, struct peer_hello hello)
     return answer.refusal;
 }
 
-static enum peer_refusal join(struct site *site, uint64_t invitation, uint64_t identity,
+static enum peer_refusal join(struct site *site, uint64_t join_token, uint64_t identity,
                               const char *address)
 {
     return hear(site, (struct peer_hello){.from = PEER_JOINING,
                                           .to = PEER_JOINING,
-                                          .credential = invitation,
+                                          .credential = join_token,
                                           .identity = identity,
                                           .was_reached = true,
                                           .carried = {address, strlen(address)}});
@@ -58,15 +58,15 @@ static void test_joins(void)
 {
     const char *const address = "10.0.0.8:7101";
     struct site *site = open_site();
-    tap_equal(join(site, INVITATION, 0, address), PEER_REFUSED_INVITATION,
+    tap_equal(join(site, JOIN_TOKEN, 0, address), PEER_REFUSED_JOIN_TOKEN,
               "a node without an identity does not join");
-    tap_equal(join(site, INVITATION, IDENTITY, "[:"), PEER_REFUSED_INVITATION,
+    tap_equal(join(site, JOIN_TOKEN, IDENTITY, "[:"), PEER_REFUSED_JOIN_TOKEN,
               "a node without a valid address does not join");
-    join(site, INVITATION, IDENTITY, address);
-    tap_equal(join(site, INVITATION, IDENTITY, address), PEER_WELCOME,
+    join(site, JOIN_TOKEN, IDENTITY, address);
+    tap_equal(join(site, JOIN_TOKEN, IDENTITY, address), PEER_WELCOME,
               "a node that has never run is welcomed when it asks again");
-    tap_equal(join(site, INVITATION + 1, IDENTITY, address), PEER_REFUSED_INVITATION,
-              "a member's identity gets no keys by another invitation");
+    tap_equal(join(site, JOIN_TOKEN + 1, IDENTITY, address), PEER_REFUSED_JOIN_TOKEN,
+              "a member's identity gets no keys by another join token");
     site_close(site);
 }
 

@@ -37,20 +37,20 @@ static void test_consent(void)
 {
     struct site *site = site_open(3, 0, 0);
     struct machine **m = site->machines;
-    struct machine *copy = site_copy(m[3]);
+    struct machine *copy = site_clone(m[3]);
     machine_start(copy);
     machine_hear(copy, &m[1]->file, of_three);
     machine_hear(copy, &m[2]->file, of_three);
-    tap_equal(state_of(copy), PARTICIPATION_COPY_ASKS, "the hellos of voters are no consent");
+    tap_equal(state_of(copy), PARTICIPATION_CLONE_ASKS, "the hellos of voters are no consent");
     machine_act(copy, (struct node_action){.type = NODE_ACTION_READY});
-    tap_ok(copy->data.is_copy && state_of(copy) == PARTICIPATION_COPY_ASKS,
+    tap_ok(copy->data.is_clone && state_of(copy) == PARTICIPATION_CLONE_ASKS,
            "a session does not make an original of a clone without consent");
     machine_hear_welcome(copy, &m[1]->file, of_three);
     machine_hear_welcome(copy, &m[2]->file, of_three);
     machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY);
     machine_hear_welcome(copy, &m[1]->file, of_three);
     machine_hear_welcome(copy, &m[2]->file, of_three);
-    tap_equal(state_of(copy), PARTICIPATION_COPY_ANNOUNCES,
+    tap_equal(state_of(copy), PARTICIPATION_CLONE_ANNOUNCES,
               "a welcome that lacks a clone's new generation does not count as knowing it");
     const unsigned announced = copy->run.peers.reconnects;
     membership_timer(copy->run.membership);
@@ -75,7 +75,7 @@ static void test_generation_that_is_not_stored(void)
 {
     struct site *site = site_open(3, 0, 0);
     struct machine **m = site->machines;
-    struct machine *copy = site_copy(m[3]);
+    struct machine *copy = site_clone(m[3]);
     machine_start(copy);
     machine_hear_welcome(copy, &m[1]->file, of_three);
     machine_hear_welcome(copy, &m[2]->file, of_three);
@@ -89,10 +89,10 @@ static void test_generation_that_is_not_stored(void)
     site_close(site);
 }
 
-static bool copy_of_learner_rolls_back(uint64_t speaker, struct cluster_view view)
+static bool clone_of_learner_rolls_back(uint64_t speaker, struct cluster_view view)
 {
     struct site *site = site_open(3, 1, 1);
-    struct machine *copy = site_copy(site->machines[5]);
+    struct machine *copy = site_clone(site->machines[5]);
     machine_start(copy);
     machine_hear_welcome(copy, &site->machines[speaker]->file, view);
     const bool rolls_back = copy->data.is_rolled_back;
@@ -102,17 +102,17 @@ static bool copy_of_learner_rolls_back(uint64_t speaker, struct cluster_view vie
 
 static void test_learner(void)
 {
-    tap_ok(!copy_of_learner_rolls_back(1, of_three),
+    tap_ok(!clone_of_learner_rolls_back(1, of_three),
            "the clone of a learner keeps its log if a voter agrees with it");
-    tap_ok(!copy_of_learner_rolls_back(4, of_nonvoter),
+    tap_ok(!clone_of_learner_rolls_back(4, of_nonvoter),
            "the clone of a learner keeps its log if a spare is still a spare");
-    tap_ok(copy_of_learner_rolls_back(4, of_three),
+    tap_ok(clone_of_learner_rolls_back(4, of_three),
            "the clone of a learner drops its log if a spare has got a vote since");
 
     struct site *site = site_open(3, 0, 1);
     struct machine *learner = site->machines[4];
     machine_start(learner);
-    membership_refused(learner->run.membership, 1, PEER_REFUSED_COPY, "late");
+    membership_refused(learner->run.membership, 1, PEER_REFUSED_CLONE, "late");
     tap_ok(!learner->run.has_stopped,
            "a learner that is the original ignores a refusal of a clone");
     membership_refused(learner->run.membership, PEER_ANYONE, PEER_REFUSED_OUTDATED, "says someone");
@@ -121,7 +121,7 @@ static void test_learner(void)
     tap_ok(learner->data.is_rolled_back && !learner->file.outdated,
            "a learner that rolls back does not give its data directory up");
     machine_start(learner);
-    membership_refused(learner->run.membership, 1, PEER_REFUSED_COPY, "still runs");
+    membership_refused(learner->run.membership, 1, PEER_REFUSED_CLONE, "still runs");
     machine_finish_writes(learner);
     tap_ok(learner->file.outdated && machine_said(learner, "is a clone"),
            "a rolled-back learner whose original runs stops for good, and calls itself a clone");
@@ -162,23 +162,23 @@ static void test_only_voter(void)
     site_close(site);
 }
 
-static bool is_taken_for_copy(struct machine *machine, uint64_t from)
+static bool is_taken_for_clone(struct machine *machine, uint64_t from)
 {
     machine->run.events = 0;
     membership_message(machine->run.membership, from, (struct span){"x", 1});
-    return machine_stepped(machine, NODE_EVENT_COPIED);
+    return machine_stepped(machine, NODE_EVENT_CLONED);
 }
 
 static void test_clone_of_learner(void)
 {
     struct site *site = site_open_running(1, 0, 1);
     struct machine **m = site->machines;
-    tap_ok(!is_taken_for_copy(m[1], 2) && machine_stepped(m[1], NODE_EVENT_MESSAGE),
+    tap_ok(!is_taken_for_clone(m[1], 2) && machine_stepped(m[1], NODE_EVENT_MESSAGE),
            "the message of a learner with one connection just reaches the node");
     machine_dial(m[2], m[1]);
-    tap_ok(is_taken_for_copy(m[1], 2) && !is_taken_for_copy(m[1], 2),
+    tap_ok(is_taken_for_clone(m[1], 2) && !is_taken_for_clone(m[1], 2),
            "the node is told once that a learner's second connection may be a clone's");
-    tap_ok(!is_taken_for_copy(m[1], 9) && machine_stepped(m[1], NODE_EVENT_MESSAGE),
+    tap_ok(!is_taken_for_clone(m[1], 9) && machine_stepped(m[1], NODE_EVENT_MESSAGE),
            "the message of a member that has just been forgotten reaches the node");
     site_close(site);
 }

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "fs/membership/cluster.h"
-#include "fs/net/invitation.h"
+#include "fs/net/join_token.h"
 #include "fs/store/cluster_file.h"
 #include "lockfs.pb.h"
 #include "tests/lib/tap.h"
@@ -192,23 +192,23 @@ static void test_hellos(void)
               "the hello of a member that is not known yet is accepted");
 }
 
-static void test_copies(void)
+static void test_clones(void)
 {
     struct cluster one = make(1);
     struct cluster two = make(2);
-    one.is_copy = two.is_copy = false;
-    tap_ok(hear_beside(&one, &two, true) == CLUSTER_FINE && !heard.is_copy,
+    one.is_clone = two.is_clone = false;
+    tap_ok(hear_beside(&one, &two, true) == CLUSTER_FINE && !heard.is_clone,
            "an original may connect a second time");
-    two.is_copy = true;
-    tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_copy,
+    two.is_clone = true;
+    tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_clone,
            "a node that was moved is accepted as a clone");
-    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_COPY,
+    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_CLONE,
               "a clone beside its original is refused");
     two.members[1].starts--;
     tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_OUTDATED,
               "an older copy is refused as outdated");
     two.members[1].starts++;
-    one.is_copy = true;
+    one.is_clone = true;
     tap_equal(hear(&one, &two), CLUSTER_REFUSED, "a clone refuses another clone");
 }
 
@@ -244,37 +244,37 @@ static void test_keys(void)
            "a new key ends the older ones only");
 }
 
-static void test_invitation(void)
+static void test_join_token(void)
 {
-    struct invitation made = {
+    struct join_token made = {
         {{"a.example", 1}, {"2001:db8::1", 7101}}, 2, UINT64_MAX, UINT64_MAX, ""};
-    struct invitation read;
-    char text[2 * INVITATION_BYTES];
-    invitation_sign(&made, &(struct peer_key){"secret", 1});
-    invitation_format(&made, text);
-    tap_ok(invitation_parse(text, &read) && read.addresses_count == 2 &&
+    struct join_token read;
+    char text[2 * JOIN_TOKEN_BYTES];
+    join_token_sign(&made, &(struct peer_key){"secret", 1});
+    join_token_format(&made, text);
+    tap_ok(join_token_parse(text, &read) && read.addresses_count == 2 &&
                strcmp(read.addresses[1].host, made.addresses[1].host) == 0 &&
                memcmp(read.secret, made.secret, PEER_KEY_BYTES) == 0,
            "%s is read back", text);
-    invitation_wipe(text);
-    tap_ok(invitation_parse(text, &read) && read.cluster == made.cluster &&
+    join_token_wipe(text);
+    tap_ok(join_token_parse(text, &read) && read.cluster == made.cluster &&
                read.number == made.number && memcmp(read.secret, made.secret, 4) != 0,
-           "a wiped invitation lacks only the secret");
+           "a wiped join token lacks only the secret");
     size_t taken = 0;
     for (size_t len = strlen(text); len-- > 0;) {
         text[len] = '\0';
-        taken += invitation_parse(text, &read);
+        taken += join_token_parse(text, &read);
     }
-    tap_equal(taken, 0, "no prefix of an invitation is accepted");
-    while (invitation_add_address(&made, "b:2"))
+    tap_equal(taken, 0, "no prefix of a join token is accepted");
+    while (join_token_add_address(&made, "b:2"))
         ;
-    invitation_format(&made, text + strlen("c:3,"));
-    tap_ok(invitation_parse(text + strlen("c:3,"), &read) &&
-               read.addresses_count == LIMIT_INVITATION_ADDRESSES,
-           "an invitation has up to LIMIT_INVITATION_ADDRESSES addresses");
+    join_token_format(&made, text + strlen("c:3,"));
+    tap_ok(join_token_parse(text + strlen("c:3,"), &read) &&
+               read.addresses_count == LIMIT_JOIN_TOKEN_ADDRESSES,
+           "a join token has up to LIMIT_JOIN_TOKEN_ADDRESSES addresses");
     strcpy(text, "c:3");
     text[strlen("c:3")] = ',';
-    tap_ok(!invitation_parse(text, &read), "an invitation with one address too many is refused");
+    tap_ok(!join_token_parse(text, &read), "a join token with one address too many is refused");
 }
 
 int main(void)
@@ -283,9 +283,9 @@ int main(void)
     test_most_members();
     test_longest_address();
     test_hellos();
-    test_copies();
+    test_clones();
     test_generations();
     test_keys();
-    test_invitation();
+    test_join_token();
     return tap_done();
 }

@@ -43,7 +43,7 @@ static void test_generation(void)
 {
     struct site *site = site_open_running(3, 0, 0);
     struct machine **m = site->machines;
-    struct machine *copy = site_copy(m[3]);
+    struct machine *copy = site_clone(m[3]);
     machine_start(copy);
     machine_dial(copy, m[1]);
     machine_dial(copy, m[2]);
@@ -51,7 +51,7 @@ static void test_generation(void)
     machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY);
     machine_dial(copy, m[1]);
     machine_dial(copy, m[2]);
-    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_COPY_ANNOUNCES,
+    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_CLONE_ANNOUNCES,
               "voters that know the old generation of a clone do not count for its new one");
     let_disk_go(copy);
     m[1]->disk_hangs = true;
@@ -90,19 +90,19 @@ static void test_keys(void)
     site_close(site);
 }
 
-static void test_invitation(void)
+static void test_join_token(void)
 {
     const struct node_member_task task = {.type = MEMBER_TASK_INVITE, .handle = 1, .number = 1};
     struct site *site = site_open_running(1, 0, 0);
     struct machine *machine = site->machines[1];
     machine->disk_hangs = true;
-    for (int i = 0; i < LIMIT_INVITATIONS; i++)
+    for (int i = 0; i < LIMIT_JOIN_TOKENS; i++)
         machine_do_task(machine, task);
-    tap_equal(machine->run.task, TASK_UNANSWERED, "an invitation waits until the port is durable");
+    tap_equal(machine->run.task, TASK_UNANSWERED, "a join token waits until the port is durable");
     machine_do_task(machine, task);
-    tap_equal(machine->run.task, TASK_FAILED, "the number of invitations that wait is limited");
+    tap_equal(machine->run.task, TASK_FAILED, "the number of join tokens that wait is limited");
     let_disk_go(machine);
-    tap_equal(machine->run.task, TASK_DONE, "the invitations are made when the disk answers");
+    tap_equal(machine->run.task, TASK_DONE, "the join tokens are made when the disk answers");
     site_close(site);
 }
 
@@ -112,6 +112,6 @@ int main(void)
     test_stop_during_start();
     test_generation();
     test_keys();
-    test_invitation();
+    test_join_token();
     return tap_done();
 }

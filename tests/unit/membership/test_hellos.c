@@ -136,14 +136,14 @@ static void test_learner_meets_clone(void)
 {
     struct site *site = site_open_running(3, 0, 1);
     struct machine **m = site->machines;
-    struct machine *clone = site_copy(m[3]);
+    struct machine *clone = site_clone(m[3]);
     machine_stored(clone, 3)->generation = 5;
     machine_start(clone);
     machine_cut(m[3]);
     machine_dial(m[4], clone);
     tap_equal(machine_dial(m[4], m[3]), PEER_WELCOME,
               "a learner that has met a failed clone still accepts the original");
-    clone->data.is_copy = false;
+    clone->data.is_clone = false;
     machine_start(clone);
     machine_cut(m[3]);
     machine_dial(m[4], clone);
@@ -152,11 +152,11 @@ static void test_learner_meets_clone(void)
     site_close(site);
 }
 
-static void test_copy_replaces_original(void)
+static void test_clone_replaces_original(void)
 {
     struct site *site = site_open_running(3, 0, 0);
     struct machine **m = site->machines;
-    struct machine *copy = site_copy(m[3]);
+    struct machine *copy = site_clone(m[3]);
     machine_start(copy);
     machine_dial(copy, m[1]);
     machine_act(copy, (struct node_action){.type = NODE_ACTION_SEND_SESSION,
@@ -183,23 +183,23 @@ static void test_copy_replaces_original(void)
                !machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY),
            "a clone that both know follows the leader, and does not vote");
     membership_message(m[1]->run.membership, 3, (struct span){"x", 1});
-    tap_ok(machine_stepped(m[1], NODE_EVENT_COPIED), "the leader's node learns of the clone");
+    tap_ok(machine_stepped(m[1], NODE_EVENT_CLONED), "the leader's node learns of the clone");
     machine_act(copy, (struct node_action){.type = NODE_ACTION_READY});
-    tap_ok(!copy->data.is_copy && machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY),
+    tap_ok(!copy->data.is_clone && machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY),
            "a clone with a session is the original");
     tap_equal(machine_dial(m[3], m[1]), PEER_REFUSED_OUTDATED, "the former original is refused");
     site_close(site);
 }
 
-static void test_copy_beside_original(uint64_t id, const char *what)
+static void test_clone_beside_original(uint64_t id, const char *what)
 {
     struct site *site = site_open_running(3, 0, 1);
     struct machine **m = site->machines;
-    struct machine *copy = site_copy(m[id]);
+    struct machine *copy = site_clone(m[id]);
     machine_start(copy);
     machine_cut(m[id]);
     site_connect(site);
-    tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_COPY &&
+    tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_CLONE &&
                machine_said(m[1], "is still running") && is_refused_for_good(copy),
            "a clone of %s that runs is refused, and stops for good", what);
     tap_ok(!m[id]->run.has_stopped && machine_start(m[id]) == 0 &&
@@ -210,18 +210,18 @@ static void test_copy_beside_original(uint64_t id, const char *what)
 
 /* According to the clone's log, nodes 1 to 3 are the voters. However, node 1 has since handed its
  * vote to node 4. */
-static void test_copy_after_votes_have_moved(void)
+static void test_clone_after_votes_have_moved(void)
 {
     struct site *site = site_open(3, 1, 0);
     struct machine **m = site->machines;
-    struct machine *copy = site_copy(m[3]);
+    struct machine *copy = site_clone(m[3]);
     machine_start(copy);
     machine_hear_welcome(copy, &m[1]->file, of_nonvoter);
     machine_hear_welcome(copy, &m[2]->file, of_three);
-    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_COPY_ASKS,
+    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_CLONE_ASKS,
               "a former voter does not count for a clone");
     machine_hear_welcome(copy, &m[4]->file, of_three);
-    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_COPY_ACCEPTED,
+    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_CLONE_ACCEPTED,
               "the voters of today accept a clone that knows only those of its time");
     site_close(site);
 }
@@ -311,11 +311,11 @@ static void test_moves(void)
     site_close(site);
 }
 
-static void test_original_behind_copy(void)
+static void test_original_behind_clone(void)
 {
     struct site *site = site_open_running(3, 0, 0);
     struct machine **m = site->machines;
-    struct machine *copy = site_copy(m[3]);
+    struct machine *copy = site_clone(m[3]);
     machine_cut(m[3]);
     copy->config.listen = "10.0.0.50:7101";
     machine_start(copy);
@@ -354,11 +354,11 @@ static void test_generation_of_stranger(void)
     site_close(site);
 }
 
-static void test_copy_asks_again(void)
+static void test_clone_asks_again(void)
 {
     struct site *site = site_open_running(3, 0, 0);
     struct machine *copy = site->machines[3];
-    copy->data.is_copy = true;
+    copy->data.is_clone = true;
     machine_start(copy);
     site_run(site, 4 * LIMIT_SILENT_MS);
     tap_ok(copy->run.peers.reconnects == 1 && site->machines[1]->run.peers.reconnects == 0,
@@ -382,17 +382,17 @@ int main(void)
     test_refused_voters(5, 2, true);
     test_refused_voters(5, 3, false);
     test_learner_meets_clone();
-    test_copy_replaces_original();
-    test_copy_beside_original(3, "a voter");
-    test_copy_beside_original(4, "a learner");
-    test_copy_after_votes_have_moved();
+    test_clone_replaces_original();
+    test_clone_beside_original(3, "a voter");
+    test_clone_beside_original(4, "a learner");
+    test_clone_after_votes_have_moved();
     test_only_voter();
     test_outdated_rival();
     test_removal();
     test_writes_for_learner();
     test_moves();
-    test_original_behind_copy();
+    test_original_behind_clone();
     test_generation_of_stranger();
-    test_copy_asks_again();
+    test_clone_asks_again();
     return tap_done();
 }

@@ -15,7 +15,7 @@ static const char *const numeric[] = {"10.1.0.1", NULL};
 static const char *const named[] = {"two", NULL};
 
 static struct cluster offered;
-static struct membership_edge usual;
+static struct membership_io usual;
 static bool has_discarded;
 
 /* Each machine has a site of its own, with a voter, a spare and two learners. */
@@ -24,7 +24,7 @@ static struct machine *invited(uint64_t id, const char *const *hosts)
     struct site *site = site_open(1, 1, 2);
     struct machine *machine = id ? site->machines[id] : site_add(site);
     machine_invite(machine, hosts);
-    usual = machine->edge;
+    usual = machine->io;
     return machine;
 }
 
@@ -91,7 +91,7 @@ static void test_addresses(void)
     check_asked(machine, "10.1.0.1:7101 10.0.0.1:7101 ",
                 "a former member asks neither itself nor a learner");
     machine = removed(2);
-    machine->invitation.cluster++;
+    machine->join_token.cluster++;
     check_asked(machine, "10.1.0.1:7101 ", "the members of another cluster are not asked");
     machine = removed(3);
     strcpy(machine_stored(machine, 1)->address, "10.1.0.1:7102");
@@ -133,7 +133,7 @@ static void test_questions(void)
     go_on(machine);
     refuse(machine, PEER_REFUSED_CLUSTER, "");
     tap_equal(go_on(machine), 0, "one member that accepts a key outweighs one that refuses it");
-    machine->edge.open = refuse_open;
+    machine->io.open = refuse_open;
     tap_ok(machine_begin(machine, MEMBERSHIP_CHECK_KEY) == 0 && !machine->run.log[0],
            "a key that cannot be tried counts as good");
     machine->file.removed = true;
@@ -213,7 +213,7 @@ static const struct {
     {"a member on this machine gets a port that the network does not reach", "127.0.0.1", "", "",
      "127.0.0.1:7101", "127.0.0.1:7101"},
     {"--listen chooses the port", "10.1.0.1", "10.0.0.8:9", "", "10.0.0.8:9", "10.0.0.8:9"},
-    {"--address opens the port to the network, though the invitation leads into a tunnel",
+    {"--address opens the port to the network, though the join token leads into a tunnel",
      "127.0.0.1", "", "10.0.0.8:9", "0.0.0.0:7101", "10.0.0.8:9"},
     {"--address does not change the family of the port", "10.1.0.1", "", "[2001:db8::8]:9",
      "0.0.0.0:7101", "[2001:db8::8]:9"},
@@ -253,7 +253,7 @@ static void test_ports(void)
     pass(machine, 1);
     refuse(machine, PEER_REFUSED_UNREACHED, "");
     tap_ok(!machine->run.has_hung_up, "a probe that arrives at the last moment counts");
-    machine->edge.listen_for_probe = refuse_port;
+    machine->io.listen_for_probe = refuse_port;
     machine_begin(machine, MEMBERSHIP_JOIN);
     refuse(machine, PEER_REFUSED_UNREACHED, "");
     tap_ok(go_on(machine) == -EIO &&
@@ -343,7 +343,7 @@ static void test_old_data(void)
 {
     struct machine *machine = removed(2);
     machine->file.number++;
-    machine->edge.change_data = note_change;
+    machine->io.change_data = note_change;
     tap_ok(welcome(ask_to_join(machine), 1) == 0 && !has_discarded && !machine->run.log[0],
            "the data of another cluster are set aside, and not deleted");
     tap_ok(!machine->file.listen[0], "a node that was asked for no port stores none");

@@ -10,7 +10,7 @@
 
 static const char *const first[] = {"10.0.0.1", NULL};
 
-/* Starts the only member of a cluster, whose log then has this invitation, under the number that
+/* Starts the only member of a cluster, whose log then has this join token, under the number that
  * machine_invite() uses. */
 static struct site *open_inviting(bool is_for_learner, uint32_t uses, uint64_t valid_ms)
 {
@@ -19,7 +19,7 @@ static struct site *open_inviting(bool is_for_learner, uint32_t uses, uint64_t v
         .type = COMMAND_INVITE,
         .invite = {.number = 5, .uses = uses, .valid_ms = valid_ms, .learner = is_for_learner}};
     nodes_at(site->nodes, 1)->peers[0] =
-        (struct node_edge_peer){.id = 1, .up = true, .identity = 101, .address = "10.0.0.1:7101"};
+        (struct node_io_peer){.id = 1, .up = true, .identity = 101, .address = "10.0.0.1:7101"};
     site_run(site, LIMIT_PING_MS);
     nodes_event(
         site->nodes, 1,
@@ -46,7 +46,7 @@ static bool asks(const struct machine *machine, const char *host)
 static enum peer_refusal knock(struct machine *machine)
 {
     struct peer_hello hello = {
-        .from = PEER_JOINING, .to = PEER_JOINING, .credential = machine->invitation.number};
+        .from = PEER_JOINING, .to = PEER_JOINING, .credential = machine->join_token.number};
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN, .welcome.from = 1};
     membership_make_hello(machine->run.membership, &hello);
     hello.identity = machine->data.identity;
@@ -99,10 +99,10 @@ static void test_voter(void)
     tap_ok(persist(machine) == 0 && machine->file.id == 2 && machine->file.is_new &&
                !machine->data.is_invited && strcmp(machine->file.listen, "0.0.0.0:7101") == 0 &&
                !machine->file.keys.learner,
-           "the same invitation then makes it a member with a port and the cluster's key");
+           "the same join token then makes it a member with a port and the cluster's key");
     machine = begin_joining(site, first, MEMBERSHIP_JOIN);
     tap_ok(persist(machine) == -EKEYREJECTED && machine_said(machine, "used up"),
-           "an invitation is refused after its last use");
+           "a join token is refused after its last use");
     site_close(site);
 }
 
@@ -122,7 +122,7 @@ static void test_learner(void)
     site_run(site, 5000);
     machine = begin_joining(site, first, MEMBERSHIP_JOIN);
     tap_ok(persist(machine) == -EKEYREJECTED && machine_said(machine, "has expired"),
-           "an invitation that has expired is refused");
+           "a join token that has expired is refused");
     site_close(site);
 }
 
@@ -167,9 +167,9 @@ static void test_former_member(void)
         tap_ok(time_out(machine) == MEMBERSHIP_ASKS && asks(machine, "10.0.0.2") &&
                    time_out(machine) == MEMBERSHIP_ASKS,
                "a former member also asks the members that it has known, the latest first");
-        tap_equal(refuse(machine, PEER_REFUSED_INVITATION, "it is used up"),
+        tap_equal(refuse(machine, PEER_REFUSED_JOIN_TOKEN, "it is used up"),
                   waits ? -EKEYREJECTED : -EIDRM, "after a refusal, another start is %s",
-                  waits ? "of use to a service that reads a new invitation" : "of no use");
+                  waits ? "of use to a service that reads a new join token" : "of no use");
     }
     site_close(site);
 }
@@ -201,7 +201,7 @@ static void test_trial_of_key(void)
     tap_ok(refuse(machine, PEER_REFUSED_KEY, "") == -ENOKEY &&
                machine_said(machine, "lacks the key") && machine->file.id == 2 &&
                machine->data.has_log,
-           "a learner with a void invitation stops, says why, and keeps its data");
+           "a learner with a void join token stops, says why, and keeps its data");
     site_close(site);
 }
 

@@ -39,7 +39,7 @@ static void test_rekey(void)
     tap_ok(rekey_fails(machine), "no key is made without random bytes");
     machine->random_error = 0;
     machine->store_error = -ENOSPC;
-    tap_ok(rekey_fails(machine), "no key is offered that its maker has not stored");
+    tap_ok(rekey_fails(machine), "no key is offered that its creator has not stored");
     machine->store_error = 0;
     const uint64_t missed = 2 * PEER_KEY_STEP_MAX;
     membership_ping(machine->run.membership, 4, &(struct peer_ping){.newest_key = missed});
@@ -116,7 +116,7 @@ static void test_derivation(void)
            "a learner gets no keys if they cannot be derived");
     struct site *site = site_open_running(1, 0, 1);
     struct machine *voter = site->machines[1];
-    voter->edge.derive_learner_key = derive_nothing;
+    voter->io.derive_learner_key = derive_nothing;
     machine_do_task(voter, (struct node_member_task){.type = MEMBER_TASK_REKEY, .handle = 1});
     tap_ok(voter->file.keys.count == 2 && !voter->run.peers.pings[2].offer.number,
            "a learner whose key cannot be derived is not offered the cluster's key instead");

@@ -36,7 +36,7 @@ static void test_search(void)
     machine_start(learner);
     site_run(site, LIMIT_SILENT_MS + 4 * LIMIT_PING_MS);
     tap_ok(strcmp(learner->run.peers.asked, "10.1.0.1 10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 ") == 0,
-           "a learner without a leader asks at the addresses of its latest invitation, and then of "
+           "a learner without a leader asks at the addresses of its latest join token, and then of "
            "all members");
     site_run(site, LIMIT_PING_MS);
     tap_ok(machine_said(learner, "no member of the cluster answers"),
@@ -70,14 +70,14 @@ static void test_refused_key(void)
     struct site *site = site_open(1, 0, 1);
     const struct machine *learner = refuse(site, PEER_REFUSED_KEY, false);
     tap_ok(!learner->run.has_stopped && machine_said(learner, "lacks the key"),
-           "a learner without an invitation says that it has missed the key");
+           "a learner without a join token says that it has missed the key");
     refuse(site, PEER_REFUSED_HANDSHAKE, true);
     tap_ok(!learner->run.has_stopped,
            "another failure of the handshake raises no doubt, whatever its words");
     refuse(site, PEER_REFUSED_KEY, true);
     tap_ok(membership_starts_over(learner->run.membership) && learner->data.is_invited &&
                learner->data.has_log,
-           "a learner with an invitation starts over, and keeps its data");
+           "a learner with a join token starts over, and keeps its data");
     site_close(site);
 
     site = site_open_running(3, 0, 1);
@@ -93,13 +93,13 @@ static void test_refused_key(void)
 
 /* The learner is connected to node 3, which has missed the switch to a new key. Node 1 reaches node
  * 3 at another address. */
-static void test_member_with_old_key(bool is_copy)
+static void test_member_with_old_key(bool is_clone)
 {
     enum { NEW_KEY = SITE_FIRST_KEY + 1 };
     struct site *site = site_open_running(3, 0, 1);
     struct machine *learner = site->machines[4];
     struct membership *membership = learner->run.membership;
-    site->machines[3]->data.is_copy = is_copy;
+    site->machines[3]->data.is_clone = is_clone;
     machine_start(site->machines[3]);
     machine_dial(learner, site->machines[3]);
     membership_ping(membership, 1,
@@ -117,7 +117,7 @@ static void test_member_with_old_key(bool is_copy)
                                         .contacts_count = 1});
     const bool has_moved =
         strcmp(cluster_member(machine_cluster(learner), 3)->address, "10.0.0.9:7101") == 0;
-    if (is_copy)
+    if (is_clone)
         tap_ok(seeks && has_moved, "a learner leaves a clone that has missed a new key");
     else
         tap_ok(!seeks && !has_moved, "a learner stays with an original that has an old key");
@@ -191,7 +191,7 @@ static void test_rollback(void)
                                            .failed = {.reason = "", .fenced = true}});
     tap_ok(membership_starts_over(m[4]->run.membership), "a learner that is fenced starts over");
 
-    struct machine *copy = site_copy(m[4]);
+    struct machine *copy = site_clone(m[4]);
     copy->data.is_rolled_back = false;
     machine_start(copy);
     machine_hear_welcome(copy, &m[1]->file, (struct cluster_view){.term = 9, .voters = 1});

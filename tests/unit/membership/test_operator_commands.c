@@ -51,8 +51,8 @@ static const struct {
     const char *given;
     const char *listens;
     const char *own_address;
-    const char *hosts; /* in the invitation */
-} first_invitations[] = {
+    const char *hosts; /* in the join token */
+} first_join_tokens[] = {
     {"without an address the port is opened to the network", "", "", "0.0.0.0:7101",
      "10.9.9.9:7101", "10.9.9.9 "},
     {"an address without a port gets the usual one", "", "10.0.0.7", "0.0.0.0:7101",
@@ -73,25 +73,25 @@ static void guess_ipv6(struct peer_address *address)
     strcpy(address->host, "2001:db8::9");
 }
 
-static void test_first_invitation(void)
+static void test_first_join_token(void)
 {
-    for (size_t i = 0; i < sizeof first_invitations / sizeof *first_invitations; i++) {
-        struct machine *machine = start_alone(first_invitations[i].address_option);
-        tap_ok(invites(machine, first_invitations[i].given) &&
-                   strcmp(machine->file.listen, first_invitations[i].listens) == 0 &&
-                   strcmp(machine->file.members[0].address, first_invitations[i].own_address) ==
+    for (size_t i = 0; i < sizeof first_join_tokens / sizeof *first_join_tokens; i++) {
+        struct machine *machine = start_alone(first_join_tokens[i].address_option);
+        tap_ok(invites(machine, first_join_tokens[i].given) &&
+                   strcmp(machine->file.listen, first_join_tokens[i].listens) == 0 &&
+                   strcmp(machine->file.members[0].address, first_join_tokens[i].own_address) ==
                        0 &&
-                   strcmp(machine->run.answer, first_invitations[i].hosts) == 0,
-               "%s", first_invitations[i].label);
+                   strcmp(machine->run.answer, first_join_tokens[i].hosts) == 0,
+               "%s", first_join_tokens[i].label);
         site_close(machine->site);
     }
     for (int has_name = 0; has_name <= 1; has_name++) {
         struct machine *machine = start_alone("");
-        machine->edge.guess_host = guess_ipv6;
+        machine->io.guess_host = guess_ipv6;
         tap_ok(invites(machine, has_name ? "locks" : "") &&
                    strcmp(machine->file.listen, "[::]:7101") == 0,
                "a host that has only IPv6 opens an IPv6 port for %s",
-               has_name ? "a name" : "an invitation without an address");
+               has_name ? "a name" : "a join token without an address");
         site_close(machine->site);
     }
 }
@@ -106,47 +106,47 @@ static int refuse_open(void *context, const struct peers_options *options, char 
     return -EADDRINUSE;
 }
 
-static bool refuse_signature(void *context, struct invitation *invitation,
-                             const struct peer_key *key, char ret_text[INVITATION_BYTES])
+static bool refuse_signature(void *context, struct join_token *join_token,
+                             const struct peer_key *key, char ret_text[JOIN_TOKEN_BYTES])
 {
     (void)context;
-    (void)invitation;
+    (void)join_token;
     (void)key;
     ret_text[0] = '\0';
     return false;
 }
 
-static void test_failed_invitations(void)
+static void test_failed_join_tokens(void)
 {
     static const char *const unusable[] = {"a b:7", "10.0.0.7:0", "0.0.0.0:7", "[::]:7"};
     struct machine *machine = start_alone("");
     const struct cluster *cluster = machine_cluster(machine);
-    const struct membership_edge usual = machine->edge;
+    const struct membership_io usual = machine->io;
     for (size_t i = 0; i < sizeof unusable / sizeof *unusable; i++)
         tap_ok(!invites(machine, unusable[i]) && !cluster->listen[0] && !cluster->address[0] &&
                    answers(machine, i ? "nobody can connect" : "is not a valid address"),
-               "an invitation to %s is refused", unusable[i]);
-    machine->edge.open = refuse_open;
+               "a join token to %s is refused", unusable[i]);
+    machine->io.open = refuse_open;
     tap_ok(!invites(machine, "10.0.0.7") && answers(machine, "the port is taken") &&
                !cluster->listen[0] && !cluster->address[0] && !machine->stores,
-           "a port that cannot be opened is forgotten, and there is no invitation");
-    machine->edge = usual;
-    machine->edge.write_invitation = refuse_signature;
+           "a port that cannot be opened is forgotten, and there is no join token");
+    machine->io = usual;
+    machine->io.write_join_token = refuse_signature;
     tap_ok(!invites(machine, "") && answers(machine, "cannot create a join token"),
-           "an invitation that cannot be signed is not made");
+           "a join token that cannot be signed is not made");
     machine->store_error = -ENOSPC;
     tap_ok(!invites(machine, "") && answers(machine, "No space left"),
-           "no invitation is made unless the port is stored");
+           "no join token is made unless the port is stored");
     site_close(machine->site);
 }
 
-static void test_later_invitations(void)
+static void test_later_join_tokens(void)
 {
     struct machine *machine = start_alone("10.0.0.7:9");
     invites(machine, "");
     const uint64_t starts = machine_stored(machine, 1)->starts;
     tap_ok(invites(machine, "") && machine_stored(machine, 1)->starts == starts,
-           "a second invitation does not count the start again");
+           "a second join token does not count the start again");
     tap_ok(invites(machine, "10.0.0.8") && strcmp(machine->file.address, "10.0.0.8:9") == 0,
            "an address without a port gets the one that is open");
     site_close(machine->site);
@@ -155,9 +155,9 @@ static void test_later_invitations(void)
     machine = site->machines[2];
     machine_start(machine);
     tap_ok(invites(machine, "") && strcmp(machine->run.answer, "10.0.0.2 10.0.0.1 10.0.0.3 ") == 0,
-           "an invitation names its maker and then the other voters");
+           "a join token names its creator and then the other voters");
     tap_equal(machine_stored(machine, 2)->starts, 1,
-              "an invitation does not count the start of a member that has reached no other");
+              "a join token does not count the start of a member that has reached no other");
     site_close(site);
 }
 
@@ -179,9 +179,9 @@ static void test_moves(void)
 
 int main(void)
 {
-    test_first_invitation();
-    test_failed_invitations();
-    test_later_invitations();
+    test_first_join_token();
+    test_failed_join_tokens();
+    test_later_join_tokens();
     test_moves();
     return tap_done();
 }

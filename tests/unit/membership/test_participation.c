@@ -30,7 +30,7 @@ static bool leaves_a_majority(size_t count, unsigned set)
     return false;
 }
 
-static void test_copy_needs_a_voter_of_each_majority(void)
+static void test_clone_needs_a_voter_of_each_quorum(void)
 {
     unsigned wrong_asks = 0;
     unsigned wrong_announces = 0;
@@ -38,14 +38,14 @@ static void test_copy_needs_a_voter_of_each_majority(void)
     for (size_t count = 1; count <= RAFT_VOTERS_MAX; count++) {
         for (unsigned set = 0; set < 1U << count; set += 2) {
             const bool waits = leaves_a_majority(count, set);
-            wrong_asks += after(PARTICIPATION_COPY_ASKS, count, set, ASSESSMENT_KNOWS).state !=
-                          (waits ? PARTICIPATION_COPY_ASKS : PARTICIPATION_COPY_ACCEPTED);
+            wrong_asks += after(PARTICIPATION_CLONE_ASKS, count, set, ASSESSMENT_KNOWS).state !=
+                          (waits ? PARTICIPATION_CLONE_ASKS : PARTICIPATION_CLONE_ACCEPTED);
             wrong_announces +=
-                after(PARTICIPATION_COPY_ANNOUNCES, count, set, ASSESSMENT_KNOWS).state !=
-                (waits ? PARTICIPATION_COPY_ANNOUNCES : PARTICIPATION_COPY_CATCHES_UP);
+                after(PARTICIPATION_CLONE_ANNOUNCES, count, set, ASSESSMENT_KNOWS).state !=
+                (waits ? PARTICIPATION_CLONE_ANNOUNCES : PARTICIPATION_CLONE_CATCHES_UP);
             without_generation +=
-                after(PARTICIPATION_COPY_ANNOUNCES, count, set, ASSESSMENT_ACCEPTS).state !=
-                PARTICIPATION_COPY_ANNOUNCES;
+                after(PARTICIPATION_CLONE_ANNOUNCES, count, set, ASSESSMENT_ACCEPTS).state !=
+                PARTICIPATION_CLONE_ANNOUNCES;
         }
     }
     tap_equal(wrong_asks, 0, "a clone is accepted when a voter of each majority accepts it");
@@ -55,27 +55,27 @@ static void test_copy_needs_a_voter_of_each_majority(void)
 
     const struct assessment grown[3] = {
         [1] = {ASSESSMENT_KNOWS, {1, 5}, 1}, [2] = {ASSESSMENT_KNOWS, {1, 5}, 1}};
-    struct participation participation = {.state = PARTICIPATION_COPY_ANNOUNCES};
+    struct participation participation = {.state = PARTICIPATION_CLONE_ANNOUNCES};
     participation_update(&participation, grown, 3);
-    tap_equal(participation.state, PARTICIPATION_COPY_ANNOUNCES,
+    tap_equal(participation.state, PARTICIPATION_CLONE_ANNOUNCES,
               "two voters are too few for a clone from before the cluster grew to five");
 }
 
-static void test_what_a_copy_sends(void)
+static void test_what_a_clone_sends(void)
 {
     const struct raft_message stale = {.type = RAFT_MESSAGE_APPEND_REPLY, .term = 1};
-    struct participation participation = after(PARTICIPATION_COPY_ASKS, 3, 2, ASSESSMENT_KNOWS);
+    struct participation participation = after(PARTICIPATION_CLONE_ASKS, 3, 2, ASSESSMENT_KNOWS);
     tap_ok(!participation_begin_announcing(&participation, &ack),
            "a clone that too few voters accept announces nothing");
-    participation = after(PARTICIPATION_COPY_ASKS, 3, 6, ASSESSMENT_KNOWS);
+    participation = after(PARTICIPATION_CLONE_ASKS, 3, 6, ASSESSMENT_KNOWS);
     tap_ok(!participation_begin_announcing(&participation, &vote) &&
                participation_begin_announcing(&participation, &ack),
            "an accepted clone announces itself when it would answer a leader");
-    participation = after(PARTICIPATION_COPY_ANNOUNCES, 3, 2, ASSESSMENT_KNOWS);
+    participation = after(PARTICIPATION_CLONE_ANNOUNCES, 3, 2, ASSESSMENT_KNOWS);
     tap_ok(!participation_is_allowed(&participation) &&
                !participation_may_send(&participation, &ack, 0),
            "a clone that too few voters know acknowledges nothing");
-    participation = after(PARTICIPATION_COPY_ANNOUNCES, 3, 6, ASSESSMENT_KNOWS);
+    participation = after(PARTICIPATION_CLONE_ANNOUNCES, 3, 6, ASSESSMENT_KNOWS);
     tap_ok(participation_is_allowed(&participation) &&
                participation_may_send(&participation, &ack, 0),
            "a clone that enough voters know acknowledges entries");
@@ -96,9 +96,9 @@ static void test_refusals(void)
            "an original votes again when that voter has fallen silent");
     tap_equal(after(PARTICIPATION_ORIGINAL, 3, 6, ASSESSMENT_OUTDATED).state, PARTICIPATION_REFUSED,
               "refusals by two voters stop an original");
-    tap_equal(after(PARTICIPATION_COPY_ASKS, 3, 2, ASSESSMENT_OUTDATED).state,
+    tap_equal(after(PARTICIPATION_CLONE_ASKS, 3, 2, ASSESSMENT_OUTDATED).state,
               PARTICIPATION_REFUSED, "a refusal by one voter stops a clone");
-    tap_equal(after(PARTICIPATION_COPY_ASKS, 3, 2, ASSESSMENT_ORIGINAL_RUNS).state,
+    tap_equal(after(PARTICIPATION_CLONE_ASKS, 3, 2, ASSESSMENT_ORIGINAL_RUNS).state,
               PARTICIPATION_REFUSED, "a clone stops when a voter is connected to its original");
     tap_equal(after(PARTICIPATION_ORIGINAL, 3, 6, ASSESSMENT_ORIGINAL_RUNS).state,
               PARTICIPATION_ORIGINAL,
@@ -118,14 +118,14 @@ static void test_mixed_assessments(void)
                                         [2] = {ASSESSMENT_KNOWS, {7, 5}, 1},
                                         [3] = {ASSESSMENT_KNOWS, {7, 5}, 1},
                                         [4] = {ASSESSMENT_ACCEPTS, {9, 5}, 1}};
-    struct participation participation = {.state = PARTICIPATION_COPY_ANNOUNCES};
+    struct participation participation = {.state = PARTICIPATION_CLONE_ANNOUNCES};
     participation_update(&participation, mixed, 5);
     tap_equal(participation.term_min, 8, "a clone keeps to the highest term of those that know it");
     tap_ok(!participation_may_send(&participation,
                                    &(struct raft_message){.type = RAFT_MESSAGE_VOTE, .term = 9}, 0),
            "a clone asks for no votes");
-    tap_equal(after(PARTICIPATION_COPY_ASKS, 3, 6, ASSESSMENT_ACCEPTS).state,
-              PARTICIPATION_COPY_ACCEPTED, "voters can accept a clone without its generation");
+    tap_equal(after(PARTICIPATION_CLONE_ASKS, 3, 6, ASSESSMENT_ACCEPTS).state,
+              PARTICIPATION_CLONE_ACCEPTED, "voters can accept a clone without its generation");
 
     const struct assessment apart[3] = {[1] = {ASSESSMENT_OUTDATED, {0, 0}, 1 + LIMIT_ABSTAIN_MS},
                                         [2] = {ASSESSMENT_OUTDATED, {0, 0}, 1}};
@@ -135,9 +135,9 @@ static void test_mixed_assessments(void)
               "an old refusal does not count, whichever voter has made it");
     participation_update(&participation, apart, 1);
     tap_ok(participation_may_send(&participation, &vote, 0), "an original without accusers votes");
-    participation = (struct participation){.state = PARTICIPATION_COPY_ASKS};
+    participation = (struct participation){.state = PARTICIPATION_CLONE_ASKS};
     participation_update(&participation, apart, 0);
-    tap_equal(participation.state, PARTICIPATION_COPY_ASKS, "a clone that knows no voter waits");
+    tap_equal(participation.state, PARTICIPATION_CLONE_ASKS, "a clone that knows no voter waits");
 }
 
 static void test_only_voter(void)
@@ -152,7 +152,7 @@ static void test_only_voter(void)
 
 static void test_who_counts(void)
 {
-    const struct participation copy = {.state = PARTICIPATION_COPY_ASKS};
+    const struct participation copy = {.state = PARTICIPATION_CLONE_ASKS};
     const struct participation original = {.state = PARTICIPATION_ORIGINAL};
     const struct assessment silent = {.kind = ASSESSMENT_NONE};
     const struct assessment spare = {.kind = ASSESSMENT_KNOWS};
@@ -174,10 +174,10 @@ static void test_who_counts(void)
 
 int main(void)
 {
-    test_copy_needs_a_voter_of_each_majority();
+    test_clone_needs_a_voter_of_each_quorum();
     test_only_voter();
     test_who_counts();
-    test_what_a_copy_sends();
+    test_what_a_clone_sends();
     test_refusals();
     test_mixed_assessments();
     return tap_done();

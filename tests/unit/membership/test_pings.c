@@ -51,7 +51,7 @@ static void test_dates(void)
     machine->run.peers.has_ping[2] = false;
     membership_connected(machine->run.membership, 2);
     tap_ok(machine->run.peers.has_ping[2], "a member gets the date as soon as it is connected");
-    const struct node_edge_peer *peer = machine_peer(machine, 2);
+    const struct node_io_peer *peer = machine_peer(machine, 2);
     hear(machine, 2, (struct peer_ping){.date_ms = 5000});
     tap_ok(peer->date_ms == 5000 && peer->dated_ms, "the node gets the date of a ping");
     tap_equal(peer->behind, nodes_applied(site->nodes, 1), "the node learns how far a member lags");
@@ -244,7 +244,7 @@ static void test_rate(void)
     site_close(site);
 }
 
-static void test_silence(void)
+static void test_node_down(void)
 {
     struct site *site = site_open(3, 1, 1);
     struct machine **m = site->machines;
@@ -314,7 +314,7 @@ int main(void)
     test_search();
     test_held_back();
     test_rate();
-    test_silence();
+    test_node_down();
     test_bytes();
     return tap_done();
 }

@@ -185,7 +185,7 @@ static void remove_vote(struct site *site, uint64_t id)
     const struct command leave = {.type = COMMAND_LEAVE, .member.id = id};
     site->machines[id]->is_mute = true;
     for (size_t i = 0; i < site->members_count; i++) {
-        struct node_edge_peer *peer = &nodes_at(site->nodes, 1)->peers[i];
+        struct node_io_peer *peer = &nodes_at(site->nodes, 1)->peers[i];
         peer->identity = 100 + peer->id;
         peer->address = site->machines[peer->id]->file.listen;
     }

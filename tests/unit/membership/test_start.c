@@ -12,8 +12,8 @@ static const char *const elsewhere[] = {"10.1.0.1", NULL};
 /* Returns a machine that has the data of member `id`, but is not detected as a clone. */
 static struct machine *twin_of(const struct site *site, uint64_t id)
 {
-    struct machine *twin = site_copy(site->machines[id]);
-    twin->data.is_copy = false;
+    struct machine *twin = site_clone(site->machines[id]);
+    twin->data.is_clone = false;
     return twin;
 }
 
@@ -64,8 +64,8 @@ static void test_first_node(void)
                                  .type = MEMBER_TASK_INVITE, .number = 3, .address = {"", 0}});
     tap_ok(machine->run.task == TASK_DONE && machine->file.listen[0] &&
                machine_stored(machine, 1)->starts == 1,
-           "the first invitation opens the port for good, and counts the start");
-    tap_ok(is_refused(site_copy(machine), "tokens would go backwards"),
+           "the first join token opens the port for good, and counts the start");
+    tap_ok(is_refused(site_clone(machine), "tokens would go backwards"),
            "the only voter does not start on a copy");
     site_close(site);
 }
@@ -80,7 +80,7 @@ static void test_steps_by_hand(void)
     tap_ok(machine_begin(member, MEMBERSHIP_LEAVE) == -EEXIST && !member->data.is_invited,
            "a member on which others depend cannot leave for another cluster");
     tap_ok(membership_check_joined(member->run.membership),
-           "a member of the invitation's cluster counts as joined");
+           "a member of the join token's cluster counts as joined");
 
     tap_ok(machine_begin(machine, MEMBERSHIP_BEGIN) == 0 && machine->file.is_new,
            "a cluster is begun without a node");
@@ -95,8 +95,8 @@ static void test_steps_by_hand(void)
     site_close(site);
 }
 
-/* Returns whether a member with an invitation joins anew when it is told of its removal. */
-static bool joins_anew(struct machine *original, bool has_session, bool drains)
+/* Returns whether a member with a join token joins anew when it is told of its removal. */
+static bool rejoins(struct machine *original, bool has_session, bool drains)
 {
     struct machine *machine = twin_of(original->site, original->id);
     machine_invite(machine, elsewhere);
@@ -106,18 +106,17 @@ static bool joins_anew(struct machine *original, bool has_session, bool drains)
     if (drains)
         membership_note_drain(machine->run.membership);
     membership_refused(machine->run.membership, 1, PEER_REFUSED_REMOVED, "");
-    return membership_joins_anew(machine->run.membership);
+    return membership_rejoins(machine->run.membership);
 }
 
 static void test_after_removal(void)
 {
     struct site *site = site_open(1, 0, 1);
     struct machine *learner = site->machines[2];
-    tap_ok(joins_anew(learner, false, false),
+    tap_ok(rejoins(learner, false, false),
            "a member that was removed while it was down joins anew");
-    tap_ok(!joins_anew(learner, true, false),
-           "a member that is removed while it serves stays away");
-    tap_ok(!joins_anew(learner, false, true), "a member that is stopping does not join anew");
+    tap_ok(!rejoins(learner, true, false), "a member that is removed while it serves stays away");
+    tap_ok(!rejoins(learner, false, true), "a member that is stopping does not join anew");
     site_close(site);
 }
 

@@ -26,9 +26,9 @@ enum {
     MARKED = 1 << 9, /* as invited */
     /* The options. */
     JOINS = 1 << 10,
-    INVITATION = 1 << 11, /* of the cluster of these data */
-    FOREIGN_INVITATION = 1 << 12,
-    TORN_INVITATION = 1 << 13, /* it names the cluster of these data, and has no number */
+    JOIN_TOKEN = 1 << 11, /* of the cluster of these data */
+    FOREIGN_JOIN_TOKEN = 1 << 12,
+    TORN_JOIN_TOKEN = 1 << 13, /* it names the cluster of these data, and has no number */
     OTHER_PORT = 1 << 14,
     TAKES_OVER = 1 << 15,
     /* Faults. */
@@ -37,7 +37,7 @@ enum {
     NO_SPACE = 1 << 18,
     MARKS_FAIL = 1 << 19,
     NO_RANDOM = 1 << 20,
-    KEY_REFUSED = 1 << 21, /* by all members; otherwise they accept a key, but no invitation */
+    KEY_REFUSED = 1 << 21, /* by all members; otherwise they accept a key, but no join token */
 };
 
 /* What it does. */
@@ -62,7 +62,7 @@ struct decision {
 static const struct decision to_serve[] = {
     {"an empty directory begins a cluster", 0, 0, NOTHING, "starts a single-node cluster"},
     {"a first start that was cut short is continued", ONLY_LOG, 0, NOTHING, NULL},
-    {"a log without a cluster is not replaced by a join", ONLY_LOG | JOINS | INVITATION, -EINVAL,
+    {"a log without a cluster is not replaced by a join", ONLY_LOG | JOINS | JOIN_TOKEN, -EINVAL,
      NOTHING, "there is a log here"},
     {"wrong options begin no cluster", BAD_OPTIONS, -EINVAL, NOTHING, "wrong options"},
     {"no cluster begins without a random key", NO_RANDOM, -ENOSYS, NOTHING, "not implemented"},
@@ -84,29 +84,29 @@ static const struct decision to_serve[] = {
     {"a learner that has just joined is not rolled back", LEARNER | NO_LOG | NEW, 0, NOTHING, NULL},
     {"a learner that is rolled back drops its log", LEARNER | ROLLED_BACK, 0, STORES | DROPS_LOG,
      NULL},
-    {"a takeover keeps the log that is in use", LEARNER | ROLLED_BACK | TAKES_OVER, 0, NOTHING,
+    {"a live restart keeps the log that is in use", LEARNER | ROLLED_BACK | TAKES_OVER, 0, NOTHING,
      NULL},
-    {"a learner stores the addresses of a new invitation", LEARNER | JOINS | INVITATION, 0, STORES,
+    {"a learner stores the addresses of a new join token", LEARNER | JOINS | JOIN_TOKEN, 0, STORES,
      NULL},
-    {"a learner keeps its addresses if it has no invitation", LEARNER | JOINS, 0, NOTHING, NULL},
-    {"a learner that is not to join ignores an invitation", LEARNER | INVITATION, 0, NOTHING, NULL},
-    {"a voter ignores an invitation", VOTER | JOINS | INVITATION, 0, NOTHING, NULL},
+    {"a learner keeps its addresses if it has no join token", LEARNER | JOINS, 0, NOTHING, NULL},
+    {"a learner that is not to join ignores a join token", LEARNER | JOIN_TOKEN, 0, NOTHING, NULL},
+    {"a voter ignores a join token", VOTER | JOINS | JOIN_TOKEN, 0, NOTHING, NULL},
     {"a join that was stored is finished", VOTER | MARKED, 0, UNMARKS, NULL},
     {"no node runs while it is marked as invited", VOTER | MARKED | MARKS_FAIL, -EROFS, NOTHING,
      "Read-only"},
-    {"a removed node without an invitation stays away", VOTER | REMOVED, -EIDRM, NOTHING,
+    {"a removed node without a join token stays away", VOTER | REMOVED, -EIDRM, NOTHING,
      "was removed"},
-    {"a removed node whose invitation has an old key stays away",
-     VOTER | REMOVED | JOINS | INVITATION | KEY_REFUSED, -EIDRM, MARKS | ASKS_TO_JOIN,
+    {"a removed node whose join token has an old key stays away",
+     VOTER | REMOVED | JOINS | JOIN_TOKEN | KEY_REFUSED, -EIDRM, MARKS | ASKS_TO_JOIN,
      "was removed"},
     {"a removed node that cannot be marked does not ask",
-     VOTER | REMOVED | JOINS | INVITATION | MARKS_FAIL, -EROFS, NOTHING, "Read-only"},
-    {"a node that is alone and marked asks to join", ALONE | MARKED | JOINS | FOREIGN_INVITATION,
+     VOTER | REMOVED | JOINS | JOIN_TOKEN | MARKS_FAIL, -EROFS, NOTHING, "Read-only"},
+    {"a node that is alone and marked asks to join", ALONE | MARKED | JOINS | FOREIGN_JOIN_TOKEN,
      -EKEYREJECTED, ASKS_TO_JOIN, "refuses this node"},
-    {"a node without an invitation asks nobody", JOINS, -EIO, MARKS, "join token is missing"},
-    {"a node that cannot be marked does not ask", JOINS | INVITATION | MARKS_FAIL, -EIO, NOTHING,
+    {"a node without a join token asks nobody", JOINS, -EIO, MARKS, "join token is missing"},
+    {"a node that cannot be marked does not ask", JOINS | JOIN_TOKEN | MARKS_FAIL, -EIO, NOTHING,
      NULL},
-    {"a learner without the key and without an invitation keeps its data",
+    {"a learner without the key and without a join token keeps its data",
      LEARNER | MARKED | KEY_REFUSED, -ENOKEY, TRIES_KEY, "lacks the key"},
 };
 
@@ -126,34 +126,34 @@ static const struct decision to_begin[] = {
 };
 
 static const struct decision to_leave[] = {
-    {"an empty directory has no cluster to leave", INVITATION, -ENOENT, NOTHING, NULL},
-    {"a file that cannot be read is not given up", ALONE | FOREIGN_INVITATION | UNREADABLE, -EIO,
+    {"an empty directory has no cluster to leave", JOIN_TOKEN, -ENOENT, NOTHING, NULL},
+    {"a file that cannot be read is not given up", ALONE | FOREIGN_JOIN_TOKEN | UNREADABLE, -EIO,
      NOTHING, "Input/output error"},
-    {"a voter does not leave for another cluster", VOTER | FOREIGN_INVITATION, -EEXIST, NOTHING,
+    {"a voter does not leave for another cluster", VOTER | FOREIGN_JOIN_TOKEN, -EEXIST, NOTHING,
      "already a member of a cluster"},
-    {"a learner does not leave for another cluster", LEARNER | FOREIGN_INVITATION | KEY_REFUSED,
+    {"a learner does not leave for another cluster", LEARNER | FOREIGN_JOIN_TOKEN | KEY_REFUSED,
      -EEXIST, NOTHING, "already a member of a cluster"},
-    {"a removed voter may leave", VOTER | REMOVED | INVITATION, 0, MARKS, NULL},
-    {"a removed learner may leave without trying its key", LEARNER | REMOVED | INVITATION, 0, MARKS,
+    {"a removed voter may leave", VOTER | REMOVED | JOIN_TOKEN, 0, MARKS, NULL},
+    {"a removed learner may leave without trying its key", LEARNER | REMOVED | JOIN_TOKEN, 0, MARKS,
      NULL},
-    {"a cluster is not given up without an invitation", ALONE, -EINVAL, NOTHING, "not a complete"},
-    {"a cluster is not given up for its own invitation", ALONE | INVITATION, -EEXIST, NOTHING,
+    {"a cluster is not given up without a join token", ALONE, -EINVAL, NOTHING, "not a complete"},
+    {"a cluster is not given up for its own join token", ALONE | JOIN_TOKEN, -EEXIST, NOTHING,
      "created the join token"},
-    {"a learner with a good key stays", LEARNER | INVITATION, -EEXIST, TRIES_KEY,
+    {"a learner with a good key stays", LEARNER | JOIN_TOKEN, -EEXIST, TRIES_KEY,
      "already a member of a cluster"},
-    {"a learner without the key may leave", LEARNER | INVITATION | KEY_REFUSED, 0,
+    {"a learner without the key may leave", LEARNER | JOIN_TOKEN | KEY_REFUSED, 0,
      TRIES_KEY | MARKS, NULL},
-    {"a learner does not leave for a torn invitation", LEARNER | TORN_INVITATION | KEY_REFUSED,
+    {"a learner does not leave for a torn join token", LEARNER | TORN_JOIN_TOKEN | KEY_REFUSED,
      -EEXIST, NOTHING, "already a member of a cluster"},
-    {"a learner that has only just joined stays", LEARNER | NEW | INVITATION | KEY_REFUSED, -EEXIST,
+    {"a learner that has only just joined stays", LEARNER | NEW | JOIN_TOKEN | KEY_REFUSED, -EEXIST,
      NOTHING, "already a member of a cluster"},
 };
 
 static const struct decision to_check_key[] = {
-    {"a good key passes the check", LEARNER | INVITATION, 0, TRIES_KEY, NULL},
-    {"a learner that has begun to join anew lacks the key", LEARNER | MARKED | INVITATION, -ENOKEY,
+    {"a good key passes the check", LEARNER | JOIN_TOKEN, 0, TRIES_KEY, NULL},
+    {"a learner that has begun to join anew lacks the key", LEARNER | MARKED | JOIN_TOKEN, -ENOKEY,
      NOTHING, NULL},
-    {"the key in a file that cannot be read is not tried", LEARNER | INVITATION | UNREADABLE, 0,
+    {"the key in a file that cannot be read is not tried", LEARNER | JOIN_TOKEN | UNREADABLE, 0,
      NOTHING, NULL},
 };
 
@@ -166,12 +166,12 @@ static const struct {
     unsigned finds;
     bool has_joined;
 } joined[] = {
-    {"a learner of the invitation's cluster has joined", LEARNER | INVITATION, true},
-    {"a voter that is still marked has joined", VOTER | MARKED | INVITATION, true},
-    {"a learner that is to join anew has not joined", LEARNER | MARKED | INVITATION, false},
-    {"a member of another cluster has not joined", VOTER | FOREIGN_INVITATION, false},
-    {"a removed member has not joined", VOTER | REMOVED | INVITATION, false},
-    {"a file that cannot be read proves no join", VOTER | INVITATION | UNREADABLE, false},
+    {"a learner of the join token's cluster has joined", LEARNER | JOIN_TOKEN, true},
+    {"a voter that is still marked has joined", VOTER | MARKED | JOIN_TOKEN, true},
+    {"a learner that is to join anew has not joined", LEARNER | MARKED | JOIN_TOKEN, false},
+    {"a member of another cluster has not joined", VOTER | FOREIGN_JOIN_TOKEN, false},
+    {"a removed member has not joined", VOTER | REMOVED | JOIN_TOKEN, false},
+    {"a file that cannot be read proves no join", VOTER | JOIN_TOKEN | UNREADABLE, false},
 };
 
 static const char *refuse_options(void *context, struct cluster *cluster)
@@ -192,19 +192,19 @@ static void set_data(struct machine *machine, unsigned finds)
     file->removed = finds & REMOVED;
     file->outdated = finds & OUTDATED;
     machine->data.has_log = (file->id || finds & ONLY_LOG) && !(finds & NO_LOG);
-    machine->data.is_copy = machine->data.is_rolled_back = finds & ROLLED_BACK;
+    machine->data.is_clone = machine->data.is_rolled_back = finds & ROLLED_BACK;
     machine->data.is_invited = finds & MARKED;
 }
 
 static void set_options(struct machine *machine, unsigned finds)
 {
     static const char *const hosts[] = {"10.1.0.1", NULL};
-    if (finds & (INVITATION | FOREIGN_INVITATION | TORN_INVITATION))
+    if (finds & (JOIN_TOKEN | FOREIGN_JOIN_TOKEN | TORN_JOIN_TOKEN))
         machine_invite(machine, hosts);
-    if (finds & FOREIGN_INVITATION)
-        machine->invitation.cluster++;
-    if (finds & TORN_INVITATION)
-        machine->invitation.number = 0;
+    if (finds & FOREIGN_JOIN_TOKEN)
+        machine->join_token.cluster++;
+    if (finds & TORN_JOIN_TOKEN)
+        machine->join_token.number = 0;
     if (finds & OTHER_PORT)
         machine->config.listen = "10.0.0.2:7102";
     machine->config.joins = finds & JOINS;
@@ -216,7 +216,7 @@ static void set_faults(struct machine *machine, unsigned finds)
     machine->load_error = finds & UNREADABLE ? -EIO : 0;
     machine->store_error = finds & NO_SPACE ? -ENOSPC : 0;
     if (finds & BAD_OPTIONS)
-        machine->edge.get_options = machine->edge.merge_options = refuse_options;
+        machine->io.get_options = machine->io.merge_options = refuse_options;
     if (finds & MARKS_FAIL)
         machine->change_error = -EROFS;
     if (finds & NO_RANDOM)
@@ -245,7 +245,7 @@ static void check(enum membership_purpose purpose, const struct decision *decisi
         does |= machine->run.peers.options.id == PEER_JOINING ? ASKS_TO_JOIN : TRIES_KEY;
         membership_refused(
             machine->run.membership, machine->run.peers.first.id,
-            decision->finds & KEY_REFUSED ? PEER_REFUSED_KEY : PEER_REFUSED_INVITATION, "no");
+            decision->finds & KEY_REFUSED ? PEER_REFUSED_KEY : PEER_REFUSED_JOIN_TOKEN, "no");
     }
     if (machine->stores)
         does |= STORES;

@@ -103,13 +103,13 @@ static void make_lockfile(struct nodes *nodes, uint32_t at)
 static void test_removal(void)
 {
     struct machine *machine = start_learner(false);
-    machine->edge.step = count_drains;
-    tap_ok(!membership_joins_anew(machine->run.membership), "a member does not join anew");
+    machine->io.step = count_drains;
+    tap_ok(!membership_rejoins(machine->run.membership), "a member does not join anew");
     tell_of_removal(machine);
     tap_ok(drain_events == 2 && !machine_stepped(machine, NODE_EVENT_QUIT),
            "a removed node ends its waits and its claims by two drains");
     machine_begin(machine, MEMBERSHIP_CHECK_KEY);
-    tap_ok(!membership_joins_anew(machine->run.membership),
+    tap_ok(!membership_rejoins(machine->run.membership),
            "a start that has ended before it had a node is not repeated");
     site_close(machine->site);
 
@@ -124,7 +124,7 @@ static void test_removal(void)
 static const struct {
     const char *label;
     struct member_view record;
-    bool joins_anew;
+    bool rejoins;
 } removals[] = {
     {"an ordinary member stays away", {.leaves = true}, false},
     {"an ephemeral member that has not heard why it was removed joins anew",
@@ -151,7 +151,7 @@ static void test_joining_anew(void)
         struct machine *machine = start_learner(true);
         set_record(machine, removals[i].record);
         tell_of_removal(machine);
-        tap_equal(membership_joins_anew(machine->run.membership), removals[i].joins_anew, "%s",
+        tap_equal(membership_rejoins(machine->run.membership), removals[i].rejoins, "%s",
                   removals[i].label);
         site_close(machine->site);
     }

@@ -152,14 +152,15 @@ static void lay(const char *path, int expected)
     bool immutable = !can_immutable;
 
     strcpy(message, "untouched");
-    tap_equal(guard_lay(path, &immutable, message, sizeof message), expected,
-              "guard_lay() has the expected result");
+    tap_equal(guard_install(path, &immutable, message, sizeof message), expected,
+              "guard_install() has the expected result");
     if (expected == 0)
         tap_ok(immutable == can_immutable && message[0] == '\0',
-               "guard_lay() succeeds without a message; immutable: %s", immutable ? "yes" : "no");
+               "guard_install() succeeds without a message; immutable: %s",
+               immutable ? "yes" : "no");
     else
         tap_ok(strlen(message) > 10 && immutable != can_immutable,
-               "guard_lay() fails with a message");
+               "guard_install() fails with a message");
 }
 
 static void take_away(const char *path, int expected)
@@ -281,7 +282,7 @@ static void test_at_once(void)
                 close(gate[1]);
                 if (read(gate[0], &byte, 1) != 0)
                     _exit(2);
-                _exit(guard_lay(point, &immutable, message, sizeof message) != 0);
+                _exit(guard_install(point, &immutable, message, sizeof message) != 0);
             }
         }
         close(gate[0]);
@@ -540,7 +541,7 @@ static void body_nobody(void)
         _exit(2);
     if (mount_point_prepare(point, message, sizeof message) != 0)
         _exit(3);
-    if (guard_lay(point, &immutable, message, sizeof message) != -EPERM)
+    if (guard_install(point, &immutable, message, sizeof message) != -EPERM)
         _exit(4);
     _exit(strstr(message, "--unguarded") != NULL ? 0 : 5);
 }
@@ -564,7 +565,7 @@ static void body_cannot_mount(void)
     data[CAP_SYS_ADMIN / 32].effective &= ~(1u << (CAP_SYS_ADMIN % 32));
     if (syscall(SYS_capset, &header, data) != 0)
         _exit(3);
-    _exit(guard_lay(point, &immutable, message, sizeof message) == -EPERM ? 0 : 4);
+    _exit(guard_install(point, &immutable, message, sizeof message) == -EPERM ? 0 : 4);
 }
 
 static void test_unprivileged(void)

@@ -2,11 +2,11 @@
  * Tests that the I/O layer reports the exit of every watched process, but only a few in each
  * iteration of the event loop.
  */
-#include "fs/mount/watch.h"
+#include "fs/mount/exit_watch.h"
 #include "tests/lib/tap.h"
 
-/* No process has a number above LIMIT_PROCESS_NUMBER. */
-enum { CHILD = LIMIT_PROCESS_NUMBER + 1, SCRIPT, MANY = 8 * LIMIT_HOLDER_STEPS };
+/* No process has a number above LIMIT_PID. */
+enum { CHILD = LIMIT_PID + 1, SCRIPT, MANY = 8 * LIMIT_HOLDER_STEPS };
 
 static struct watches *watches;
 static unsigned reported;

@@ -227,7 +227,7 @@ static void test_told(void)
     close(file);
     int garbled = lines_with(log, "from 127.9.0.0 ", &all);
     int refused = lines_with(log, "from 127.9.0.1 is refused", &all);
-    for (uint32_t i = 0; i < 2 * LIMIT_PEER_TOLD; i++) {
+    for (uint32_t i = 0; i < 2 * LIMIT_PEER_LOGGED; i++) {
         file = connect_from(0x7f090100 + i);
         rig_write(file, "GET / HTTP/1.1\r\nHost: a\r\n\r\n", 28);
         rig_until(rig_counts(&node).faults == 5 + i);
@@ -240,7 +240,7 @@ static void test_told(void)
     tap_equal(garbled, 1, "a sender of garbage is logged once, with its address");
     tap_equal(refused, 1, "a refused caller is logged once");
     tap_equal(all, 2, "no other connection is logged");
-    tap_equal(after, LIMIT_PEER_TOLD, "however many addresses there are, the log is not filled");
+    tap_equal(after, LIMIT_PEER_LOGGED, "however many addresses there are, the log is not filled");
     end("logging");
 }
 

@@ -271,12 +271,12 @@ static void test_keys(void)
     end("keys");
 }
 
-/* Says hello as the node `from`, with an invitation, or if that is NULL, with the key. */
-static void greet(const struct invitation *invitation, uint64_t from)
+/* Says hello as the node `from`, with a join token, or if that is NULL, with the key. */
+static void greet(const struct join_token *join_token, uint64_t from)
 {
     const int file = connect_anew();
-    if (invitation)
-        rig_encrypt_invited(file, invitation);
+    if (join_token)
+        rig_encrypt_invited(file, join_token);
     else
         rig_encrypt(file, 2, 1);
     rig_write(file, frame, rig_frame_hello(frame, from, 1));
@@ -284,25 +284,25 @@ static void greet(const struct invitation *invitation, uint64_t from)
     close(file);
 }
 
-static void test_invitations(void)
+static void test_join_tokens(void)
 {
-    struct invitation invitation = {.number = 7};
+    struct join_token join_token = {.number = 7};
     begin();
-    invitation_sign(&invitation, &rig_common_key.items[0]);
-    greet(&invitation, PEER_JOINING);
-    tap_ok(node.strangers == 1 && node.hello.credential == 7, "the handshake proves an invitation");
-    tap_ok(node.hello.identity == invitation_identity(node.hello.secret),
+    join_token_sign(&join_token, &rig_common_key.items[0]);
+    greet(&join_token, PEER_JOINING);
+    tap_ok(node.strangers == 1 && node.hello.credential == 7, "the handshake proves a join token");
+    tap_ok(node.hello.identity == join_token_identity(node.hello.secret),
            "a joining node's identity follows from its secret, whichever it names");
-    greet(&invitation, 2);
-    greet(&invitation, 9);
+    greet(&join_token, 2);
+    greet(&join_token, 9);
     tap_ok(!node.hellos && node.strangers == 1,
-           "an invitation does not let a node speak as a member");
+           "a join token does not let a node speak as a member");
     greet(NULL, PEER_JOINING);
-    tap_equal(node.strangers, 1, "the key is no invitation");
-    invitation.number = 8;
-    greet(&invitation, PEER_JOINING);
-    tap_equal(node.strangers, 1, "the secret of one invitation does not prove another one");
-    end("invitations");
+    tap_equal(node.strangers, 1, "the key is no join token");
+    join_token.number = 8;
+    greet(&join_token, PEER_JOINING);
+    tap_equal(node.strangers, 1, "the secret of one join token does not prove another one");
+    end("join tokens");
 }
 
 static void test_next_key(void)
@@ -527,7 +527,7 @@ static void check_backlog(void)
     tap_equal(node.peers->learners_room, ROOM, "closed connections give their room back");
 }
 
-static void test_learners_share(void)
+static void test_learners_quota(void)
 {
     static struct peer_keys keys[4];
     uint16_t three[3];
@@ -677,14 +677,14 @@ int main(void)
     test_foreign_clients();
     test_foreign_server();
     test_keys();
-    test_invitations();
+    test_join_tokens();
     test_next_key();
     test_learner_poses();
     test_learner_connects();
     test_both_directions();
     test_learners_of_one_address();
     test_learner_as_voter();
-    test_learners_share();
+    test_learners_quota();
     test_damaged_record();
     test_dribble();
     test_flood();

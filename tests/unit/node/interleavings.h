@@ -14,7 +14,7 @@
 
 /* Node IDs. A, B and C are voters, and A is the first leader. N is a learner. The last ID is for a
  * clone. */
-enum { A = 1, B = 2, C = 3, N = 4, COPY = 5 };
+enum { A = 1, B = 2, C = 3, N = 4, CLONE = 5 };
 
 /* Returns a running cluster that is led by A and has the lock `l`. All nodes are ready. */
 static inline struct nodes *rows_begin(uint32_t ttl_ms)
@@ -25,7 +25,7 @@ static inline struct nodes *rows_begin(uint32_t ttl_ms)
     nodes_run(nodes, 300);
     if (error || !nodes_lock(nodes, N, "l"))
         tap_ok(false, "a new cluster makes a lock that its learner sees");
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     return nodes;
 }
 
@@ -70,10 +70,10 @@ static inline void rows_hold(struct nodes *nodes, uint32_t at, const char *name,
 
 /* Restarts node `at` with a checkpoint, so that nodes_take_over() can later simulate a live
  * restart. The node must not hold any claim yet. */
-static inline void rows_mirror(struct nodes *nodes, uint32_t at)
+static inline void rows_checkpoint(struct nodes *nodes, uint32_t at)
 {
     nodes_crash(nodes, at, false);
-    nodes_at(nodes, at)->is_mirrored = true;
+    nodes_at(nodes, at)->is_checkpointed = true;
     nodes_start(nodes, at);
     nodes_run(nodes, NODES_ELECTION_MS);
 }

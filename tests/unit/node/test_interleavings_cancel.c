@@ -17,7 +17,7 @@ static void row_23_cancel_crosses_grant(void)
     struct nodes_file other;
     struct nodes_file file;
     uint64_t lock = nodes_lock(nodes, N, "l");
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_hold(nodes, A, N, NODES_ENTRIES);
     uint32_t slot = nodes_ask_create(nodes, N, lock, "web", true, 7);
     nodes_run(nodes, 100);
@@ -310,13 +310,13 @@ static void row_38_unlocked_meanwhile(void)
 }
 
 /* A grant that no caller has seen is cancelled, and causes no delay. */
-static void row_39_untold_grant(void)
+static void row_39_unreported_grant(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file other;
     uint64_t lock = nodes_lock(nodes, N, "l");
     tap_equal(nodes_set(nodes, A, "l", ".delay", "60\n"), 0, ".delay is set to 60 s");
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_hold(nodes, A, N, NODES_ENTRIES);
     uint32_t slot = nodes_ask_create(nodes, N, lock, "web", true, 7);
     nodes_run(nodes, 100);
@@ -414,7 +414,7 @@ int main(void)
     row_24_ghost_of_slow_disks();
     row_38_cut_off_while_waiting();
     row_38_unlocked_meanwhile();
-    row_39_untold_grant();
+    row_39_unreported_grant();
     row_39_grant_seen_late();
     rows_40_45_void_expiry_of_session();
     return tap_done();

@@ -31,7 +31,7 @@ static bool has_begun(struct nodes *nodes, const void *context)
 }
 
 /* A node that was cut off holds a claim while a copy of its data directory starts elsewhere. */
-static void copy_is_started(bool same_host)
+static void clone_is_started(bool same_host)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file file;
@@ -39,12 +39,12 @@ static void copy_is_started(bool same_host)
     rows_claim(nodes, N, "web", 7, &file);
     nodes_run(nodes, 1000);
     nodes_cut(nodes, N);
-    nodes_copy(nodes, N, COPY);
-    nodes_at(nodes, COPY)->file_inode = 77;
+    nodes_clone(nodes, N, CLONE);
+    nodes_at(nodes, CLONE)->file_inode = 77;
     if (!same_host)
-        nodes_at(nodes, COPY)->host = COPY;
-    nodes_start(nodes, COPY);
-    tap_ok(wait_ready(nodes, COPY, 3000), "the copy starts");
+        nodes_at(nodes, CLONE)->host = CLONE;
+    nodes_start(nodes, CLONE);
+    tap_ok(wait_ready(nodes, CLONE, 3000), "the copy starts");
     tap_equal(rows_token(nodes, &file), 0, "the old daemon calls its claim valid");
     tap_equal(nodes_claims(nodes, A, "l", N), 1, "the table keeps the claim of the old daemon");
     uint64_t took_ms = rows_claim_at_last(nodes, C, "other", 8, 30000, &other);
@@ -58,13 +58,13 @@ static void copy_is_started(bool same_host)
 /* The volume of a node that was cut off is attached to another host. */
 static void row_05_volume_on_another_host(void)
 {
-    copy_is_started(false);
+    clone_is_started(false);
 }
 
 /* The data directory is copied, and a second daemon starts on it on the same boot. */
 static void row_28_copied_directory(void)
 {
-    copy_is_started(true);
+    clone_is_started(true);
 }
 
 /* A machine is back before the lease of what it held ran out. What its control files tell is what

@@ -453,7 +453,7 @@ static void row_43_answer_to_old_heartbeat(void)
             }
         }
     }
-    tap_ok(last_round > OLD, "%u heartbeats are under way, up to round %llu", (unsigned)OLD,
+    tap_ok(last_round > OLD, "%u heartbeats are in flight, up to round %llu", (unsigned)OLD,
            (unsigned long long)last_round);
     nodes_let_go_all(nodes);
     nodes_lead(nodes, B);

@@ -42,7 +42,7 @@ static void row_08_late_go_ahead(void)
     nodes_run(nodes, 2 * NODES_ELECTION_MS);
     tap_equal(nodes_leader(nodes), A, "the transfer was given up");
     struct nodes_message *go_ahead = nodes_take(nodes, A, B, NODES_GO_AHEAD);
-    tap_ok(go_ahead != NULL, "the go-ahead of the transfer is under way");
+    tap_ok(go_ahead != NULL, "the go-ahead of the transfer is in progress");
     /* Until now B and C receive the messages of A, and A receives none from them. */
     nodes_lose(nodes, B, A, NODES_ALL);
     nodes_lose(nodes, C, A, NODES_ALL);
@@ -197,7 +197,7 @@ static void row_32_heard_between_votes(void)
     struct nodes_message *ask = take_vote(nodes, B, C, RAFT_MESSAGE_VOTE, &granted);
     tap_ok(ask != NULL, "B asks for the vote");
     struct nodes_message *heartbeat = nodes_take(nodes, A, C, NODES_HEARTBEAT | NODES_APPEND);
-    tap_ok(heartbeat != NULL, "a heartbeat from A is under way to C");
+    tap_ok(heartbeat != NULL, "a heartbeat from A is in flight to C");
     if (heartbeat && ask) {
         nodes_give(nodes, heartbeat);
         nodes_settle(nodes);

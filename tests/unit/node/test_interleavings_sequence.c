@@ -105,7 +105,7 @@ static void row_25_resent_acquire(void)
     struct nodes_file file;
     uint64_t lock = nodes_lock(nodes, N, "l");
     uint64_t token = 0;
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_hold(nodes, A, N, NODES_ENTRIES);
     uint32_t slot = nodes_ask_create(nodes, N, lock, "web", true, 7);
     nodes_run(nodes, 100);
@@ -150,7 +150,7 @@ static void row_34_window_full_of_waiters(void)
         slots[i] = nodes_ask_flock(nodes, &files[i], NODE_FLOCK_EXCLUSIVE, true, 100 + i);
     uint32_t unlock = nodes_ask_flock(nodes, &holder, NODE_FLOCK_UNLOCK, false, 7);
     tap_ok(nodes_count(nodes, N, A, NODES_COMMANDS) <= LIMIT_WINDOW,
-           "the window bounds what is under way");
+           "the window bounds what is in flight");
     nodes_let_go_all(nodes);
     tap_equal(nodes_wait(nodes, N, unlock, 3000), 0, "the unlock gets through");
     uint32_t granted = 0;

@@ -751,7 +751,7 @@ static void test_pending(bool bytes)
                                      .write = {.data = span_of(text)}};
         error = error_of(fixture_request(fixture, bytes ? write : mkdir, slot++, 7));
     }
-    tap_equal(error, -ENOLCK, "too many %s under way: ENOLCK", bytes ? "bytes" : "entries");
+    tap_equal(error, -ENOLCK, "too many %s in flight: ENOLCK", bytes ? "bytes" : "entries");
     if (!bytes)
         tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
                   "a new claim is refused while pending entries are full");

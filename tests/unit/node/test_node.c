@@ -124,15 +124,15 @@ static void test_interrupt(void)
     fixture_persist(fixture);
     tap_equal(node_claims_held(fixture->node), 0, "a given-up wait is never granted");
 
-    /* The grant is under way when the interrupt comes. */
+    /* The grant is in flight when the interrupt comes. */
     uint64_t three;
     fixture_create(fixture, NODE_ROOT_INODE, "f", false, 9, &inode, &three);
     tap_equal(fixture_flock(fixture, 3, inode, three, NODE_FLOCK_EXCLUSIVE, true, 9), -EINPROGRESS,
-              "flock is under way");
+              "flock is in flight");
     interrupt.interrupt.slot = 3;
     fixture_step(fixture, &interrupt);
     tap_ok(fixture_reply(fixture, 3) && fixture_reply(fixture, 3)->error == -EINTR,
-           "a flock under way gets EINTR");
+           "a flock in flight gets EINTR");
     fixture_persist(fixture);
     tap_equal(node_claims_held(fixture->node), 0,
               "the late grant of an interrupted flock is released");

@@ -127,7 +127,7 @@ static void test_limits(void)
         snprintf(name, sizeof name, "n%u", number);
         claim_ends(&world, name, true);
     }
-    tap_equal(pass(fixture, 100), LIMIT_ANNOUNCEMENTS, "announcements under way are limited");
+    tap_equal(pass(fixture, 100), LIMIT_ANNOUNCEMENTS, "announcements in flight are limited");
     unlink_announced(&world);
     tap_equal(fixture->announcements, LIMIT_ANNOUNCEMENTS + 1,
               "each announcement that ends lets another begin");

@@ -24,7 +24,7 @@ static int answer(struct node_backup_ticket ticket, int error)
 int main(void)
 {
     nodes = rows_begin(NODES_TTL_MS);
-    rows_mirror(nodes, N);
+    rows_checkpoint(nodes, N);
     const uint32_t found = nodes_ask_lookup(nodes, N, nodes_lock(nodes, N, ".lockfs"), "backup");
     request =
         (struct node_request){.op = NODE_OP_OPEN, .inode = nodes_reply(nodes, N, found)->inode};
@@ -57,7 +57,7 @@ int main(void)
 
     ticket = begin_read();
     nodes_take_over(nodes, N, 0);
-    tap_equal(nodes_answer(nodes, N, ticket.slot), -ESTALE, "a read fails at a takeover");
+    tap_equal(nodes_answer(nodes, N, ticket.slot), -ESTALE, "a read fails at a live restart");
     nodes_close(nodes);
     return tap_done();
 }

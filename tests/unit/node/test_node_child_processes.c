@@ -102,7 +102,7 @@ static void test_mistaken(void)
 }
 
 /* All nodes count the same. */
-static void test_told_elsewhere(void)
+static void test_reported_elsewhere(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file file;
@@ -122,6 +122,6 @@ int main(void)
 {
     test_is_release();
     test_mistaken();
-    test_told_elsewhere();
+    test_reported_elsewhere();
     return tap_done();
 }

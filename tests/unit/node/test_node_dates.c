@@ -26,7 +26,7 @@ static void ping(struct nodes *nodes, uint32_t silent)
 {
     for (uint32_t from = A; from <= N; from++)
         for (uint32_t to = A; from != silent && to <= N; to++) {
-            struct node_edge_peer *peer = &nodes_at(nodes, to)->peers[from - 1];
+            struct node_io_peer *peer = &nodes_at(nodes, to)->peers[from - 1];
             peer->date_ms = nodes_date_ms(nodes) + nodes_at(nodes, from)->wall_ahead_ms;
             peer->dated_ms = nodes_at(nodes, to)->now_ms;
         }
@@ -111,7 +111,7 @@ static void test_tie(void)
     nodes_close(nodes);
 }
 
-static void test_silence(void)
+static void test_node_down(void)
 {
     struct nodes *nodes = begin();
     nodes_at(nodes, C)->wall_ahead_ms = -DAY_MS;
@@ -145,7 +145,7 @@ int main(void)
     }
     test_all_stepped();
     test_tie();
-    test_silence();
+    test_node_down();
     test_term(10000 * (int64_t)DAY_MS);
     test_term(-10000 * (int64_t)DAY_MS);
     return tap_done();

@@ -9,7 +9,7 @@
 #include "fs/view/tree.h"
 #include "interleavings.h"
 
-enum { MAKER = 7, USER = 1000, LIFETIME_MS = NODES_TTL_MS + 15000, SETTLE_MS = 5000 };
+enum { CREATOR = 7, USER = 1000, LIFETIME_MS = NODES_TTL_MS + 15000, SETTLE_MS = 5000 };
 
 static struct nodes *nodes;
 static uint64_t tops[N + 1]; /* for each node, the inode of the directory for files */
@@ -20,12 +20,12 @@ static bool is_visible; /* the node can name the caller as a holder */
 
 static int ask(uint32_t at, struct node_request request)
 {
-    const struct lineage lineage = {.ancestors = {{.process = {.pid = MAKER, .start = MAKER * 10}}},
-                                    .count = 1};
+    const struct lineage lineage = {
+        .ancestors = {{.process = {.pid = CREATOR, .start = CREATOR * 10}}}, .count = 1};
     request.lineage = is_visible ? &lineage : NULL;
     request.uid = request.account = user;
     request.pid_namespace = (struct pid_namespace){namespace, 10};
-    const uint32_t slot = nodes_ask(nodes, at, request, MAKER);
+    const uint32_t slot = nodes_ask(nodes, at, request, CREATOR);
     const int error = nodes_wait(nodes, at, slot, 2 * (uint64_t)NODES_OP_TIMEOUT_MS);
     if (!error)
         reply = *nodes_reply(nodes, at, slot);
@@ -91,7 +91,7 @@ static uint64_t begin(uint32_t at, const char *text)
     nodes = nodes_open(3, 1, NODES_TTL_MS);
     for (uint32_t each = A; each <= N; each++) {
         nodes_crash(nodes, each, false);
-        nodes_at(nodes, each)->is_mirrored = each == at;
+        nodes_at(nodes, each)->is_checkpointed = each == at;
         nodes_start(nodes, each);
     }
     nodes_lead(nodes, A);
@@ -168,7 +168,7 @@ static void test_changed_meanwhile(void)
             write_into(C, inode, "data");
         if (how == 2 && !in(C, NODE_OP_OPEN, inode, ""))
             nodes_flock(nodes, &(struct nodes_file){C, inode, reply.handle}, NODE_FLOCK_SHARED,
-                        false, MAKER);
+                        false, CREATOR);
         for (int back = 0; how == 3 && back < 2; back++)
             ask(C, (struct node_request){
                        .op = NODE_OP_RENAME,
@@ -198,7 +198,7 @@ static void test_unprotected(bool is_stalled, bool heals)
     in(N, NODE_OP_OPEN, inode, "");
     const struct node_request read = {
         .op = NODE_OP_READ, .inode = inode, .handle = reply.handle, .read.size = 9};
-    const uint32_t slot = nodes_ask(nodes, N, read, MAKER);
+    const uint32_t slot = nodes_ask(nodes, N, read, CREATOR);
     nodes_run(nodes, NODES_TTL_MS + 1000);
     if (heals)
         nodes_heal(nodes, N);
@@ -225,7 +225,7 @@ static void test_several_lines(bool is_written_late)
     tap_ok(!in(N, NODE_OP_LOOKUP, NODE_ROOT_INODE, "l") && !named(N, NODE_OP_LOOKUP, "held.lock") &&
                !named(N, NODE_OP_UNLINK, "held.lock"),
            "a holder removes a lockfile of several lines without a majority");
-    nodes_process_ended(nodes, N, MAKER);
+    nodes_process_ended(nodes, N, CREATOR);
     tap_ok(!exists_after_healing("held.lock"),
            "the lockfile of several lines is gone after the cut");
 }
@@ -285,7 +285,7 @@ static void test_overtaken(uint64_t before_ms)
     tap_ok(exists_after_healing("held.lock"), "a deferred removal spares a newer file of its name");
 
     remove_on_full_disks(before_ms);
-    nodes_process_ended(nodes, N, MAKER);
+    nodes_process_ended(nodes, N, CREATOR);
     nodes_run(nodes, NODES_ELECTION_MS / 4);
     nodes_crash(nodes, N, false);
     nodes_start(nodes, N);
@@ -298,7 +298,8 @@ enum last_step { TOUCHES, CHECKS_NAME, COUNTS_LINKS, RENAMES, LAST_STEPS };
 /* Cuts the learner off, and begins a request that precedes the removal of its lockfile. */
 static uint32_t begin_last_step(enum last_step step)
 {
-    struct node_request request = {.op = NODE_OP_LOOKUP, .thread = MAKER, .pid_namespace = {1, 10}};
+    struct node_request request = {
+        .op = NODE_OP_LOOKUP, .thread = CREATOR, .pid_namespace = {1, 10}};
     request.inode = begin(N, step == TOUCHES ? "7\n" : "mine");
     if (step == CHECKS_NAME && !named(N, NODE_OP_MKDIR, "d.lock"))
         request.inode = make(N, reply.inode, "host.7", "");
@@ -322,7 +323,7 @@ static uint32_t begin_last_step(enum last_step step)
     }
     if (step == RENAMES && !ask(N, request))
         request.name = span_of("old");
-    return nodes_ask(nodes, N, request, MAKER);
+    return nodes_ask(nodes, N, request, CREATOR);
 }
 
 static void test_last_step(enum last_step step)
@@ -349,7 +350,7 @@ static void test_unprotected_renewal(void)
                                        .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
     cut(N, 1000);
     named(N, NODE_OP_LOOKUP, "j.lock");
-    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, touch, MAKER), NODES_ELECTION_MS),
+    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, touch, CREATOR), NODES_ELECTION_MS),
               -ETIMEDOUT,
               "the renewal of a lockfile that others can break fails without a further wait");
 }
@@ -364,7 +365,7 @@ static void test_longest_wait(void)
                                          .inode = inode,
                                          .pid_namespace = {1, 10},
                                          .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
-    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, request, MAKER), LIMIT_LOCKFILE_WAIT_MS),
+    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, request, CREATOR), LIMIT_LOCKFILE_WAIT_MS),
               -ETIMEDOUT, "the wait is limited, however late lockfiles expire");
 }
 
@@ -402,7 +403,7 @@ static void test_directory(bool restarts)
     }
     nodes_run(nodes, NODES_TTL_MS);
     tap_ok(!exists_after_healing("d.lock") && exists_after_healing("j.lock"),
-           "removals outlast a %s", restarts ? "restart" : "takeover");
+           "removals outlast a %s", restarts ? "restart" : "live restart");
 }
 
 static void test_refusals(void)
@@ -421,7 +422,7 @@ static void test_refusals(void)
     tap_ok(exists_after_healing("j.lock") && exists_after_healing("d.lock"), "both lockfiles stay");
 }
 
-static void test_share(void)
+static void test_user_quota(void)
 {
     enum { ROOM = 32 };
     char names[ROOM][16];
@@ -476,7 +477,7 @@ int main(void)
     test_directory(false);
     test_directory(true);
     test_refusals();
-    test_share();
+    test_user_quota();
     nodes_close(nodes);
     return tap_done();
 }

@@ -280,7 +280,7 @@ static void test_no_new_claims(const struct way *way, const char *who,
         tap_equal(nodes_wait(nodes, B, waiter, 100), -ENOLCK, "%s ends a wait by %s", who,
                   way->name);
         tap_equal(nodes_wait(nodes, B, late, 100), -ENOLCK,
-                  "%s ends a wait by %s that was under way", who, way->name);
+                  "%s ends a wait by %s that was in flight", who, way->name);
     }
     for (int wait = 0; wait <= 1; wait++) {
         const uint32_t slot = rows_ask_claim(nodes, B, "free", way->kind, wait, 11, &file);

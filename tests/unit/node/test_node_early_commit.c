@@ -10,7 +10,7 @@ static void test_read_after_grant(uint32_t reader)
     struct nodes_file file;
     const uint64_t lock = nodes_lock(nodes, reader, "l");
     nodes_open_file(nodes, B, "l", "f", 7, &file);
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_hold(nodes, 0, A, NODES_APPEND_REPLY);
     nodes_hold(nodes, A, C, NODES_APPEND);
     const uint32_t asked = nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, 7);

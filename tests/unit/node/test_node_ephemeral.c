@@ -15,7 +15,7 @@ enum {
     AWAY_MS = 10 * NODES_ELECTION_MS,
     SLACK_MS = 8 * NODES_ELECTION_MS,
     LOCKFILE_MS = NODES_TTL_MS + 15000,
-    INVITATION = 7,
+    JOIN_TOKEN = 7,
     CHURN = 3000,
 };
 
@@ -37,7 +37,7 @@ static uint64_t take_in(struct nodes *nodes)
 {
     const uint64_t identity = 1000 + lock_table_last_member(table_of(nodes));
     order(nodes, (struct command){.type = COMMAND_JOIN,
-                                  .member.invitation = INVITATION,
+                                  .member.join_token = JOIN_TOKEN,
                                   .member.identity = identity});
     return lock_table_last_member(table_of(nodes));
 }
@@ -51,7 +51,7 @@ static struct nodes *begin(void)
         nodes_at(nodes, A)->peers[at - 1].address = "host:1";
     }
     order(nodes, (struct command){.type = COMMAND_INVITE,
-                                  .invite.number = INVITATION,
+                                  .invite.number = JOIN_TOKEN,
                                   .invite.uses = UINT32_MAX,
                                   .invite.valid_ms = INT32_MAX,
                                   .invite.ephemeral = true});
@@ -121,7 +121,7 @@ static void test_stop(void)
     nodes_close(nodes);
 }
 
-static void test_silence(void)
+static void test_node_down(void)
 {
     struct nodes *nodes = begin();
     struct nodes_file file;
@@ -334,7 +334,7 @@ static void test_dropped_log(void)
 int main(void)
 {
     test_stop();
-    test_silence();
+    test_node_down();
     test_lockfile();
     test_churn();
     test_reverted_memory(false);

@@ -46,7 +46,7 @@ static void test_kill_during_cut(void)
 {
     struct fence_report report;
     struct nodes *nodes = begin("l", &report);
-    rows_mirror(nodes, B);
+    rows_checkpoint(nodes, B);
     nodes_cut(nodes, B);
     tell(nodes, &report, FENCE_KILLED);
     nodes_take_over(nodes, B, 10);
@@ -58,7 +58,7 @@ static void test_kill_during_cut(void)
                        "\"node\":\"2\",\"command\":\"sh\","
                        "\"processes\":\"sh[7],sleep[8],+3\","
                        "\"pid\":7,\"uid\":0,\"cause\":\"lost\""),
-              1, "a kill reaches the history after a takeover and the end of its session");
+              1, "a kill reaches the history after a live restart and the end of its session");
     nodes_take_over(nodes, B, 10);
     tell(nodes, &report, FENCE_KILLED);
     report.fence.id++;

@@ -18,7 +18,7 @@ static struct nodes *begin(enum claim_kind kind, struct nodes_file *ret_file)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
-    rows_mirror(nodes, N);
+    rows_checkpoint(nodes, N);
     rows_hold(nodes, N, "a", kind, HOLDER, ret_file);
     return nodes;
 }
@@ -46,7 +46,7 @@ static void cut_from(struct nodes *nodes, uint32_t first)
         nodes_cut(nodes, at);
 }
 
-static void pause_job(struct nodes *nodes, bool is_found)
+static void pause_tree(struct nodes *nodes, bool is_found)
 {
     nodes_run_until(nodes, must_stop, NULL, NODES_TTL_MS);
     nodes_report(nodes, N, HOLDER, FENCE_PAUSED, is_found);
@@ -97,11 +97,11 @@ static void test_outage(enum claim_kind kind, uint64_t outage_ms)
     const uint64_t token = nodes_fence(nodes, N, HOLDER)->token;
     uint64_t after = 0;
     cut_from(nodes, A);
-    pause_job(nodes, true);
+    pause_tree(nodes, true);
     nodes_run(nodes, end_ms - nodes->true_ms);
     nodes_take_over(nodes, N, 0);
     tap_equal(verdict(nodes), FENCE_PAUSE,
-              "%s: the holder is paused during an outage and a takeover", kinds[kind]);
+              "%s: the holder is paused during an outage and a live restart", kinds[kind]);
     tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &after) && after == token,
            "%s: the holder goes on with its token after %llu ms", kinds[kind],
            (unsigned long long)outage_ms);
@@ -121,7 +121,7 @@ static void test_long_outage(void)
     char text[1 << 16] = "";
     uint64_t token;
     cut_from(nodes, A);
-    pause_job(nodes, true);
+    pause_tree(nodes, true);
     nodes_run(nodes, 2 * (uint64_t)NODE_AWAY_MS_DEFAULT);
     tap_equal(verdict(nodes), FENCE_PAUSE, "a holder stays paused during an outage of ten minutes");
     nodes_read(nodes, N, ".lockfs", "metrics", OPERATOR, 0, text, sizeof text);
@@ -137,7 +137,7 @@ static void test_next_holder(enum claim_kind kind, bool by_snapshot)
     struct nodes *nodes = begin(kind, &file);
     const uint32_t slot = rows_ask_claim(nodes, C, "b", CLAIM_FLOCK, true, WAITER, &next);
     cut_from(nodes, N);
-    pause_job(nodes, true);
+    pause_tree(nodes, true);
     tap_ok(nodes_wait(nodes, C, slot, NODES_TTL_MS / 7) == -EINPROGRESS &&
                !nodes_wait(nodes, C, slot, NODES_TTL_MS / 10),
            "%s: a waiter gets the lock after the pause, and within the TTL", kinds[kind]);
@@ -168,7 +168,7 @@ static void hide_result(struct nodes *nodes)
     nodes_run(nodes, 100);
     cut_from(nodes, N);
     nodes_let_go_all(nodes);
-    pause_job(nodes, true);
+    pause_tree(nodes, true);
     nodes_run(nodes, 2 * NODES_TTL_MS);
 }
 
@@ -253,7 +253,7 @@ static void test_no_grace(void)
     struct nodes_file file;
     struct nodes *nodes = begin(CLAIM_FLOCK, &file);
     cut_from(nodes, N);
-    pause_job(nodes, false);
+    pause_tree(nodes, false);
     nodes_run(nodes, NODES_TTL_MS / 7);
     tap_ok(rows_is_lost(nodes, &file) && nodes_at(nodes, N)->losses == 1 &&
                verdict(nodes) == FENCE_KILL,
@@ -291,7 +291,7 @@ static void test_calls_in_doubt(enum claim_kind kind)
     const uint64_t token = nodes_fence(nodes, N, HOLDER)->token;
     uint64_t after = 0;
     cut_from(nodes, A);
-    pause_job(nodes, true);
+    pause_tree(nodes, true);
     nodes_run(nodes, NODES_TTL_MS);
     for (size_t i = 0; i < sizeof questions / sizeof *questions; i++)
         tap_equal(nodes_answer(nodes, N, ask_as_sharer(nodes, &file, questions[i].request)),
@@ -319,7 +319,7 @@ static void test_answer_after_doubt(void)
     struct nodes_file file;
     struct nodes *nodes = begin(CLAIM_FLOCK, &file);
     cut_from(nodes, N);
-    pause_job(nodes, true);
+    pause_tree(nodes, true);
     nodes_run(nodes, NODES_TTL_MS);
     tap_equal(rows_token(nodes, &file), -ETIMEDOUT, "a node that is cut off knows of no expiry");
     tap_ok(heal(nodes) == FENCE_KILL && rows_is_lost(nodes, &file) && polls_as_lost(nodes, &file),
@@ -490,7 +490,7 @@ static void test_guard(void)
     struct nodes *nodes = begin(CLAIM_FLOCK, &file);
     on_loss(nodes, &file, SIGNAL | LOCKFS_ON_LOSS_PAUSE);
     cut_from(nodes, A);
-    pause_job(nodes, true);
+    pause_tree(nodes, true);
     nodes_run(nodes, NODES_TTL_MS);
     tap_ok(rows_token(nodes, &file) == -ETIMEDOUT && heal(nodes) == FENCE_RUN &&
                !rows_token(nodes, &file),

@@ -115,12 +115,12 @@ static void test_upgrade(void)
     nodes_close(nodes);
 }
 
-static void test_takeover(uint32_t last)
+static void test_live_restart(uint32_t last)
 {
     struct nodes *nodes = nodes_open(3, N - 3, NODES_TTL_MS);
     for (uint32_t at = A; at <= N; at++) {
         nodes_crash(nodes, at, false);
-        nodes_at(nodes, at)->is_mirrored = true;
+        nodes_at(nodes, at)->is_checkpointed = true;
         nodes_at(nodes, at)->format = 7;
         nodes_start(nodes, at);
     }
@@ -139,8 +139,8 @@ static void test_takeover(uint32_t last)
 
 int main(void)
 {
-    test_takeover(A);
-    test_takeover(N);
+    test_live_restart(A);
+    test_live_restart(N);
     test_upgrade();
     test_new_command();
     return tap_done();

@@ -11,7 +11,7 @@ enum {
     SCRIPT = 7,
     OTHER_SCRIPT = 8,
     HELPER = 9,
-    SILENCE_MS = NODES_TTL_MS + LIMIT_LOCKFILE_GRACE_MS + 2000,
+    DOWNTIME_MS = NODES_TTL_MS + LIMIT_LOCKFILE_GRACE_MS + 2000,
     SETTLE_MS = 3000
 };
 
@@ -49,7 +49,7 @@ static void begin(void)
 {
     nodes = nodes_open(3, N - 3, NODES_TTL_MS);
     nodes_crash(nodes, N, false);
-    nodes_at(nodes, N)->is_mirrored = true;
+    nodes_at(nodes, N)->is_checkpointed = true;
     nodes_start(nodes, N);
     nodes_lead(nodes, A);
     nodes_mkdir(nodes, A, "l");
@@ -142,7 +142,7 @@ static void test_reboot(void)
     nodes_start(nodes, N);
     end_if_watched(SCRIPT);
     end_if_watched(HELPER);
-    nodes_run(nodes, SILENCE_MS);
+    nodes_run(nodes, DOWNTIME_MS);
     tap_ok(!lock_table_get_inode(table(), lockfile, &gone) &&
                !lock_table_used(table(), POOL_HOLDERS),
            "the lockfile of an earlier boot expires, and its holder is forgotten");
@@ -152,7 +152,7 @@ static void test_reboot(void)
 static void test_successor_on_same_node(void)
 {
     begin();
-    miss_entries(SILENCE_MS);
+    miss_entries(DOWNTIME_MS);
     restart();
     nodes_run(nodes, SETTLE_MS);
     tap_equal(call(NODE_OP_MKDIR, OTHER_SCRIPT), 0, "another script gets a lockfile that was lost");
@@ -186,8 +186,8 @@ static int call_in_container(enum node_op op, uint32_t pid, uint32_t oldest,
     lineage.number = needs.number;
     lineage.may_signal = needs.number;
     request.lineage = needs.lineage ? &lineage : NULL;
-    if (needs.makers.pid < oldest)
-        request.ended_namespace = needs.makers;
+    if (needs.creators.pid < oldest)
+        request.ended_namespace = needs.creators;
     const uint32_t slot = nodes_ask(nodes, N, request, pid);
     const int error = nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS);
     const struct node_reply *reply = nodes_reply(nodes, N, slot);
@@ -251,7 +251,7 @@ static void test_loser_by_descriptor(void)
     call(NODE_OP_RMDIR, SCRIPT);
     call_in_container(NODE_OP_CREATE, 2, 2, &file);
     end_if_watched(2);
-    miss_entries(SILENCE_MS);
+    miss_entries(DOWNTIME_MS);
     end_if_watched(2);
     tap_ok(!lock_table_held_by(table(), N).lockfiles && lock_table_used(table(), POOL_HOLDERS),
            "a process that has inherited the descriptor loses an expired lockfile too");
@@ -264,7 +264,7 @@ static void test_loser_by_descriptor(void)
 
 int main(void)
 {
-    test_watched_after(take_over, "a takeover");
+    test_watched_after(take_over, "a live restart");
     test_watched_after(restart, "a restart");
     test_watched_after(receive_snapshot, "a leader's snapshot");
     test_watched_after(lose_report, "a report that was lost with its session");

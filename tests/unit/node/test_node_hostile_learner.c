@@ -177,7 +177,7 @@ static void test_claims_and_settings(void)
         {"end a quarantine", EPERM, {.type = COMMAND_END_QUARANTINE}},
         {"report a backup", EPERM, {.type = COMMAND_BACKED_UP}},
         {"invite", EPERM, {COMMAND_INVITE, .invite.number = 2, .invite.uses = 1}},
-        {"let a machine join", EPERM, {COMMAND_JOIN, .member.invitation = 1, .member.identity = 9}},
+        {"let a machine join", EPERM, {COMMAND_JOIN, .member.join_token = 1, .member.identity = 9}},
         {"remove a voter", EPERM, {COMMAND_LEAVE, .member.id = SCENE_HOLDER}},
         {"choose the leader", EPERM, {COMMAND_LEAD, .member.id = SCENE_HOLDER}},
     };
@@ -239,7 +239,7 @@ static void test_idle_locks(void)
     give((struct command){COMMAND_MKDIR, .lock = id(""), .name = NAME("used"), .mkdir.mode = 0777});
     struct nodes_file file;
     nodes_claim(scene.nodes, SCENE_HOLDER, "used", "x", 7, &file);
-    nodes_end_loans(scene.nodes);
+    nodes_end_read_leases(scene.nodes);
     raise.lock = id("/used");
     tap_equal(give(raise), -EPERM,
               "a learner cannot raise the limit of its lock if a voter holds it");
@@ -266,7 +266,7 @@ static void test_lock_above_held_one(void)
     slot = nodes_ask_create(scene.nodes, SCENE_HOLDER,
                             nodes_reply(scene.nodes, SCENE_HOLDER, slot)->inode, "x", true, 7);
     nodes_wait(scene.nodes, SCENE_HOLDER, slot, NODES_TIMEOUT_MS);
-    nodes_end_loans(scene.nodes);
+    nodes_end_read_leases(scene.nodes);
     chmod.set.mode = 0;
     tap_equal(give(chmod), -EPERM, "a learner cannot chmod its lock above a held one");
     end("a lock above a held one");
@@ -336,7 +336,7 @@ static void test_awaited_flock_file(void)
     const struct node_reply *reply = nodes_reply(scene.nodes, SCENE_WAITER, slot);
     const struct nodes_file file = {SCENE_WAITER, reply->inode, reply->handle};
     nodes_ask_flock(scene.nodes, &file, NODE_FLOCK_EXCLUSIVE, true, 7);
-    nodes_end_loans(scene.nodes);
+    nodes_end_read_leases(scene.nodes);
     const struct command unlink = {COMMAND_FILE_UNLINK, .inode = root, .name = NAME("job")};
     const struct attempt attempts[] = {
         {"unlink a flock file for which a voter waits", 0, unlink},
@@ -412,7 +412,7 @@ static void test_queue(void)
         nodes_open_file(scene.nodes, SCENE_HOLDER + i, "other", "x", 7, &files[i]);
         nodes_ask_flock(scene.nodes, &files[i], i ? NODE_FLOCK_EXCLUSIVE : NODE_FLOCK_SHARED, true,
                         7);
-        nodes_end_loans(scene.nodes);
+        nodes_end_read_leases(scene.nodes);
     }
     struct command command = flock_of("/other", (struct span)NAME("x"));
     command.claim.mode = CLAIM_SHARED;
@@ -436,9 +436,9 @@ static void test_members(void)
                              .invite.valid_ms = INT32_MAX, .invite.learner = true,
                              .invite.only = NAME("/ci")});
     tap_equal(lock_table_check_join(scene.forger.table, 2, SCENE_HOLDER, 0), -EEXIST,
-              "a learner's invitation does not give the place of a voter");
+              "a learner's join token does not give the place of a voter");
     tap_equal(lock_table_check_join(scene.forger.table, 2, SCENE_LEARNER, 0), -EEXIST,
-              "a learner's invitation does not give the place of a learner with another path");
+              "a learner's join token does not give the place of a learner with another path");
     operate((struct command){COMMAND_LEAVE, .member.id = SCENE_LEARNER});
     for (uint64_t ms = 0; ms < 4 * NODES_ELECTION_MS; ms += 10) {
         give((struct command){COMMAND_LEAVE, .member.id = ms % 20 ? SCENE_HOLDER : SCENE_LEARNER});
@@ -487,7 +487,7 @@ static void test_filling(void)
     scene_close(&scene);
 }
 
-static void test_entries_under_way(void)
+static void test_entries_in_flight(void)
 {
     begin("");
     nodes_hold(scene.nodes, 0, 0, NODES_APPEND_REPLY);
@@ -500,7 +500,7 @@ static void test_entries_under_way(void)
         give((struct command){COMMAND_INCARNATION, .incarnation = i});
     tap_equal(last_index() - before, 1, "the leader takes one incarnation of a learner at a time");
     nodes_let_go_all(scene.nodes);
-    end("entries under way");
+    end("entries in flight");
 
     begin("");
     struct nodes_server *leader = nodes_at(scene.nodes, SCENE_LEADER);
@@ -628,7 +628,7 @@ int main(void)
     test_queue();
     test_members();
     test_filling();
-    test_entries_under_way();
+    test_entries_in_flight();
     test_raft_messages();
     test_false_leader();
     test_digests();

@@ -160,20 +160,21 @@ static void test_full_disks(void)
     nodes_close(nodes);
 }
 
-static void test_takeover(void)
+static void test_live_restart(void)
 {
     struct nodes_file file;
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
-    rows_mirror(nodes, N);
+    rows_checkpoint(nodes, N);
     rows_hold(nodes, N, "x", CLAIM_FLOCK, CALLER, &file);
     const uint32_t slot = ask_begin(nodes, &file);
     nodes_take_over(nodes, N, 100);
-    tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0, "a beginning outlasts a takeover");
+    tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0,
+              "a beginning outlasts a live restart");
     nodes_take_over(nodes, N, 100);
     tap_equal(succeed(nodes, &file), 0, "the next worker knows the run");
     nodes_take_over(nodes, N, 100);
     heal(nodes);
-    tap_ok(shows(nodes, "\"done\":1"), "the end of a run outlasts a takeover");
+    tap_ok(shows(nodes, "\"done\":1"), "the end of a run outlasts a live restart");
     nodes_close(nodes);
 }
 
@@ -228,7 +229,7 @@ int main(void)
     test_undone(SESSION_ENDS, "outlasts its session");
     test_two_runs_under_a_claim();
     test_full_disks();
-    test_takeover();
+    test_live_restart();
     test_snapshot();
     test_drain();
     tap_equal(unlock_ms(true), unlock_ms(false), "the end of a run does not prolong the unlock");

@@ -81,7 +81,7 @@ static void begin_with(const char *setting, uint32_t ttl_ms)
         nodes_close(nodes);
     nodes = nodes_open(3, N - 3, ttl_ms);
     nodes_crash(nodes, N, false);
-    nodes_at(nodes, N)->is_mirrored = true;
+    nodes_at(nodes, N)->is_checkpointed = true;
     nodes_start(nodes, N);
     nodes_lead(nodes, A);
     nodes_set(nodes, A, ".lockfs", "settings", setting);
@@ -95,7 +95,7 @@ static void begin(const char *setting)
     begin_with(setting, NODES_TTL_MS);
 }
 
-static void begin_signed(void)
+static void begin_with_pid(void)
 {
     begin("fence on");
     make("7\n");
@@ -170,14 +170,14 @@ static void test_who_is_fenced(void)
     }
 }
 
-static void test_directory(const char *maker)
+static void test_directory(const char *creator)
 {
     begin("fence all");
-    call_as(maker,
+    call_as(creator,
             (struct node_request){
                 .op = NODE_OP_MKDIR, .inode = directory, .name = span_of("j.lock"), .mode = 0755});
     tap_ok(fence()->processes[0].pid == HOLDER && fence()->processes[1].pid == SCRIPT,
-           "the fence of a directory passes from %s to its parent", maker);
+           "the fence of a directory passes from %s to its parent", creator);
     create_in(file.inode, "info");
     write_text("a\nb\n");
     tap_ok(!fence()->id, "a directory with data has no fence");
@@ -200,7 +200,7 @@ static void test_copy(const char *deed, struct node_request request, bool is_cop
     nodes_take_over(nodes, N, 0);
     nodes_run(nodes, 1000);
     tap_ok(fence()->id && !nodes_fence(nodes, N, SCRIPT)->id == is_copy,
-           "a takeover from a snapshot does not change that");
+           "a live restart from a snapshot does not change that");
 }
 
 /* SCRIPT is the child of MAIN, and the parent of HOLDER. HOLDER puts a PID into a lockfile. */
@@ -265,7 +265,7 @@ static void lower_ttl(void)
 
 static void test_cut(void (*event)(void), const char *what)
 {
-    begin_signed();
+    begin_with_pid();
     const uint64_t id = fence()->id;
     cut_for(12000);
     event();
@@ -287,7 +287,7 @@ static void test_cut(void (*event)(void), const char *what)
 
 static void test_outage(void)
 {
-    begin_signed();
+    begin_with_pid();
     for (uint32_t at = A; at < N; at++)
         nodes_cut(nodes, at);
     cut_for(40000);
@@ -298,9 +298,9 @@ static void test_outage(void)
 }
 
 /* A script that fails at its touch would end, and leave its children working. */
-static void test_touch_in_outage(bool has_loan, bool ends)
+static void test_touch_in_outage(bool has_read_lease, bool ends)
 {
-    begin_signed();
+    begin_with_pid();
     const struct node_request touch = {.op = NODE_OP_SETATTR,
                                        .inode = file.inode,
                                        .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
@@ -308,7 +308,7 @@ static void test_touch_in_outage(bool has_loan, bool ends)
     call_as("job", (struct node_request){.op = NODE_OP_GETATTR, .inode = file.inode});
     for (uint32_t at = A; at <= N; at++)
         nodes_cut(nodes, at);
-    if (!has_loan)
+    if (!has_read_lease)
         nodes_run(nodes, NODES_TTL_MS * 2 / 3);
     const uint32_t slot = nodes_ask(nodes, N, touch, HOLDER);
     tap_equal(nodes_wait(nodes, N, slot, 40000), -EINPROGRESS,
@@ -322,7 +322,7 @@ static void test_touch_in_outage(bool has_loan, bool ends)
 
 static void test_touch_of_paused_holder(void)
 {
-    begin_signed();
+    begin_with_pid();
     const struct node_request touch = {.op = NODE_OP_SETATTR,
                                        .inode = file.inode,
                                        .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
@@ -353,7 +353,7 @@ static void test_removals(void)
     tap_equal(nodes_unlink(nodes, A, "l", "j.lock", OPERATOR), 0,
               "another node can remove it when its holder has ended");
 
-    begin_signed();
+    begin_with_pid();
     nodes_cut(nodes, N);
     tap_ok(!remove_own() && !fence()->id, "a deferred removal ends the fence");
     nodes_run(nodes, 4 * (uint64_t)LIFETIME_MS);
@@ -363,7 +363,7 @@ static void test_removals(void)
     tap_ok(!exists() && !fence()->id, "the expiry of that lockfile kills nobody");
 }
 
-static void test_untold_signature(void)
+static void test_unreported_pid(void)
 {
     begin_with("fence on", 6 * NODES_TTL_MS);
     create_in(directory, "j.lock");
@@ -381,7 +381,7 @@ static void test_old_lease(void)
     nodes_run(nodes, 2 * (uint64_t)LIFETIME_MS);
     nodes->latency_ms = 20;
     create_in(directory, "j.lock");
-    tap_equal(verdict(), FENCE_RUN, "an old lease does not pause the maker of a new lockfile");
+    tap_equal(verdict(), FENCE_RUN, "an old lease does not pause the creator of a new lockfile");
     nodes_run(nodes, LIMIT_FENCE_RENEWAL_MS / 2);
     tap_ok(fence()->id && verdict() == FENCE_RUN, "the fence comes with the next renewal");
 }
@@ -427,7 +427,7 @@ static int break_by(enum node_op op)
 
 static void test_break(void (*event)(void), const char *what)
 {
-    begin_signed();
+    begin_with_pid();
     const uint32_t slot = ask_break(A, NODE_OP_IOC_FORCE);
     nodes_run(nodes, 100);
     event();
@@ -455,7 +455,7 @@ static void test_break_before_fence(void)
 
 static void test_break_of_silent(bool is_dead)
 {
-    begin_signed();
+    begin_with_pid();
     nodes_cut(nodes, N);
     tap_equal(break_by(NODE_OP_IOC_DEAD), -EBUSY, "a lockfile must be revoked before --dead");
     tap_ok(break_by(NODE_OP_IOC_FORCE) == -EINPROGRESS && exists(),
@@ -479,7 +479,7 @@ static void send_event(enum node_event_type type)
 
 static void test_drain(bool is_found)
 {
-    begin_signed();
+    begin_with_pid();
     send_event(NODE_EVENT_DRAIN);
     tap_ok(!nodes_at(nodes, N)->drained && verdict() == FENCE_RUN,
            "a drain waits for a fenced lockfile");
@@ -497,7 +497,7 @@ static void test_drain(bool is_found)
 
 static void test_other_cluster(void)
 {
-    begin_signed();
+    begin_with_pid();
     const struct fence inherited = *fence();
     nodes_close(nodes);
     nodes = nodes_open(3, N - 3, NODES_TTL_MS);
@@ -510,13 +510,13 @@ static void test_other_cluster(void)
 
 static void test_quit(void)
 {
-    begin_signed();
+    begin_with_pid();
     send_event(NODE_EVENT_QUIT);
     tap_equal(verdict(), FENCE_KILL, "a daemon that ends without a drain has the holder killed");
 }
 
 /* The fencer kills the job for a claim by itself, and the node sees its end before the report. */
-static void test_killed_job(const char *text, bool stays)
+static void test_killed_tree(const char *text, bool stays)
 {
     struct nodes_file claim;
     begin("fence on");
@@ -562,19 +562,19 @@ int main(void)
     test_cut(lower_ttl, "a lower TTL");
     test_cut(miss_entries, "a snapshot");
     test_cut(restart, "a restart");
-    test_cut(take_over, "a takeover");
+    test_cut(take_over, "a live restart");
     test_outage();
-    for (int has_loan = 0; has_loan < 2; has_loan++) {
-        test_touch_in_outage(has_loan, true);
-        test_touch_in_outage(has_loan, false);
+    for (int has_read_lease = 0; has_read_lease < 2; has_read_lease++) {
+        test_touch_in_outage(has_read_lease, true);
+        test_touch_in_outage(has_read_lease, false);
     }
     test_touch_of_paused_holder();
     test_removals();
-    test_untold_signature();
+    test_unreported_pid();
     test_old_lease();
     test_many_changes();
     test_break(restart, "a restart");
-    test_break(take_over, "a takeover");
+    test_break(take_over, "a live restart");
     test_break_before_fence();
     test_break_of_silent(false);
     test_break_of_silent(true);
@@ -582,10 +582,10 @@ int main(void)
     test_drain(true);
     test_quit();
     test_other_cluster();
-    test_killed_job("", false);
-    test_killed_job("7", false);
-    test_killed_job("mine", false);
-    test_killed_job("data\ndata\n", true);
+    test_killed_tree("", false);
+    test_killed_tree("7", false);
+    test_killed_tree("mine", false);
+    test_killed_tree("data\ndata\n", true);
     nodes_close(nodes);
     return tap_done();
 }

@@ -7,11 +7,11 @@
 #include "interleavings.h"
 
 enum {
-    MAKER = 7,
+    CREATOR = 7,
     OTHER = 8,
     MACHINE = 1, /* the first processes of two pid namespaces */
     CONTAINER = 30,
-    SILENCE_MS = NODES_TTL_MS + 15000, /* after which a node loses its lockfiles */
+    DOWNTIME_MS = NODES_TTL_MS + 15000, /* after which a node loses its lockfiles */
     SLACK_MS = 1000,
     LONG_TTL_MS = 600 * 1000,
 };
@@ -70,8 +70,8 @@ static struct nodes *begin_with(uint32_t voters, uint32_t ttl_ms)
     nodes_lead(nodes, A);
     nodes_mkdir(nodes, A, "l");
     nodes_set(nodes, A, "l", ".release", "never");
-    make(nodes, N, "j.lock", MAKER);
-    make(nodes, N, "data", MAKER);
+    make(nodes, N, "j.lock", CREATOR);
+    make(nodes, N, "data", CREATOR);
     rows_renew(nodes, N, A);
     return nodes;
 }
@@ -93,21 +93,21 @@ static void check_goes(struct nodes *nodes, uint64_t after_ms, const char *when)
     nodes_close(nodes);
 }
 
-static void test_silence(void)
+static void test_node_down(void)
 {
     struct nodes *nodes = begin();
-    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    nodes_run(nodes, 2 * (uint64_t)DOWNTIME_MS);
     tap_equal(lookup(nodes, "j.lock"), 0, "a connected node keeps its lockfile");
     rows_renew(nodes, N, A);
     nodes_cut(nodes, N);
-    nodes_run(nodes, SILENCE_MS - 3000);
+    nodes_run(nodes, DOWNTIME_MS - 3000);
     nodes_heal(nodes, N);
-    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    nodes_run(nodes, 2 * (uint64_t)DOWNTIME_MS);
     tap_equal(lookup(nodes, "j.lock"), 0,
               "a node that returns in time keeps its lockfile without its lease");
     rows_renew(nodes, N, A);
     nodes_crash(nodes, N, true);
-    check_goes(nodes, SILENCE_MS, "after a machine's death");
+    check_goes(nodes, DOWNTIME_MS, "after a machine's death");
 }
 
 static void test_longer(const char *setting, uint64_t after_ms)
@@ -122,10 +122,10 @@ static void test_new_leader(void)
 {
     struct nodes *nodes = begin();
     nodes_crash(nodes, N, true);
-    nodes_run(nodes, SILENCE_MS - 2000);
+    nodes_run(nodes, DOWNTIME_MS - 2000);
     nodes_crash(nodes, A, true);
     tap_ok(nodes_elect(nodes, A) != 0, "another node leads");
-    check_goes(nodes, LIMIT_RESPITE_MS, "under a new leader");
+    check_goes(nodes, LIMIT_RENEWAL_GRACE_MS, "under a new leader");
 }
 
 /* All voters are paused together. If there is only one, it still leads afterwards. */
@@ -135,11 +135,11 @@ static void test_paused_leader(uint32_t voters)
     nodes_cut(nodes, N);
     for (uint32_t at = A; at <= voters; at++)
         nodes_stop(nodes, at);
-    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    nodes_run(nodes, 2 * (uint64_t)DOWNTIME_MS);
     for (uint32_t at = A; at <= voters; at++)
         nodes_continue(nodes, at);
     tap_ok(nodes_elect(nodes, 0) != 0, "a node leads after the pause");
-    check_goes(nodes, SILENCE_MS,
+    check_goes(nodes, DOWNTIME_MS,
                voters == 1 ? "after a pause of the only voter" : "after a pause of all voters");
 }
 
@@ -149,26 +149,26 @@ static void test_restart(void)
     nodes_crash(nodes, N, false);
     nodes_run(nodes, NODES_TTL_MS + 5000);
     nodes_start(nodes, N);
-    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    nodes_run(nodes, 2 * (uint64_t)DOWNTIME_MS);
     tap_equal(lookup(nodes, "j.lock"), 0, "a restart on the same boot keeps a lockfile");
     tap_equal(remove_name(nodes, C, "j.lock", OTHER), -EBUSY,
               "a restart on the same boot keeps a lockfile protected");
     rows_renew(nodes, N, A);
     nodes_crash(nodes, N, true);
     nodes_start(nodes, N);
-    check_goes(nodes, SILENCE_MS, "after a reboot");
+    check_goes(nodes, DOWNTIME_MS, "after a reboot");
 }
 
 static void test_shorter_than_cluster(void)
 {
     struct nodes *nodes = begin_with(3, LONG_TTL_MS);
     nodes_set(nodes, A, "l", ".ttl", "10");
-    nodes_run(nodes, 3 * (uint64_t)SILENCE_MS);
+    nodes_run(nodes, 3 * (uint64_t)DOWNTIME_MS);
     tap_equal(lookup(nodes, "j.lock"), 0,
               "a connected node keeps its lockfile where the TTL is far below the cluster's");
     rows_renew(nodes, N, A);
     nodes_crash(nodes, N, true);
-    check_goes(nodes, SILENCE_MS, "under a TTL below the cluster's");
+    check_goes(nodes, DOWNTIME_MS, "under a TTL below the cluster's");
 }
 
 static void test_slow_start_over(bool reboots)
@@ -179,7 +179,7 @@ static void test_slow_start_over(bool reboots)
     nodes_at(nodes, N)->holds_snapshots = true;
     nodes_make_snapshot(nodes, A);
     nodes_start(nodes, N);
-    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    nodes_run(nodes, 2 * (uint64_t)DOWNTIME_MS);
     tap_equal(lookup(nodes, "j.lock"), reboots ? -ENOENT : 0,
               "a learner that takes long to catch up %s",
               reboots ? "loses the lockfile of its last boot" : "keeps its lockfile");
@@ -216,23 +216,23 @@ static void test_removal_waits(void)
     struct nodes *nodes = begin_with_records();
     const struct node_request mkdir = named(nodes, N, NODE_OP_MKDIR, "k.lock");
     nodes_hold(nodes, N, A, NODES_COMMANDS);
-    const uint32_t late = nodes_ask(nodes, N, mkdir, MAKER);
+    const uint32_t late = nodes_ask(nodes, N, mkdir, CREATOR);
     remove_member(nodes, true);
     nodes_run(nodes, NODES_HEARTBEAT_MS);
     nodes_let_go_all(nodes);
     tap_equal(nodes_wait(nodes, N, late, SLACK_MS), -ENOLCK,
               "a lockfile that reaches the leader after the removal is refused");
-    tap_ok(!nodes_run_until(nodes, has_left, NULL, 2 * (uint64_t)SILENCE_MS),
+    tap_ok(!nodes_run_until(nodes, has_left, NULL, 2 * (uint64_t)DOWNTIME_MS),
            "a removal waits for a lockfile");
-    tap_equal(ask(nodes, N, mkdir, MAKER, NULL), -ENOLCK, "a leaving member gets no lockfile");
-    make(nodes, N, "more-data", MAKER);
+    tap_equal(ask(nodes, N, mkdir, CREATOR, NULL), -ENOLCK, "a leaving member gets no lockfile");
+    make(nodes, N, "more-data", CREATOR);
     nodes_cut(nodes, N);
     nodes_at(nodes, A)->peers[N - 1].heard_ms = nodes_at(nodes, A)->now_ms;
     tap_ok(!nodes_run_until(nodes, has_left, NULL, 2 * LIMIT_SILENT_MS),
            "a short absence does not end the wait for a lockfile");
     nodes_heal(nodes, N);
     nodes_at(nodes, A)->peers[N - 1].heard_ms = 0;
-    tap_equal(remove_name(nodes, N, "j.lock", MAKER), 0, "a leaving member removes its lockfile");
+    tap_equal(remove_name(nodes, N, "j.lock", CREATOR), 0, "a leaving member removes its lockfile");
     tap_ok(nodes_run_until(nodes, has_left, NULL, 2 * SLACK_MS),
            "a member leaves after its last lockfile");
     nodes_close(nodes);
@@ -242,7 +242,7 @@ static void test_stop(void)
 {
     struct nodes *nodes = begin();
     nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_DRAIN});
-    tap_equal(ask(nodes, N, named(nodes, N, NODE_OP_MKDIR, "k.lock"), MAKER, NULL), -ENOLCK,
+    tap_equal(ask(nodes, N, named(nodes, N, NODE_OP_MKDIR, "k.lock"), CREATOR, NULL), -ENOLCK,
               "a node that stops gets no lockfile");
     nodes_close(nodes);
 }
@@ -252,7 +252,7 @@ static void test_removed_member(bool drains)
     struct nodes *nodes = begin_with_records();
     nodes_crash(nodes, N, true);
     remove_member(nodes, drains);
-    nodes_run(nodes, SILENCE_MS + SLACK_MS);
+    nodes_run(nodes, DOWNTIME_MS + SLACK_MS);
     tap_equal(lookup(nodes, "j.lock"), -ENOENT, "the lockfile of a removed member goes");
     tap_ok(node_member_has_left(nodes_at(nodes, A)->node, N),
            "the removed member has left when its lockfile is gone");
@@ -266,17 +266,17 @@ static void test_protection(void)
               "another node cannot remove a lockfile");
     struct node_request removal = named(nodes, N, NODE_OP_UNLINK, "j.lock");
     const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &removal);
-    tap_ok(needs.pid_namespace && needs.makers.pid == MACHINE,
-           "the maker's node asks whether the maker's pid namespace lives");
+    tap_ok(needs.pid_namespace && needs.creators.pid == MACHINE,
+           "the creator's node asks whether the creator's pid namespace lives");
     removal.pid_namespace = (struct pid_namespace){CONTAINER, 300};
     tap_equal(ask(nodes, N, removal, OTHER, NULL), -EBUSY,
               "another pid namespace cannot remove a lockfile");
-    removal.ended_namespace = needs.makers;
+    removal.ended_namespace = needs.creators;
     tap_equal(ask(nodes, N, removal, OTHER, NULL), 0,
-              "another pid namespace can remove a lockfile when the maker's has ended");
-    make(nodes, N, "j.lock", MAKER);
+              "another pid namespace can remove a lockfile when the creator's has ended");
+    make(nodes, N, "j.lock", CREATOR);
     tap_equal(remove_name(nodes, N, "j.lock", OTHER), 0,
-              "any process of the maker's namespace can remove a lockfile");
+              "any process of the creator's namespace can remove a lockfile");
     nodes_close(nodes);
 }
 
@@ -296,7 +296,7 @@ static void test_liblockfile(uint32_t at)
     tap_equal(ask(nodes, at, open, OTHER, &reply), 0, "liblockfile opens the lockfile");
     nodes_release(nodes, &(struct nodes_file){at, open.inode, reply->handle});
     tap_equal(remove_name(nodes, at, "j.lock", OTHER), at == N ? 0 : -EBUSY,
-              "liblockfile can remove an opened lockfile only on the maker's node");
+              "liblockfile can remove an opened lockfile only on the creator's node");
     if (at != N) {
         nodes_process_ended(nodes, at, OTHER);
         nodes_run(nodes, SLACK_MS);
@@ -338,7 +338,7 @@ int main(void)
 {
     test_like_liblockfile();
     test_default_directory();
-    test_silence();
+    test_node_down();
     test_longer(".ttl", 40000 + 15000);
     test_longer(".delay", NODES_TTL_MS + 40000);
     test_new_leader();

@@ -145,12 +145,12 @@ static void test_force_of_nothing(void)
            "force of nothing leaves the reserve untouched");
 
     fixture->auto_persist = false;
-    uint32_t under_way = 0;
+    uint32_t in_flight = 0;
     for (uint32_t slot = 1; slot < 60; slot++) {
-        under_way += force(fixture, slot, inode, a, 0) == -EINPROGRESS;
+        in_flight += force(fixture, slot, inode, a, 0) == -EINPROGRESS;
         charge(fixture);
     }
-    tap_equal(under_way, 1, "only one of many force requests has room in a full log");
+    tap_equal(in_flight, 1, "only one of many force requests has room in a full log");
     fixture_persist(fixture);
     charge(fixture);
     tap_equal(fixture_token(fixture, inode, a, &token), -ESTALE,

@@ -14,7 +14,7 @@ static struct nodes *open_holding(struct nodes_file *ret_file)
 {
     struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
     nodes_crash(nodes, HOLDER, false);
-    nodes_at(nodes, HOLDER)->is_mirrored = true;
+    nodes_at(nodes, HOLDER)->is_checkpointed = true;
     nodes_start(nodes, HOLDER);
     nodes_lead(nodes, LEADER);
     nodes_mkdir(nodes, LEADER, "d");
@@ -127,7 +127,7 @@ static void test_until_close(uint32_t at)
     nodes_take_over(nodes, HOLDER, 100);
     nodes_run(nodes, 1000);
     tap_equal(unlink_as(nodes, "f", PID), -ESTALE,
-              "the loss covers a new file of that path, also after a takeover");
+              "the loss covers a new file of that path, also after a live restart");
     nodes_release(nodes, &file);
     tap_equal(unlink_as(nodes, "f", PID), 0, "after the close it is a process like any other");
     nodes_close(nodes);

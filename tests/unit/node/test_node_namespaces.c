@@ -26,10 +26,10 @@ static uint64_t inode_of(struct fixture *fixture, uint64_t lock, const char *nam
     return inode;
 }
 
-static bool wants(struct fixture *fixture, const struct node_request *request, uint32_t makers)
+static bool wants(struct fixture *fixture, const struct node_request *request, uint32_t creators)
 {
     const struct node_needs needs = node_needs_of(fixture->node, request);
-    return needs.pid_namespace && needs.makers.pid == makers;
+    return needs.pid_namespace && needs.creators.pid == creators;
 }
 
 /* Each way to end or change what a container has claimed. */

@@ -89,17 +89,17 @@ static void end_claim(struct nodes *nodes, const struct way *way, const struct n
 }
 
 /* N's commands are committed, but N receives neither their results nor the next grant. */
-static void test_ended(const struct way *way, bool with_takeover)
+static void test_ended(const struct way *way, bool with_live_restart)
 {
-    const char *const where = with_takeover ? "the next worker" : "the node";
+    const char *const where = with_live_restart ? "the next worker" : "the node";
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file file, next;
     struct node_request requests[CALLS];
-    rows_mirror(nodes, N);
+    rows_checkpoint(nodes, N);
     rows_hold(nodes, N, "a", way->kind, HOLDER, &file);
     prepare(nodes, &file, requests);
     nodes_lose(nodes, 0, N, NODES_ALL);
-    for (size_t i = 0; i < CALLS && !with_takeover; i++)
+    for (size_t i = 0; i < CALLS && !with_live_restart; i++)
         if (way->ending != BY_LOSS ||
             requests[i].op != NODE_OP_IOC_LEASE) /* a promise would keep the claim */
             tap_equal(ask(nodes, requests[i]), 0, "before %s, %s needs no leader", way->name,
@@ -107,7 +107,7 @@ static void test_ended(const struct way *way, bool with_takeover)
     end_claim(nodes, way, &file, requests[0].inode);
     nodes_run(nodes, 50);
     rows_hold(nodes, C, "a", CLAIM_CREATE, NEXT_HOLDER, &next);
-    if (with_takeover)
+    if (with_live_restart)
         nodes_take_over(nodes, N, 0);
     for (size_t i = 0; i < CALLS; i++) {
         const int error = ask(nodes, requests[i]);

@@ -484,7 +484,7 @@ static void test_forced_in_snapshot(enum forced_while is, bool by_create)
     if (is == FORCED_WAITING)
         tap_equal(nodes_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, 8), 0, "C gets the flock");
     uint64_t lock = nodes_lock(nodes, N, "l");
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     if (is == FORCED_ASKING)
         hide_log(nodes);
     uint32_t slot = by_create ? nodes_ask_create(nodes, N, lock, "f", true, 7)
@@ -550,15 +550,15 @@ static void test_many_pending(void)
         if (i == 0)
             first = slot;
         nodes_run(nodes, 1);
-        uint32_t under_way = nodes_count(nodes, N, A, NODES_RENEW);
-        renewals = under_way > renewals ? under_way : renewals;
+        uint32_t in_flight = nodes_count(nodes, N, A, NODES_RENEW);
+        renewals = in_flight > renewals ? in_flight : renewals;
         if (!answered_ms && nodes_answer(nodes, N, first) == 0)
             answered_ms = nodes->true_ms;
     }
     tap_ok(answered_ms && answered_ms < begin_ms + 700,
            "the first request is answered after %llu ms",
            (unsigned long long)(answered_ms ? answered_ms - begin_ms : 0));
-    tap_ok(renewals <= 2, "renewals do not pile up: %u under way", (unsigned)renewals);
+    tap_ok(renewals <= 2, "renewals do not pile up: %u in flight", (unsigned)renewals);
     nodes_close(nodes);
 }
 
@@ -649,7 +649,7 @@ static void test_both_give_up_beside_third(void)
 }
 
 /* A conversion is given up, and what it had replaced was given up before. An unlock of a part,
- * which is under way, does not end the rest. */
+ * which is in flight, does not end the rest. */
 static void test_both_give_up_beside_unlock(void)
 {
     static const enum node_flock hows[] = {NODE_FLOCK_SHARED, NODE_FLOCK_EXCLUSIVE};

@@ -116,7 +116,7 @@ static void test_queue_is_gone(uint32_t holder, uint32_t waiter)
     nodes_let_go_all(nodes);
     nodes_settle(nodes);
     tap_equal(nodes_answer(nodes, waiter, slot), 0,
-              "a request behind an unlock under way is granted without a timer");
+              "a request behind an unlock in flight is granted without a timer");
     nodes_close(nodes);
 }
 
@@ -129,7 +129,7 @@ static void test_first_waiter(void)
     struct nodes_file second = open_there(nodes, A, "f");
     tap_equal(nodes_flock(nodes, &held, NODE_FLOCK_EXCLUSIVE, true, 7), 0,
               "the holder gets the flock");
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_hold(nodes, A, 0, NODES_HEARTBEAT);
     nodes_ask_flock(nodes, &first, NODE_FLOCK_EXCLUSIVE, true, 8);
     nodes_run(nodes, LIMIT_DEFERRED_MS);
@@ -191,8 +191,8 @@ static void test_attributes(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct node_request request = {.op = NODE_OP_GETATTR, .inode = nodes_lock(nodes, B, "l")};
-    nodes_end_loans(nodes);
-    nodes->loses_loans = true;
+    nodes_end_read_leases(nodes);
+    nodes->loses_read_leases = true;
     nodes_hold(nodes, B, A, NODES_READ);
     uint32_t slot = nodes_ask(nodes, B, request, 7);
     tap_equal(nodes_answer(nodes, B, slot), -EINPROGRESS, "getattr of a lock asks the leader");

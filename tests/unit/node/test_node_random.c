@@ -81,8 +81,8 @@ struct file {
     uint64_t inode;
     uint64_t sent[4];    /* when it last asked for each enum node_flock, */
     uint64_t settled[4]; /* the write that ends the last one that was given up, */
-    int open[4];         /* and how many of them are under way */
-    int requests;        /* under way */
+    int open[4];         /* and how many of them are in flight */
+    int requests;        /* in flight */
     int dir;
     int name;
     uint32_t pid;
@@ -107,7 +107,7 @@ struct asked {
     bool used;
     bool wait;
     bool fresh;   /* FLOCK: it held nothing, so its number is a new one */
-    bool tainted; /* FLOCK: another one was under way, which may come after it */
+    bool tainted; /* FLOCK: another one was in flight, which may come after it */
     bool free;    /* nobody could hold what it asks for */
     char text[16];
 };
@@ -149,7 +149,7 @@ static struct asked slots[SLOTS];
 static char given_up[GIVEN_UP][16]; /* names of locks whose MKDIR was given up */
 static size_t given_up_count;
 static uint64_t order;
-static uint64_t token_told;
+static uint64_t token_reported;
 static uint64_t token_owner[TOKENS];
 static uint32_t next_pid;
 static uint32_t next_name;
@@ -265,8 +265,8 @@ static void told(struct file *file, uint64_t floor)
     if (token_owner[token] && token_owner[token] != file->number)
         fail("number %" PRIu64 " granted twice", token);
     token_owner[token] = file->number;
-    if (token > token_told)
-        token_told = token;
+    if (token > token_reported)
+        token_reported = token;
 }
 
 /* Answers */
@@ -444,7 +444,7 @@ static void ask(uint32_t slot, const struct asked *asked, struct node_request re
     slots[slot] = *asked;
     slots[slot].used = true;
     slots[slot].op = request.op;
-    slots[slot].token = token_told;
+    slots[slot].token = token_reported;
     slots[slot].sent = ++order;
     if (asked->file >= 0)
         files[asked->file].requests++;
@@ -823,7 +823,7 @@ static void check_quiet(void)
         if (!reply || reply->type != NODE_REPLY_CREATED)
             fail("a free lock is not to be had: %d", reply ? reply->error : 0);
         struct file file = {.inode = reply->inode, .number = reply->handle};
-        told(&file, token_told);
+        told(&file, token_reported);
         close_file(&file);
         fixture_persist(run.fixture);
     }
@@ -922,7 +922,7 @@ static void run_round(void)
     memset(dirs, 0, sizeof dirs);
     memset(token_owner, 0, sizeof token_owner);
     dirs[0] = (struct dir){.used = true, .inode = NODE_ROOT_INODE};
-    token_told = 0;
+    token_reported = 0;
     given_up_count = 0;
     eagerness = 3;
     for (int i = 0; i < ROUND_STEPS && run.step_number < run.steps_max; i++, run.step_number++)

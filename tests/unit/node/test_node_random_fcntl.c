@@ -156,8 +156,8 @@ static void check_counts(void)
         claims += (handle->create.token != 0) + (handle->flock.token != 0);
     }
     claims += node->requests->fcntl_records.used;
-    if (node->session->claims_told != claims || open != node->requests->open_files.used)
-        fail("claims %u %u, open %u %u", node->session->claims_told, claims, open,
+    if (node->session->claims_reported != claims || open != node->requests->open_files.used)
+        fail("claims %u %u, open %u %u", node->session->claims_reported, claims, open,
              node->requests->open_files.used);
     for (int dir = 0; dir < DIRS; dir++) {
         slot = tree_slot(dirs[dir]);
@@ -222,7 +222,7 @@ static void check_exclusion(void)
                 check_byte(dir, name, byte);
 }
 
-static bool loss_is_under_way(struct session *session)
+static bool loss_is_in_flight(struct session *session)
 {
     struct command command;
     for (uint64_t seq = session_applied_seq(session) + 1; seq <= session_seq(session); seq++) {
@@ -233,7 +233,7 @@ static bool loss_is_under_way(struct session *session)
     return false;
 }
 
-/* Whether there is a delay, or a loss is under way that may begin one in this directory. */
+/* Whether there is a delay, or a loss is in flight that may begin one in this directory. */
 static bool may_be_delayed(int dir)
 {
     const struct node *node = run.fixture->node;
@@ -241,7 +241,7 @@ static bool may_be_delayed(int dir)
     struct delay_view delay;
     struct lock_view lock;
     return lock_table_next_delay_in(node->table, 0, 0, &delay) ||
-           (loss_is_under_way(node->session) &&
+           (loss_is_in_flight(node->session) &&
             lock_table_get_lock(node->table, inode->lock, &lock) && lock.delay_ms);
 }
 
@@ -636,7 +636,7 @@ static void go_quiet(void)
         restart();
 }
 
-/* How eager the disk is, so that much is under way now and then. */
+/* How eager the disk is, so that much is in flight now and then. */
 static uint32_t eagerness;
 
 static void random_step(void)

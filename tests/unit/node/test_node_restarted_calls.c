@@ -69,7 +69,7 @@ static void begin_idle(uint32_t at)
     here = at;
     for (uint32_t each = A; each <= N; each++) {
         nodes_crash(nodes, each, false);
-        nodes_at(nodes, each)->is_mirrored = each == at;
+        nodes_at(nodes, each)->is_checkpointed = each == at;
         nodes_at(nodes, each)->creates_default_directory = true;
         nodes_start(nodes, each);
     }

@@ -58,10 +58,10 @@ static void roll_back(uint32_t at)
     nodes_start(nodes, at);
 }
 
-static void witness(uint32_t at, struct log_position position)
+static void recorder(uint32_t at, struct log_position position)
 {
     nodes_event(nodes, at,
-                &(struct node_event){.type = NODE_EVENT_WITNESSED, .witnessed = position});
+                &(struct node_event){.type = NODE_EVENT_RECORDED_POSITION, .recorded = position});
 }
 
 /* Node 3 misses grants of 1 and 2. Then 1 is cut off in its place, and 2 is rolled back. Returns
@@ -76,14 +76,14 @@ static uint64_t lose_grants(void)
     return token;
 }
 
-static void test_witness(void)
+static void test_recorded_position(void)
 {
     begin(3);
-    nodes_copy(nodes, 2, OLD_DISK);
+    nodes_clone(nodes, 2, OLD_DISK);
     grant_some(1);
     const struct log_position seen = node_get_progress(nodes_at(nodes, 2)->node);
     const uint64_t last = lose_grants();
-    witness(2, seen);
+    recorder(2, seen);
     tap_ok(nodes_noticed(nodes, 2, NODE_NOTICE_ROLLED_BACK),
            "a voter with less than a peer has recorded says so");
     nodes_run(nodes, 5000);
@@ -117,12 +117,12 @@ static void set_clocks_ahead(const int64_t ahead_ms[3])
 
 /* The lost part of the log has an election of its own. If the next leader used that term again,
  * node 1 would keep the lost entries, and its table would differ from the others' for good. */
-static void test_no_witness(void)
+static void test_no_recorded_position(void)
 {
     struct nodes_file held;
     struct nodes_file second;
     begin(3);
-    nodes_copy(nodes, 2, OLD_DISK);
+    nodes_clone(nodes, 2, OLD_DISK);
     nodes_cut(nodes, 3);
     nodes_crash(nodes, 1, false);
     nodes_start(nodes, 1);
@@ -162,7 +162,7 @@ static void test_reboots(const int64_t ahead_ms[3], const char *clocks)
     nodes_claim(nodes, 1, "job", "held", PID, &held);
     nodes_token(nodes, &held, &before);
     nodes_open_file(nodes, 1, "other", "file", PID + 1, &other);
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_cut(nodes, 1);
     const uint32_t slot = nodes_ask_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, PID + 1);
     for (uint32_t at = 2; at <= 3; at++)
@@ -214,18 +214,18 @@ static void test_memory_rolled_back(void)
 {
     begin(3);
     struct log_position position = node_get_progress(nodes_at(nodes, 2)->node);
-    witness(2, position);
+    recorder(2, position);
     tap_ok(!nodes_at(nodes, 2)->failed, "a recorded position within a voter's log changes nothing");
     position.index += 100;
-    witness(2, position);
+    recorder(2, position);
     tap_ok(nodes_at(nodes, 2)->failed, "a voter that loses entries while it runs stops");
     nodes_close(nodes);
 }
 
 int main(void)
 {
-    test_witness();
-    test_no_witness();
+    test_recorded_position();
+    test_no_recorded_position();
     test_reboots((int64_t[]){0, 0, 0}, "right clocks");
     test_reboots((int64_t[]){-DECADES_MS, -DECADES_MS, -DECADES_MS}, "all clocks decades behind");
     test_reboots((int64_t[]){DECADES_MS, -DECADES_MS, 0}, "clocks decades apart");

@@ -263,7 +263,7 @@ static void test_members(void)
     server->peers[A - 1].address = "a.example:7600";
     server->peers[B - 1].address = "b:1";
     server->peers[C - 1] =
-        (struct node_edge_peer){.id = C, .heard_ms = server->now_ms, .address = "odd one"};
+        (struct node_io_peer){.id = C, .heard_ms = server->now_ms, .address = "odd one"};
     server->peers[N - 1].id = 0;
     expect_text(nodes, B, "members",
                 "1 voter leader up a.example:7600 0 0 - 0 - - - -\n"

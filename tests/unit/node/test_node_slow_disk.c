@@ -35,10 +35,10 @@ static void work_elsewhere(struct nodes *nodes, uint32_t count, uint64_t pause_m
 static struct nodes *begin(uint32_t at, struct nodes_file *ret_file)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
-    rows_mirror(nodes, at);
+    rows_checkpoint(nodes, at);
     nodes_mkdir(nodes, A, "other");
     rows_claim(nodes, at, "holder", PID, ret_file);
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_at(nodes, at)->holds_writes = true;
     return nodes;
 }
@@ -146,7 +146,7 @@ static void test_full_backlog(uint32_t at, bool outlasts_away)
     nodes_mkdir(nodes, A, "other");
     rows_claim(nodes, at, "holder", PID, &file);
     nodes_token(nodes, &file, &token);
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_at(nodes, at)->holds_writes = true;
     nodes->watched_count = 0;
     work_elsewhere(nodes, RAFT_INFLIGHT_ENTRIES_MAX + 2, 0);

@@ -17,7 +17,7 @@ static void spare(struct nodes *nodes, uint32_t writes)
 {
     static const char content[LIMIT_CONTENT_BYTES];
     struct nodes_file file;
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     rows_claim(nodes, A, "a", 7, &file);
     const struct node_request write = {.op = NODE_OP_WRITE,
                                        .inode = file.inode,

@@ -1,7 +1,7 @@
 /*
  * Tests non-blocking flock and fcntl requests ("tries"): which ones a node refuses without a log
  * entry (rule C12), and that such a refusal is never based on stale state (rule B6).
- * test_node_silence.c tests tries for a lock whose holder's node is down.
+ * test_node_heartbeat_age.c tests tries for a lock whose holder's node is down.
  */
 #include "interleavings.h"
 
@@ -57,7 +57,7 @@ static struct scene begin_in(struct nodes *nodes, const char *lock, enum claim_k
         change_held(&scene, NODE_FLOCK_EXCLUSIVE) ||
         nodes_open_file(nodes, at, lock, "f", TRIER, &scene.tried))
         tap_ok(false, "one program holds a file, and another one opens it");
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     return scene;
 }
 
@@ -73,11 +73,11 @@ static void test_polling(enum claim_kind kind, const char *lock, uint32_t at)
     static char metrics[16385];
     const uint64_t applied = nodes_applied(nodes, A);
     int refused = 0;
-    nodes->loses_loans = true;
+    nodes->loses_read_leases = true;
     for (int i = 0; i < 5; i++)
         refused += try_as(&scene, NODE_FLOCK_EXCLUSIVE) == -EWOULDBLOCK;
     tap_ok(refused == 5 && nodes_applied(nodes, A) == applied,
-           "node %u refuses tries of kind %d in '%s' without a loan, and logs nothing", at,
+           "node %u refuses tries of kind %d in '%s' without a read lease, and logs nothing", at,
            (int)kind, lock);
     nodes_read(nodes, at, ".lockfs", "metrics", TRIER, 0, metrics, sizeof metrics);
     tap_ok(strstr(metrics, "lockfs_refusals_total{reason=\"EWOULDBLOCK\"} 5\n"),
@@ -242,10 +242,10 @@ static void test_signals(void)
     nodes_close(nodes);
 }
 
-static void test_takeover(void)
+static void test_live_restart(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
-    rows_mirror(nodes, N);
+    rows_checkpoint(nodes, N);
     const struct scene scene = begin_in(nodes, "l", CLAIM_FCNTL, C, N);
     const uint32_t before = acquires(&scene);
     nodes_lose(nodes, N, A, NODES_READ);
@@ -305,7 +305,7 @@ int main(void)
     test_delay();
     test_no_majority();
     test_signals();
-    test_takeover();
+    test_live_restart();
     test_groups();
     return tap_done();
 }

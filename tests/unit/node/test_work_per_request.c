@@ -1002,7 +1002,7 @@ static void test_crowd_of_readers(void)
     request.handle = nodes_reply(nodes, N, nodes_ask(nodes, N, request, 1))->handle;
     request.op = NODE_OP_READ;
     request.read.size = 1 << 16;
-    nodes_end_loans(nodes);
+    nodes_end_read_leases(nodes);
     nodes_hold(nodes, A, N, NODES_READ_INDEX);
     for (uint32_t i = 0; i < CROWD; i++)
         nodes_ask(nodes, N, request, 1);
@@ -1017,7 +1017,7 @@ static void test_crowd_of_readers(void)
             most = before - unanswered(nodes);
     }
     tap_ok(most > 1 && most < CROWD / 2,
-           "one answer of the leader releases %u of %d dear reads at once", most, CROWD);
+           "one answer of the leader releases %u of %d expensive reads at once", most, CROWD);
     nodes_run(nodes, 100);
     tap_equal(unanswered(nodes), 0, "the other reads follow without a further answer");
     nodes_close(nodes);

@@ -106,13 +106,13 @@ static void test_mappings(void)
     size_t most = 0;
 
     for (size_t step = 128 << 10; step <= 1 << 20; step *= 2) {
-        char *memory = lazy_memory_take(bytes);
+        char *memory = lazy_memory_alloc(bytes);
         const size_t before = count_mappings();
         for (size_t at = 0; at < bytes; at += step)
             memory[at] = 1;
         const size_t added = count_mappings() - before;
         most = added > most ? added : most;
-        lazy_memory_give_back(memory);
+        lazy_memory_free(memory);
     }
     tap_ok(most > 0 && most * PARTS < DEFAULT_MAX_MAP_COUNT * 3 / 4,
            "scattered use of a node's memory stays below vm.max_map_count: %zu", most * PARTS);
@@ -127,7 +127,7 @@ static void fault(char *memory)
 
 int main(void)
 {
-    char *memory = lazy_memory_take(BYTES);
+    char *memory = lazy_memory_alloc(BYTES);
 
     if (!memory)
         return 1;
@@ -142,6 +142,6 @@ int main(void)
     test_forget(memory);
     int status = status_of(fault, memory);
     tap_ok(WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV, "another fault ends the process");
-    lazy_memory_give_back(memory);
+    lazy_memory_free(memory);
     return tap_done();
 }

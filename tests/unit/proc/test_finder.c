@@ -46,7 +46,7 @@ static struct {
 static const char path[] = "/tmp/file";
 static struct finder *finder;
 static struct finder_mount place;
-static struct finder_job jobs[2];
+static struct finder_tree trees[2];
 static int self;
 
 static void must(bool is_done)
@@ -504,21 +504,21 @@ static void greedy_user(void)
 
 static int run_round(void)
 {
-    const int due_ms = finder_round(finder, &place, jobs, 2);
+    const int due_ms = finder_round(finder, &place, trees, 2);
 
     if (due_ms != 0)
         usleep(1000);
     return due_ms;
 }
 
-static enum finder_state ask(int job, enum fence_verdict verdict)
+static enum finder_state ask(int tree, enum fence_verdict verdict)
 {
     const uint64_t end_ms = clock_ms() + TIMEOUT_MS;
 
-    jobs[job].verdict = verdict;
-    while (run_round() >= 0 && verdict != FENCE_RUN && !jobs[job].state && clock_ms() < end_ms)
+    trees[tree].verdict = verdict;
+    while (run_round() >= 0 && verdict != FENCE_RUN && !trees[tree].state && clock_ms() < end_ms)
         continue;
-    return jobs[job].state;
+    return trees[tree].state;
 }
 
 /* '-': it has ended; 't': all threads are traced, and none runs; 'r': none is traced; else '?'. */
@@ -548,7 +548,7 @@ static bool comes_to(int name, int condition)
 }
 
 /* Whether the job comes to this condition, while all bystanders run. */
-static bool job_is(int condition)
+static bool tree_is(int condition)
 {
     for (int name = 'A'; name <= 'z'; name++)
         if (pid_of(name) && !(isupper(name) ? comes_to(name, condition)
@@ -578,7 +578,7 @@ static void set_scene(void (*scene)(void))
 
     must(getppid() == 1 && getpid() == 2); /* kill(-1) must stay in the namespace */
     kill(-1, SIGKILL);
-    memset(jobs, 0, sizeof jobs);
+    memset(trees, 0, sizeof trees);
     while (run_round() >= 0 || count_in('r'))
         continue;
     memset(shared, 0, sizeof *shared);
@@ -589,10 +589,10 @@ static void set_scene(void (*scene)(void))
     shared->fence = (struct fence){.kind = FENCE_OPEN_FILE, .inode = file.st_ino};
     BRIEFLY(CHILD('s', setsid(); scene()));
     for (int row = 0; row < ROWS; row++) {
-        jobs[row].fence = shared->fence;
-        jobs[row].fence.id = jobs[row].fence.handle = 1 + row;
-        jobs[row].fence.processes[FENCE_OPENER_AT] = shared->files[row].opener;
-        jobs[row].fence.processes[FENCE_LOCKER_AT] = shared->files[row].locker;
+        trees[row].fence = shared->fence;
+        trees[row].fence.id = trees[row].fence.handle = 1 + row;
+        trees[row].fence.processes[FENCE_OPENER_AT] = shared->files[row].opener;
+        trees[row].fence.processes[FENCE_LOCKER_AT] = shared->files[row].locker;
     }
 }
 
@@ -604,18 +604,18 @@ static bool is_fenced(void (*scene)(void))
     for (int name = 'A'; name <= 'Z'; name++)
         size += pid_of(name) != 0;
     if (ask(0, FENCE_PREPARE) != FINDER_FOUND || count_in('t') ||
-        ask(0, FENCE_PAUSE) != FINDER_PAUSED || !job_is('t') || jobs[0].count != size)
+        ask(0, FENCE_PAUSE) != FINDER_PAUSED || !tree_is('t') || trees[0].count != size)
         return false;
     ask(0, FENCE_RUN);
-    return job_is('r') && ask(0, FENCE_KILL) == FINDER_KILLED && job_is('-') &&
-           jobs[0].count == size;
+    return tree_is('r') && ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('-') &&
+           trees[0].count == size;
 }
 
 static void test_scenes(void)
 {
     tap_ok(is_fenced(command_and_waiter),
            "a process tree has the holder's descendants, but neither its caller nor a waiter");
-    tap_ok(jobs[0].processes[0].pid == shared->ids['A'].pid, "the holder is named first");
+    tap_ok(trees[0].processes[0].pid == shared->ids['A'].pid, "the holder is named first");
     tap_ok(is_fenced(subshell_and_older_waiter), "the young child of an older waiter is spared");
     tap_ok(is_fenced(daemon_and_waiter), "a waiter whose opener has ended is spared");
     tap_ok(is_fenced(daemon_and_poller),
@@ -660,7 +660,7 @@ static void test_scenes(void)
     tap_ok(is_fenced(command_substitution),
            "a command that inherits an ignored SIGTSTP is no interactive shell");
     tap_ok(is_fenced(other_users), "a process tree has only what its user may signal");
-    tap_ok(is_fenced(root_in_users_lock) && jobs[0].why_spared == SPARED_RIGHTS,
+    tap_ok(is_fenced(root_in_users_lock) && trees[0].why_spared == SPARED_RIGHTS,
            "root's holder in a user's lock is spared, and the result says so");
     tap_ok(is_fenced(container), "the first process of a container can be a holder");
     tap_ok(is_fenced(user_namespace),
@@ -675,10 +675,10 @@ static bool is_killed_beside_newcomer(void (*scene)(void))
 {
     set_scene(scene);
     place.file_count = 1;
-    jobs[0].verdict = FENCE_KILL;
+    trees[0].verdict = FENCE_KILL;
     run_round();
     place.file_count = ROWS;
-    return ask(0, FENCE_KILL) == FINDER_KILLED && job_is('-');
+    return ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('-');
 }
 
 static void test_newcomers(void)
@@ -712,7 +712,7 @@ static void many_locks(void)
 }
 
 /* Returns how many of the jobs have the holder when they are first reported as paused. */
-static int count_paused(struct finder_job *many, enum fence_verdict verdict)
+static int count_paused(struct finder_tree *many, enum fence_verdict verdict)
 {
     const uint64_t end_ms = clock_ms() + TIMEOUT_MS;
     bool *is_counted = calloc(MANY_FILES, sizeof *is_counted);
@@ -745,7 +745,7 @@ static void test_many_locks(void)
         tap_note("a process may not have enough descriptors for the test of many locks");
         return;
     }
-    struct finder_job *many = calloc(MANY_FILES, sizeof *many);
+    struct finder_tree *many = calloc(MANY_FILES, sizeof *many);
     set_scene(many_locks);
     for (int i = 0; i < MANY_FILES; i++) {
         must(stat(many_path(i), &file) == 0);
@@ -767,11 +767,11 @@ static void test_last_resort(void)
     tap_ok(is_fenced(locker_has_closed), "a locker that has closed the file is spared");
     set_scene(invisible_descriptor);
     place.has_ended = true;
-    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && job_is('r'),
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('r'),
            "the locker is spared if no daemon could have seen it close the file");
     set_scene(invisible_descriptor);
     shared->files[HOLDER].handle = 0;
-    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && job_is('r'),
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('r'),
            "the locker is spared if the file is no longer open");
 }
 
@@ -780,7 +780,7 @@ static void nested_locks(void)
     CHILD('A', takes(HOLDER); CHILD('B', takes(OTHER)));
 }
 
-static void test_two_jobs(void)
+static void test_two_trees(void)
 {
     set_scene(nested_locks);
     ask(0, FENCE_PAUSE);
@@ -812,7 +812,7 @@ static void test_changes(void)
     ask(0, FENCE_PREPARE);
     pass_descriptor();
     await(&shared->is_ready['?']);
-    tap_ok(ask(0, FENCE_PAUSE) == FINDER_PAUSED && job_is('t'),
+    tap_ok(ask(0, FENCE_PAUSE) == FINDER_PAUSED && tree_is('t'),
            "a pause sees the users and descriptors that have changed since PREPARE");
 }
 
@@ -848,7 +848,7 @@ static void test_signals(void)
     tap_equal(status.state, 'T', "a process that was stopped before a pause stays stopped");
     ask(0, FENCE_PAUSE);
     kill(pid_of('B'), SIGCONT);
-    tap_ok(job_is('t'), "SIGCONT does not end a pause");
+    tap_ok(tree_is('t'), "SIGCONT does not end a pause");
 }
 
 static void forks_on(void)
@@ -906,23 +906,23 @@ static void hangs_in_exec(void)
 static void test_waits(void)
 {
     set_scene(waits_in_kernel);
-    tap_ok(ask(0, FENCE_PAUSE) == FINDER_PAUSED && job_is('t'),
+    tap_ok(ask(0, FENCE_PAUSE) == FINDER_PAUSED && tree_is('t'),
            "a thread that waits in the kernel counts as paused");
     ask(0, FENCE_RUN);
     shared->goes_on = true;
-    tap_ok(job_is('r'), "a thread that stops only after the pause is released");
+    tap_ok(tree_is('r'), "a thread that stops only after the pause is released");
 
     set_scene(hangs_in_exec);
     if (!pid_of('A') && tap_ok(true, "# SKIP fanotify cannot hold up execve"))
         return;
-    jobs[0].verdict = FENCE_PAUSE;
-    tap_ok(comes_to('A', 't') && run_round() >= 0 && jobs[0].state == FINDER_WORKING,
+    trees[0].verdict = FENCE_PAUSE;
+    tap_ok(comes_to('A', 't') && run_round() >= 0 && trees[0].state == FINDER_WORKING,
            "a process that hangs in execve holds up no round, and does not count as paused");
-    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && job_is('-'),
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('-'),
            "a process that hangs in execve is killed");
 }
 
-static void pauses_job(const char *name)
+static void pauses_tree(const char *name)
 {
     prctl(PR_SET_NAME, name);
     must(ask(0, FENCE_PAUSE) == FINDER_PAUSED);
@@ -941,26 +941,26 @@ static void test_other_tracers(void)
           shared->is_ready['t'] = true; for (int status = 0; wait(&status) > 0;) stay());
     tap_equal(ask(0, FENCE_PAUSE), FINDER_UNTRACEABLE,
               "a process tree with a traced process cannot be paused");
-    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && job_is('-'),
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('-'),
            "a process tree with a traced process is killed as a whole");
 
     set_scene(command_and_waiter);
-    CHILD('f', pauses_job("lockfsd"));
+    CHILD('f', pauses_tree("lockfsd"));
     tap_equal(ask(0, FENCE_PAUSE), FINDER_PAUSED,
               "a process tree that another fencer has paused counts as paused");
     shared->goes_on = true;
     await(&shared->is_ready['!']);
-    tap_ok(job_is('t'), "a process tree that another fencer lets go is paused again");
+    tap_ok(tree_is('t'), "a process tree that another fencer lets go is paused again");
 
     set_scene(command_and_waiter);
-    CHILD('0', pauses_job("lockfsd"));
+    CHILD('0', pauses_tree("lockfsd"));
     kill(pid_of('0'), SIGKILL);
-    tap_ok(job_is('-'), "a paused process tree dies with its fencer");
+    tap_ok(tree_is('-'), "a paused process tree dies with its fencer");
 
     set_scene(other_users);
-    jobs[0].fence.users[FENCE_HOLDER_AT] = 0;
-    BRIEFLY(becomes(USER); ask(0, FENCE_KILL); shared->signals = (int)jobs[0].count);
-    tap_ok(job_is('-') && shared->signals == 2,
+    trees[0].fence.users[FENCE_HOLDER_AT] = 0;
+    BRIEFLY(becomes(USER); ask(0, FENCE_KILL); shared->signals = (int)trees[0].count);
+    tap_ok(tree_is('-') && shared->signals == 2,
            "a fencer without root kills and counts only its own user's processes");
 }
 
@@ -990,7 +990,7 @@ static void test_forbidden_calls(void)
            "the forbidden calls are found out, even if they kill");
     set_scene(command_and_waiter);
     tap_ok(ask(0, FENCE_PAUSE) == FINDER_UNTRACEABLE && ask(0, FENCE_KILL) == FINDER_KILLED &&
-               job_is('-'),
+               tree_is('-'),
            "a process tree is killed where ptrace is forbidden");
 }
 
@@ -1016,7 +1016,7 @@ static void measure(void)
         const uint64_t start_ms = clock_ms();
         ask(0, FENCE_PREPARE);
         const uint64_t found_ms = clock_ms();
-        must(ask(0, FENCE_PAUSE) == FINDER_PAUSED && jobs[0].count == 2);
+        must(ask(0, FENCE_PAUSE) == FINDER_PAUSED && trees[0].count == 2);
         tap_note("the search took %d ms, and the pause %d ms", (int)(found_ms - start_ms),
                  (int)(clock_ms() - found_ms));
         ask(0, FENCE_RUN);
@@ -1059,7 +1059,7 @@ int main(void)
     test_newcomers();
     test_many_locks();
     test_last_resort();
-    test_two_jobs();
+    test_two_trees();
     test_changes();
     test_signals();
     test_forks();

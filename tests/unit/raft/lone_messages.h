@@ -5,7 +5,7 @@
 #ifndef TESTS_UNIT_RAFT_LONE_MESSAGES_H
 #define TESTS_UNIT_RAFT_LONE_MESSAGES_H
 
-#include "lone_loans.h"
+#include "lone_read_leases.h"
 
 #define DELIVER(lone, kind, sender, ...)                                                           \
     lone_message(lone,                                                                             \

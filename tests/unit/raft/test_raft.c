@@ -275,7 +275,7 @@ static void reelect(struct lone *server)
     check(server->commit >= server->committed_max);
 }
 
-/* Power is lost after each event of a run, with each possible rest of what was under way on disk;
+/* Power is lost after each event of a run, with each possible rest of what was in progress on disk;
  * then again during the recovery. */
 static void test_restarts(void)
 {

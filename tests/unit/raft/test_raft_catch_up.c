@@ -35,8 +35,8 @@ struct link {
     uint64_t written;         /* bytes of the follower's file */
     uint64_t written_index;   /* of that file */
     bool whole;               /* likewise */
-    uint64_t under_way;       /* chunks in `out` */
-    uint64_t most_under_way;  /* at any time */
+    uint64_t in_flight;       /* chunks in `out` */
+    uint64_t most_in_flight;  /* at any time */
     uint64_t longest_wait_ms; /* of a message in `out`, beyond the delay */
 };
 
@@ -83,8 +83,8 @@ static void send_out(struct link *link, struct raft_message message)
         link->busy_until += message.snapshot.bytes;
         if (++link->chunks == link->lost_chunk)
             return;
-        if (++link->under_way > link->most_under_way)
-            link->most_under_way = link->under_way;
+        if (++link->in_flight > link->most_in_flight)
+            link->most_in_flight = link->in_flight;
     }
     put(link, &link->out, message, link->busy_until / link->bytes_per_ms);
 }
@@ -119,7 +119,7 @@ static void pass_ms(struct link *link)
     link->follower->now_ms = leader->now_ms;
     lone_reply(leader, 2, raft_get_last_index(leader->raft), leader->raft->round);
     while (take(link, &link->out, &message, &waited_ms)) {
-        link->under_way -= has_bytes(&message);
+        link->in_flight -= has_bytes(&message);
         if (!has_bytes(&message) && link->longest_wait_ms < waited_ms)
             link->longest_wait_ms = waited_ms;
         receive(link, message);
@@ -196,7 +196,7 @@ static void test_distance(void)
 
     at_most(run_until(link, 640) / 40, 24, "round trips for 80 MiB at 40 ms");
     tap_equal(link->chunks, 640, "no chunk is sent twice");
-    tap_equal(link->most_under_way, RAFT_CHUNKS_MAX, "the window grows to RAFT_CHUNKS_MAX chunks");
+    tap_equal(link->most_in_flight, RAFT_CHUNKS_MAX, "the window grows to RAFT_CHUNKS_MAX chunks");
     for (int i = 0; i < 1000; i++)
         pass_ms(link);
     tap_equal(link->chunks, 640, "nothing is sent again while the receiver checks the whole");
@@ -252,11 +252,11 @@ static void test_losses(void)
 
     link = link_new(320, 40, FAST);
     run_until(link, 100);
-    link->out.count = link->back.count = link->under_way = 0;
+    link->out.count = link->back.count = link->in_flight = 0;
     lone_step(link->leader,
               (struct raft_event){.type = RAFT_EVENT_CONNECTED, .connected = {RECEIVER}});
     pass_ms(link);
-    tap_equal(link->under_way, 1, "a new connection gets a chunk at once");
+    tap_equal(link->in_flight, 1, "a new connection gets a chunk at once");
     at_most(run_until(link, 320) / 40, 12, "round trips for the rest on a new connection");
     at_most(link->chunks, 320 + RAFT_CHUNKS_MAX + 1, "chunks with a new connection");
     link_free(link);
@@ -271,7 +271,7 @@ static void test_newer_snapshot(void)
     at_most(run_until(link, 320) / 40, 16, "round trips for a newer snapshot");
     tap_ok(link->whole && link->written_index == link->leader->raft->snapshot_index,
            "the newer snapshot arrives whole");
-    at_most(link->most_under_way, RAFT_CHUNKS_MAX + 1, "chunks of both snapshots under way");
+    at_most(link->most_in_flight, RAFT_CHUNKS_MAX + 1, "chunks of both snapshots in flight");
     link_free(link);
 }
 
@@ -289,9 +289,9 @@ static void test_troubled_receiver(void)
 
     link = link_new(100, 40, FAST);
     for (int refusals = 0; refusals <= RAFT_SETBACKS_MAX; refusals++) {
-        link->most_under_way = link->written = 0;
+        link->most_in_flight = link->written = 0;
         run_until(link, 100);
-        tap_equal(link->most_under_way, refusals < RAFT_SETBACKS_MAX ? RAFT_CHUNKS_MAX : 1,
+        tap_equal(link->most_in_flight, refusals < RAFT_SETBACKS_MAX ? RAFT_CHUNKS_MAX : 1,
                   "the window has the expected size after %d refusals of the snapshot", refusals);
         for (int i = 0; i < 40; i++)
             pass_ms(link);

@@ -119,8 +119,8 @@ static void test_standstill(void)
     acknowledge(lone, OTHER);
     tap_equal(raft_get_standstill_ms(lone->raft, OTHER, lone->now_ms), 0,
               "a member that lacks nothing does not stand still");
-    tap_equal(raft_get_silence_ms(lone->raft, 1, lone->now_ms), 0, "a leader hears itself");
-    tap_equal(raft_get_silence_ms(lone->raft, 9, lone->now_ms), 0, "a stranger is not silent");
+    tap_equal(raft_get_reply_age_ms(lone->raft, 1, lone->now_ms), 0, "a leader hears itself");
+    tap_equal(raft_get_reply_age_ms(lone->raft, 9, lone->now_ms), 0, "a stranger is not silent");
     tap_equal(raft_get_standstill_ms(lone->raft, 9, lone->now_ms), 0,
               "a stranger has no standstill");
     for (int i = 0; i < 2 * LONE_ELECTION_MS / LONE_HEARTBEAT_MS; i++) {
@@ -139,7 +139,7 @@ static void test_invalid_changes(void)
     lone_start(lone);
     lone_lead(lone);
     lone_persisted(lone);
-    lone_tick(lone, lone->now_ms + LOAN_MS);
+    lone_tick(lone, lone->now_ms + READ_LEASE_MS);
     lone_step(lone, compacted_event(1));
     tap_equal(lone_change(lone, RAFT_CHANGE_ADD_LEARNER, 0), RAFT_ERR_MEMBER, "no id is 0");
     tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 1), RAFT_ERR_MEMBER, "no voter is promoted");
@@ -191,7 +191,7 @@ static void test_catching_up(void)
     propose(lone);
     DELIVER(lone, APPEND_REPLY, LEARNER, .append_reply = {.rejected = true, .rejected_index = 2});
     tap_ok(!raft_has_caught_up(lone->raft, LEARNER), "a learner that is probed has not caught up");
-    tap_equal(lend(lone, LEARNER), 0, "a learner that is probed gets no loan");
+    tap_equal(grant_lease(lone, LEARNER), 0, "a learner that is probed gets no read lease");
     DELIVER(lone, APPEND, FOLLOWER, .term = 2);
     tap_ok(!raft_has_caught_up(lone->raft, OTHER), "a follower does not judge who has caught up");
     lone_free(lone);
@@ -265,7 +265,7 @@ static void test_transfers(void)
     lone_free(lone);
 }
 
-/* Reads and loans */
+/* Reads and read leases */
 
 static void test_reads(void)
 {
@@ -362,26 +362,26 @@ static void test_many_learners(void)
     lone_free(lone);
 }
 
-static void test_loans(void)
+static void test_read_leases(void)
 {
     struct lone *lone = new_leader(1);
-    tap_equal(STEP(lone, LEND, .lend.to = 1), RAFT_ERR_MEMBER,
+    tap_equal(STEP(lone, GRANT_LEASE, .grant_lease.to = 1), RAFT_ERR_MEMBER,
               "a leader does not grant itself a read lease");
-    STEP(lone, COPIED, .copied.to = 9);
+    STEP(lone, CLONED, .cloned.to = 9);
     transfer(lone, OTHER);
-    tap_equal(lend(lone, FOLLOWER), 0, "no read lease is granted during a transfer");
+    tap_equal(grant_lease(lone, FOLLOWER), 0, "no read lease is granted during a transfer");
     lone_free(lone);
 
     lone = new_leader(1);
-    lend(lone, LEARNER);
+    grant_lease(lone, LEARNER);
     lone_change(lone, RAFT_CHANGE_PROMOTE, LEARNER);
     commit_all(lone);
     tap_ok(all_is_committed(lone),
-           "the promotion of a leaseholder does not wait for its loan to end");
+           "the promotion of a leaseholder does not wait for its read lease to end");
     DELIVER(lone, APPEND, FOLLOWER, .term = 2);
-    tap_equal(raft_get_lent_ms(lone->raft, LEARNER), 0, "a former leader reports no loan");
+    tap_equal(raft_get_leased_ms(lone->raft, LEARNER), 0, "a former leader reports no read lease");
     tap_equal(raft_get_lease_ms(lone->raft), 0, "a former leader reports no lease");
-    tap_equal(STEP(lone, LEND, .lend.to = OTHER), RAFT_ERR_NOT_LEADER,
+    tap_equal(STEP(lone, GRANT_LEASE, .grant_lease.to = OTHER), RAFT_ERR_NOT_LEADER,
               "only a leader grants read leases");
     lone_free(lone);
 
@@ -390,10 +390,10 @@ static void test_loans(void)
     lone_lead(lone);
     lone_persisted(lone);
     tap_ok(
-        !all_is_committed(lone) && !raft_get_lent_ms(lone->raft, 2),
+        !all_is_committed(lone) && !raft_get_leased_ms(lone->raft, 2),
         "the only voter assumes after a start that it has granted read leases, but reports none");
-    lone_tick(lone, lone->now_ms + LOAN_MS);
-    tap_ok(all_is_committed(lone), "the loans that the only voter has assumed end in time");
+    lone_tick(lone, lone->now_ms + READ_LEASE_MS);
+    tap_ok(all_is_committed(lone), "the read leases that the only voter has assumed end in time");
     lone_free(lone);
 }
 
@@ -446,7 +446,7 @@ int main(void)
     test_only_voter();
     test_many_learners();
     test_rounds_of_reads();
-    test_loans();
+    test_read_leases();
     test_corrupt_states();
     test_time();
     return tap_done();

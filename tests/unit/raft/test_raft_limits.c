@@ -190,8 +190,8 @@ static struct lone *new_lone_leader(size_t voters, size_t count)
     check(lone_lead(lone));
     lone_turn_end(lone);
     lone_all_match(lone, 1);
-    if (voters == 1) /* it waits for learners that may have a loan from before its start */
-        lone_tick(lone, lone->now_ms + LONE_ELECTION_MS * RAFT_LOAN_PERCENT / 100);
+    if (voters == 1) /* it waits for learners that may have a read lease from before its start */
+        lone_tick(lone, lone->now_ms + LONE_ELECTION_MS * RAFT_READ_LEASE_PERCENT / 100);
     check(raft_get_commit(lone->raft) == 1);
     check(lone_step(lone, compacted_event(1)) == RAFT_OK);
     return lone;

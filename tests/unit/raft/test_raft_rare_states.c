@@ -31,10 +31,10 @@ static void test_answer_behind_snapshot(void)
     lone_free(lone);
 }
 
-static void test_demotion_behind_loan(void)
+static void test_demotion_behind_read_lease(void)
 {
     struct lone *lone = new_leader(1);
-    lend(lone, LEARNER);
+    grant_lease(lone, LEARNER);
     lone_change(lone, RAFT_CHANGE_DEMOTE, 1);
     lone_turn_end(lone);
     lone_persisted(lone);
@@ -42,13 +42,14 @@ static void test_demotion_behind_loan(void)
     acknowledge(lone, OTHER);
     const bool has_waited = has_role(lone, RAFT_LEADER);
     const uint64_t round = lone->raft->round;
-    lone_tick(lone, lone->now_ms + LOAN_MS);
-    tap_ok(has_waited && has_role(lone, RAFT_FOLLOWER) && lone->raft->round == round,
-           "a leader whose demotion is committed by the end of a loan begins no further round");
+    lone_tick(lone, lone->now_ms + READ_LEASE_MS);
+    tap_ok(
+        has_waited && has_role(lone, RAFT_FOLLOWER) && lone->raft->round == round,
+        "a leader whose demotion is committed by the end of a read lease begins no further round");
     lone_free(lone);
 }
 
-static void test_loan_after_older_mark(void)
+static void test_read_lease_after_older_mark(void)
 {
     struct lone *lone = lone_new_of(3, 3);
     STEP(lone, RECOVERED_HIGH_WATER, .recovered_high_water = {5, 1});
@@ -56,8 +57,10 @@ static void test_loan_after_older_mark(void)
     extend_log(lone, 2, &(struct raft_entry){.term = 2, .type = RAFT_ENTRY_COMMAND}, 0);
     lone_persisted(lone);
     lone->now_ms += 100;
-    STEP(lone, BORROW, .borrow.loan = {.term = 2, .index = 1, .ms = 400, .asked_ms = lone->now_ms});
-    tap_equal(read_index(lone, 0), 1, "a tail that was lost in an earlier term prevents no loan");
+    STEP(lone, ACCEPT_LEASE,
+         .accept_lease.read_lease = {.term = 2, .index = 1, .ms = 400, .asked_ms = lone->now_ms});
+    tap_equal(read_index(lone, 0), 1,
+              "a tail that was lost in an earlier term prevents no read lease");
     lone_free(lone);
 }
 
@@ -150,8 +153,8 @@ int main(void)
 {
     test_early_acknowledgement();
     test_answer_behind_snapshot();
-    test_demotion_behind_loan();
-    test_loan_after_older_mark();
+    test_demotion_behind_read_lease();
+    test_read_lease_after_older_mark();
     test_run_across_base();
     test_former_voters();
     test_changes_behind_snapshot();

@@ -91,10 +91,11 @@ static uint64_t lost_term_in_vote(struct lone *lone, uint64_t last_index)
     return sent(lone, RAFT_MESSAGE_PRE_VOTE_REPLY, 3).vote_reply.lost_term;
 }
 
-static bool reads_by_loan(struct lone *lone, uint64_t term)
+static bool reads_by_read_lease(struct lone *lone, uint64_t term)
 {
-    STEP(lone, BORROW,
-         .borrow.loan = {.term = term, .index = 1, .ms = LOAN_MS, .asked_ms = lone->now_ms});
+    STEP(lone, ACCEPT_LEASE,
+         .accept_lease.read_lease = {
+             .term = term, .index = 1, .ms = READ_LEASE_MS, .asked_ms = lone->now_ms});
     return read_index(lone, 0) != 0;
 }
 
@@ -108,11 +109,11 @@ static void test_lost_tails(void)
     struct lone *lone = start_with_mark(3, 5, 1);
     tap_equal(lost_term_in_vote(lone, 4), 1, "a vote for a log below the mark is conditional");
     tap_equal(lost_term_in_vote(lone, 5), 0, "a vote for a log at the mark is unconditional");
-    tap_ok(!reads_by_loan(lone, 2), "a server that lacks a tail takes no loan");
-    STEP(lone, WITNESSED, .witnessed = {5, 1});
+    tap_ok(!reads_by_read_lease(lone, 2), "a server that lacks a tail takes no read lease");
+    STEP(lone, RECORDED_POSITION, .recorded = {5, 1});
     tap_ok(!raft_is_rolled_back(lone->raft),
            "a recorded position within a known loss shows no rollback");
-    STEP(lone, WITNESSED, .witnessed = {6, 1});
+    STEP(lone, RECORDED_POSITION, .recorded = {6, 1});
     tap_ok(raft_is_rolled_back(lone->raft), "a recorded position beyond the mark shows a rollback");
     STEP(lone, PAUSED, .now_ms = 0);
     DELIVER(lone, APPEND, 2, .confirmed = 9, .append = {9, 1, 0, 0, 1, 0});
@@ -127,25 +128,29 @@ static void test_lost_tails(void)
     lone_free(lone);
 }
 
-static void test_loans_after_start(void)
+static void test_read_leases_after_start(void)
 {
     struct lone *lone = start_with_mark(3, 2, 1);
-    tap_ok(!reads_by_loan(lone, 1), "a loan of an older term is not taken");
-    tap_ok(!raft_loan_ends_soon(lone->raft, lone->now_ms), "without a loan, none ends soon");
-    tap_ok(reads_by_loan(lone, 2), "a server with its whole log takes a loan");
-    tap_ok(!raft_loan_ends_soon(lone->raft, lone->now_ms) &&
-               raft_loan_ends_soon(lone->raft, lone->now_ms + LOAN_MS * 3 / 4),
-           "a loan ends soon in its second half");
-    tap_ok(reads_by_loan(lone, 1), "a late loan of an older term leaves the present one alone");
+    tap_ok(!reads_by_read_lease(lone, 1), "a read lease of an older term is not taken");
+    tap_ok(!raft_read_lease_ends_soon(lone->raft, lone->now_ms),
+           "without a read lease, none ends soon");
+    tap_ok(reads_by_read_lease(lone, 2), "a server with its whole log takes a read lease");
+    tap_ok(!raft_read_lease_ends_soon(lone->raft, lone->now_ms) &&
+               raft_read_lease_ends_soon(lone->raft, lone->now_ms + READ_LEASE_MS * 3 / 4),
+           "a read lease ends soon in its second half");
+    tap_ok(reads_by_read_lease(lone, 1),
+           "a late read lease of an older term leaves the present one alone");
     STEP(lone, DISCARD, .now_ms = 0);
-    tap_ok(!read_index(lone, 0), "a server with a corrupt state does not read by its loan");
+    tap_ok(!read_index(lone, 0), "a server with a corrupt state does not read by its read lease");
     lone_free(lone);
 
     lone = start_with_mark(3, 3, 2);
     extend_log(lone, 2, &(struct raft_entry){.term = 2}, 0);
-    tap_ok(!reads_by_loan(lone, 2), "no loan is taken before the lost tail is durable again");
+    tap_ok(!reads_by_read_lease(lone, 2),
+           "no read lease is taken before the lost tail is durable again");
     lone_persisted(lone);
-    tap_ok(reads_by_loan(lone, 2), "a loan is taken when the lost tail is durable again");
+    tap_ok(reads_by_read_lease(lone, 2),
+           "a read lease is taken when the lost tail is durable again");
     lone_free(lone);
 }
 
@@ -177,7 +182,7 @@ static void test_boots(void)
     struct lone *lone = with_config(config);
     lone_start(lone);
     STEP(lone, PAUSED, .now_ms = 0);
-    STEP(lone, WITNESSED, .witnessed = {1, 1});
+    STEP(lone, RECORDED_POSITION, .recorded = {1, 1});
     tap_ok(has_role(lone, RAFT_FOLLOWER) && raft_is_rolled_back(lone->raft),
            "a server that was rolled back before its boot survives that, also after a pause");
     lone_free(lone);
@@ -296,7 +301,7 @@ int main(void)
 {
     test_unsound_disks();
     test_lost_tails();
-    test_loans_after_start();
+    test_read_leases_after_start();
     test_boots();
     test_dropped_log();
     test_former_voters();

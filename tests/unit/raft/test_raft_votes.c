@@ -242,14 +242,14 @@ static void test_conditional_votes(void)
     lone_free(lone);
 }
 
-static void test_witness(void)
+static void test_recorded_position(void)
 {
     struct lone *lone = new_voter();
     STEP(lone, CAUGHT_UP, .now_ms = 0);
     STEP(lone, PAUSED, .now_ms = 0);
-    STEP(lone, WITNESSED, .witnessed = {2, 1});
+    STEP(lone, RECORDED_POSITION, .recorded = {2, 1});
     tap_ok(has_role(lone, RAFT_FOLLOWER), "a recorded position within the log changes nothing");
-    STEP(lone, WITNESSED, .witnessed = {3, 1});
+    STEP(lone, RECORDED_POSITION, .recorded = {3, 1});
     tap_ok(raft_has_forgotten(lone->raft), "a server that has lost entries in a pause fails");
     lone_free(lone);
 }
@@ -276,7 +276,7 @@ int main(void)
     test_former_voter(RAFT_CHANGE_REMOVE, true, "removed, and the candidate's tail is lost");
     test_consent_of_former_voter();
     test_conditional_votes();
-    test_witness();
+    test_recorded_position();
     test_last_term();
     return tap_done();
 }

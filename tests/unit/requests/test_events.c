@@ -231,7 +231,7 @@ static void test_wrap(void)
     free_events(events);
 }
 
-/* The mirror brings back the positions of the last commit. */
+/* The checkpoint brings back the positions of the last commit. */
 static void test_take_over(void)
 {
     struct event_ring *events = make_events();

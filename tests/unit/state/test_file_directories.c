@@ -60,7 +60,7 @@ static void test_last_release(void)
     const struct lock_view made = view_of("files");
     tap_ok(made.release == RELEASE_NEVER && made.mode == 01777 && made.uid == 0,
            "any user's mkdir makes a missing `files` as a new cluster has it");
-    tap_equal(set_release("files", RELEASE_NEVER), -EPERM, "the maker does not own `files`");
+    tap_equal(set_release("files", RELEASE_NEVER), -EPERM, "the creator does not own `files`");
 }
 
 int main(void)

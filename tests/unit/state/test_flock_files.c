@@ -167,7 +167,7 @@ static bool is_held(int64_t inode)
     return root_flock(inode, 98) == -EWOULDBLOCK;
 }
 
-static void test_heir(const char *what, enum way way)
+static void test_recreated(const char *what, enum way way)
 {
     char name[INODE_LOCK_NAME_BYTES], path[LIMIT_PATH_BYTES];
     begin();
@@ -191,7 +191,7 @@ static void test_heir(const char *what, enum way way)
            "the lock outlasts its first inode");
 }
 
-static void test_no_heir(void)
+static void test_not_inherited(void)
 {
     begin();
     root_flock(root_create("other"), 2);
@@ -211,13 +211,13 @@ static void test_idle_lock(void)
     const int64_t old = lock_once("f");
     root_write(old, "text");
     root_unlink("f");
-    const int64_t heir = root_create("f");
-    tap_ok(root_stat(old).size == 4 && root_flock(old, 1) > 0 && is_held(heir),
+    const int64_t recreated = root_create("f");
+    tap_ok(root_stat(old).size == 4 && root_flock(old, 1) > 0 && is_held(recreated),
            "an idle file keeps its content, and shares its lock with the recreated file");
     root_close(1);
     root_unlink("f");
     const int64_t hidden = open_with("f", 0600, true);
-    tap_ok(root_flock(old, 1) == -ESTALE && root_flock(heir, 1) == -ESTALE,
+    tap_ok(root_flock(old, 1) == -ESTALE && root_flock(recreated, 1) == -ESTALE,
            "an idle lock does not pass to a more private file");
     root_unlink("f");
     root.user = 1001;
@@ -241,23 +241,24 @@ static void test_long_chain(void)
     tap_equal(root_counts().files - before, 1, "only the holder's file is counted");
 }
 
-static void test_private_heir(void)
+static void test_recreated_private(void)
 {
     begin();
     const int64_t old = hold_removed("f", 0);
     root.user = 1001;
-    const int64_t heir = open_with("f", 0600, true);
-    tap_ok(root_stat(heir).uid == 1001 && root_stat(heir).mode == 0600 && is_held(heir),
+    const int64_t recreated = open_with("f", 0600, true);
+    tap_ok(root_stat(recreated).uid == 1001 && root_stat(recreated).mode == 0600 &&
+               is_held(recreated),
            "a held lock passes to another user's private file");
     root.user = 1000;
     root_close(1);
     tap_equal(root_flock(old, 1), -ESTALE, "the first user cannot take that lock again");
     hold_removed("g", 0);
-    tap_equal(root_link(heir, "g"), -EEXIST,
+    tap_equal(root_link(recreated, "g"), -EEXIST,
               "a link does not get a user the lock of a private file");
 }
 
-static void test_lockfile_as_heir(void)
+static void test_recreated_as_lockfile(void)
 {
     begin();
     const int64_t old = hold_removed("f.lock", 0);
@@ -286,10 +287,10 @@ static void test_loss(void)
 {
     begin();
     const int64_t old = hold_removed("f", 0);
-    const int64_t heir = root_open("f");
+    const int64_t recreated = root_open("f");
     root_submit((struct command){.type = COMMAND_LOSE, .token = (uint64_t)root_flock(old, 1)});
-    tap_ok(root_stat(old).losses == 1 && root_stat(heir).losses == 1,
-           "a loss voids the writes under way to the holder's file and to the recreated one");
+    tap_ok(root_stat(old).losses == 1 && root_stat(recreated).losses == 1,
+           "a loss voids the writes in flight to the holder's file and to the recreated one");
 }
 
 /* Makes the claim of the handle 1 a manual one. */
@@ -304,7 +305,7 @@ static int64_t keep(int64_t inode, int64_t token)
                                         .manual = {.holder = {"me", 2}, .duration_ms = 60000}});
 }
 
-static void test_keep_under_heir(bool is_symlink)
+static void test_keep_when_recreated(bool is_symlink)
 {
     const char *path = is_symlink ? "symlink" : "f.lock";
     begin();
@@ -318,7 +319,7 @@ static void test_keep_under_heir(bool is_symlink)
     tap_equal(keep(old, root_flock(old, 1)), -ESTALE,
               "a removed file gives no manual claim on the new %s", path);
     root.user = 1001;
-    tap_equal(root_unlink(path), 0, "the maker of %s can remove it", path);
+    tap_equal(root_unlink(path), 0, "the creator of %s can remove it", path);
 }
 
 static void test_keep(void)
@@ -374,7 +375,7 @@ static void test_idle_files(void)
     tap_ok(root_find("another user's") != 0, "no user removes another one's idle files");
 }
 
-static void test_share(void)
+static void test_user_quota(void)
 {
     struct lock_table_limits limits = table_fixture_limits;
     unsigned failures = 0;
@@ -446,23 +447,23 @@ int main(void)
     test_namespace();
     test_kinds();
     test_unlink_while_open();
-    test_heir("O_CREAT", BY_O_CREAT);
-    test_heir("O_EXCL", BY_O_EXCL);
-    test_heir("link", BY_LINK);
-    test_heir("symlink", BY_SYMLINK);
-    test_heir("rename", BY_RENAME);
-    test_no_heir();
+    test_recreated("O_CREAT", BY_O_CREAT);
+    test_recreated("O_EXCL", BY_O_EXCL);
+    test_recreated("link", BY_LINK);
+    test_recreated("symlink", BY_SYMLINK);
+    test_recreated("rename", BY_RENAME);
+    test_not_inherited();
     test_idle_lock();
     test_long_chain();
-    test_private_heir();
-    test_lockfile_as_heir();
+    test_recreated_private();
+    test_recreated_as_lockfile();
     test_loss();
     test_keep();
-    test_keep_under_heir(true);
-    test_keep_under_heir(false);
+    test_keep_when_recreated(true);
+    test_keep_when_recreated(false);
     test_delay();
     test_idle_files();
-    test_share();
+    test_user_quota();
     test_million_names();
     test_listing();
     test_backup();

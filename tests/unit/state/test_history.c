@@ -92,10 +92,10 @@ static void join(uint64_t node, const char *name, bool is_learner)
         (struct command){.type = COMMAND_INVITE,
                          .invite.number = node,
                          .invite.uses = 1,
-                         .invite.valid_ms = INVITATION_FOR_EVER,
+                         .invite.valid_ms = JOIN_TOKEN_FOR_EVER,
                          .invite.learner = is_learner});
     say(1, (struct command){.type = COMMAND_JOIN,
-                            .member.invitation = node,
+                            .member.join_token = node,
                             .member.identity = 100 + node,
                             .member.address = span_of("10.0.0.9")});
     table_fixture_start(fixture, node, (uint8_t)node);
@@ -240,12 +240,12 @@ static void test_lockfiles(void)
     make_lockfile(1, files, "data");
     make_lockfile(1, files, "a.lock");
     ask(1, 0, unlink);
-    told("granted /files/a.lock one maker\nreleased:unlinked /files/a.lock one maker\n",
+    told("granted /files/a.lock one creator\nreleased:unlinked /files/a.lock one creator\n",
          "a lockfile is granted and released, and another file is neither");
     make_lockfile(1, files, "a.lock");
     ask(2, 0, unlink);
-    told("granted /files/a.lock one maker\n"
-         "lockfile_removed:unlinked /files/a.lock one maker two 0 9 asker\n",
+    told("granted /files/a.lock one creator\n"
+         "lockfile_removed:unlinked /files/a.lock one creator two 0 9 asker\n",
          "a lockfile that another machine unlinks is recorded as removed by it");
     make_lockfile(1, files, "b.lock");
     make_lockfile(1, LOCK_TABLE_ROOT, "c.pid");
@@ -258,8 +258,8 @@ static void test_lockfiles(void)
                             .session.node = 1,
                             .session.incarnation = fixture->incarnations[1],
                             .session.silent_ms = LIMIT_TTL_MS});
-    told("lockfile_removed:forced /files/b.lock one maker two 0 9 asker\n"
-         "lockfile_removed:lease /c.pid one maker\n",
+    told("lockfile_removed:forced /files/b.lock one creator two 0 9 asker\n"
+         "lockfile_removed:lease /c.pid one creator\n",
          "a lockfile that is broken or expires is recorded once");
 }
 
@@ -277,23 +277,23 @@ static void test_renamed_lockfiles(void)
     make_lockfile(2, files, "b.lock");
     walk_after(0);
     ask(2, 0, rename);
-    told("lockfile_removed:unlinked /files/a.lock one maker two 0 9 asker\n"
-         "released:unlinked /files/b.lock two maker\n",
+    told("lockfile_removed:unlinked /files/a.lock one creator two 0 9 asker\n"
+         "released:unlinked /files/b.lock two creator\n",
          "a lockfile that another machine renames is recorded as removed by it");
     rename.file.old_name = rename.name;
     rename.name = span_of("c.lock");
     make_lockfile(1, files, "c.lock");
     walk_after(0);
     ask(2, 0, rename);
-    told("lockfile_removed:unlinked /files/c.lock one maker two 0 9 asker\n",
+    told("lockfile_removed:unlinked /files/c.lock one creator two 0 9 asker\n",
          "a lockfile that another machine replaces is recorded as removed by it");
     make_lockfile(1, files, "d.lock");
     walk_after(0);
     say(LEARNER, (struct command){.type = COMMAND_FILE_UNDO,
                                   .undo.incarnation = fixture->incarnations[1],
                                   .undo.seq = table_fixture_seq(fixture, 1)});
-    told("lockfile_removed:cancelled /files/d.lock one maker guest\n",
-         "a learner cannot pass off its removal of a lockfile as the maker's");
+    told("lockfile_removed:cancelled /files/d.lock one creator guest\n",
+         "a learner cannot pass off its removal of a lockfile as the creator's");
 }
 
 static void test_changes(void)
@@ -301,7 +301,7 @@ static void test_changes(void)
     begin();
     tap_ok(has("member one joined\nmember invited one 0 9 asker\nmember 10.0.0.9 admitted one\n"
                "member two joined\n"),
-           "an invitation and a join are recorded");
+           "a join token and a join are recorded");
     const uint64_t lock = make_lock(LOCK_TABLE_ROOT, "a");
     const uint64_t token = take(2, 0, lock, CLAIM_FLOCK);
     walk_after(0);

@@ -230,7 +230,7 @@ static struct command use_of(int64_t inode, enum use use)
     }
 }
 
-/* A name whose maker got an error goes, unless another node has begun to use it (rule C19). */
+/* A name whose creator got an error goes, unless another node has begun to use it (rule C19). */
 static void test_undo(const char *what, enum use use)
 {
     begin();
@@ -267,13 +267,13 @@ static void test_rights(void)
     tap_equal(drop("f"), -EPERM, "the sticky bit protects another user's file");
 }
 
-static uint32_t share_of(uint32_t account)
+static uint32_t quota_of_user(uint32_t account)
 {
     return lock_table_used_by(fixture->table, account, POOL_FILES) +
            lock_table_used_by(fixture->table, account, POOL_FILE_BYTES);
 }
 
-static void test_shares(void)
+static void test_user_quotas(void)
 {
     begin();
     user = 1000;
@@ -283,9 +283,9 @@ static void test_shares(void)
                             .undo.seq = table_fixture_seq(fixture, 1)});
     const int64_t orphan = make_orphan();
     resize(orphan, 10);
-    tap_equal(share_of(1000), 0, "orphans and what was undone count for nobody");
+    tap_equal(quota_of_user(1000), 0, "orphans and what was undone count for nobody");
     say(1, locking(orphan, 1, CLAIM_FLOCK));
-    tap_equal(share_of(1000), 11, "an unlinked file counts while it is locked");
+    tap_equal(quota_of_user(1000), 11, "an unlinked file counts while it is locked");
     say(1, (struct command){.type = COMMAND_RELEASE, .handle = 1});
     const int64_t file = make("f");
     resize(file, 40000);
@@ -296,7 +296,8 @@ static void test_shares(void)
                             .inode = (uint64_t)file,
                             .file.set.attributes = ATTRIBUTE_UID,
                             .file.set.uid = 1001});
-    tap_ok(share_of(1000) == 0 && share_of(1001) == 6, "chown moves a file to another share");
+    tap_ok(quota_of_user(1000) == 0 && quota_of_user(1001) == 6,
+           "chown moves a file to another share");
     user = 1000;
     tap_equal(fill(), -EDQUOT, "a user has a quota of the files");
     tap_equal(say(1, locking(orphan, 1, CLAIM_FLOCK)), -ENOLCK,
@@ -347,7 +348,7 @@ static void test_shown_name(void)
            "a table that is restored from a snapshot shows the file by the same name");
 }
 
-static int64_t write_piece(int64_t inode, uint64_t offset, uint32_t rest, bool follows)
+static int64_t write_part(int64_t inode, uint64_t offset, uint32_t rest, bool follows)
 {
     return say(1, (struct command){.type = COMMAND_FILE_WRITE,
                                    .inode = (uint64_t)inode,
@@ -362,17 +363,17 @@ static void test_long_writes(void)
     begin();
     user = 1000;
     const int64_t file = make("f");
-    tap_equal(write_piece(file, 0, LIMIT_FILE_BYTES - 1, false), -EFBIG,
+    tap_equal(write_part(file, 0, LIMIT_FILE_BYTES - 1, false), -EFBIG,
               "a write past the size limit gets EFBIG");
-    tap_equal(write_piece(file, 0, 2 * LARGE_BYTES, false), -ENOSPC,
+    tap_equal(write_part(file, 0, 2 * LARGE_BYTES, false), -ENOSPC,
               "a write that exceeds the pool gets ENOSPC");
-    tap_equal(write_piece(file, 0, 95 << 10, false), -EDQUOT,
+    tap_equal(write_part(file, 0, 95 << 10, false), -EDQUOT,
               "a write that exceeds the user's quota gets EDQUOT");
-    tap_equal(write_piece(file, 0, 0, true), -EAGAIN, "no chunk follows one that has failed");
+    tap_equal(write_part(file, 0, 0, true), -EAGAIN, "no chunk follows one that has failed");
     tap_equal(counts().file_bytes, 0, "the failed writes store nothing");
-    write_piece(file, 0, 4, false);
-    tap_equal(write_piece(file, 2, 2, true), 0, "a chunk follows one that was written");
-    tap_equal(write_piece(file, 5, 0, true), -EAGAIN, "a chunk that would leave a hole is refused");
+    write_part(file, 0, 4, false);
+    tap_equal(write_part(file, 2, 2, true), 0, "a chunk follows one that was written");
+    tap_equal(write_part(file, 5, 0, true), -EAGAIN, "a chunk that would leave a hole is refused");
 }
 
 /* Backups */
@@ -531,7 +532,7 @@ int main(void)
     test_undo("a directory with a file", BY_FILLING);
     test_undo("replaced by a rename", BY_REPLACING);
     test_rights();
-    test_shares();
+    test_user_quotas();
     test_links_of_others();
     test_shown_name();
     test_random();

@@ -112,7 +112,7 @@ static void test_due_times(void)
     tap_equal(health().deadline_s, at(NEXT_MON, 3) + LEEWAY, "a weekday job has the weekend off");
     start(on_weekday(NEXT_MON + 1));
     tap_equal(health().deadline_s, at(NEXT_MON, 3) + LEEWAY,
-              "a missed due time counts while the next run is under way");
+              "a missed due time counts while the next run is in progress");
     finish(0);
     tap_equal(health().deadline_s, at(NEXT_MON + 2, 3) + LEEWAY, "a success ends the alarm");
 }

@@ -281,7 +281,7 @@ static void test_many_at_once(void)
     struct lock_table_limits limits = table_fixture_limits;
     struct run last;
     limits.claims = 256;
-    limits.jobs = (LIMIT_JOB_RUNS + 4) / LIMIT_RUNS_UNDER_WAY_PER_JOB;
+    limits.jobs = (LIMIT_JOB_RUNS + 4) / LIMIT_RUNS_IN_PROGRESS_PER_JOB;
     root_begin(&limits);
     root.user = 0;
     root.skips_snapshots = true;
@@ -293,9 +293,9 @@ static void test_many_at_once(void)
             table_fixture_acquire(lock, "x", ++handle, CLAIM_FLOCK, CLAIM_SHARED, false));
         error = begin_run(token, on_day(0));
     } while (!error);
-    tap_equal(error, -ENOSPC, "the runs under way are limited");
-    tap_equal(kept_runs(job_of("l"), &last), LIMIT_JOB_RUNS + 4, "no run under way is dropped");
-    tap_ok(table_fixture_restore(root.fixture), "a snapshot has all runs under way");
+    tap_equal(error, -ENOSPC, "the runs in progress are limited");
+    tap_equal(kept_runs(job_of("l"), &last), LIMIT_JOB_RUNS + 4, "no run in progress is dropped");
+    tap_ok(table_fixture_restore(root.fixture), "a snapshot has all runs in progress");
     while (handle)
         root_close(handle--);
     tap_equal(kept_runs(job_of("l"), &last), LIMIT_JOB_RUNS,
@@ -477,7 +477,7 @@ static void test_backups(void)
            "a backup keeps a job's runs, owner and lock");
     tap_ok(last_end("c") == RUN_MACHINE_LOST && job_of("c")->failures == 1 &&
                job_attempts(job_of("c")) == 1,
-           "a run that was under way is an attempt whose machine was lost");
+           "a run that was in progress is an attempt whose machine was lost");
 }
 
 /* At random */
@@ -552,7 +552,7 @@ static void begin_at_random(void)
         return;
     require(!is_done, "a run begins after a success");
     require(!is_broken, "a run begins after a broken one");
-    require(!is_running, "two attempts are under way");
+    require(!is_running, "two attempts are in flight");
     require(attempts < begin.attempts, "a period has too many attempts");
     seen.begun++;
     known[known_count++] = (struct known){.job = job,
@@ -624,18 +624,18 @@ static void step_at_random(void)
     }
 }
 
-static void check_runs_under_way(void)
+static void check_runs_in_progress(void)
 {
     uint32_t count = 0;
     for (const struct job *job = lock_table_next_job(table(), 0); job;
          job = lock_table_next_job(table(), job->id))
         for (const struct run *run = lock_table_next_run(table(), job, 0); run;
              run = lock_table_next_run(table(), job, run->id)) {
-            count += run->end == RUN_UNDER_WAY;
-            require(run->end != RUN_UNDER_WAY || is_held((int64_t)run->token),
+            count += run->end == RUN_IN_PROGRESS;
+            require(run->end != RUN_IN_PROGRESS || is_held((int64_t)run->token),
                     "a run outlasts its claim");
         }
-    require(count == root_counts().runs, "the runs under way are miscounted");
+    require(count == root_counts().runs, "the runs in progress are miscounted");
 }
 
 /* Changes a byte in some records of jobs and runs. The sanitizers and assertions are the oracle. */
@@ -669,7 +669,7 @@ static void test_at_random(uint64_t seed, uint64_t rounds)
         for (int step = 0; step < STEPS; step++) {
             root.skips_snapshots = step % 200 != 0;
             step_at_random();
-            check_runs_under_way();
+            check_runs_in_progress();
             if (!root.skips_snapshots)
                 restore_damaged();
         }

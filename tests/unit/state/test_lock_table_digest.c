@@ -304,7 +304,7 @@ static void add_delay(struct world *world, enum variation v)
     start.incarnation = 301;
     start.start.replaces = 300;
     start.start.lapsed = true;
-    start.start.last_told_token = UINT64_MAX; /* callers have seen all grants */
+    start.start.last_reported_token = UINT64_MAX; /* callers have seen all grants */
     start.stamp_ms = v == DELAY_STAMP ? 41 : 40;
     apply(world, start);
     apply(world, (struct command){.type = COMMAND_SET_LOCK,

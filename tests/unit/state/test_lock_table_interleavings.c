@@ -321,7 +321,7 @@ static void rows_05_28_not_proved_dead(void)
 }
 
 /* A grant that no caller has seen ends without a delay. */
-static void row_39_untold_grant_ends_clean(void)
+static void row_39_unreported_grant_ends_clean(void)
 {
     uint64_t lock;
     struct table_fixture *fixture = begin(&lock);
@@ -396,7 +396,7 @@ int main(void)
     row_27_older_daemon_is_fenced();
     row_27_copy_of_incarnation();
     rows_05_28_not_proved_dead();
-    row_39_untold_grant_ends_clean();
+    row_39_unreported_grant_ends_clean();
     row_40_expiry_of_session_with_claim();
     row_44_expired_session_is_replaced();
     return tap_done();

@@ -13,15 +13,15 @@
 
 #include "fs/base/memory.h"
 #include "fs/state/saving/snapshot.h"
-#include "tests/lib/footprint_check.h"
 #include "tests/lib/naive_compare.h"
 #include "tests/lib/naive_model.h"
 #include "tests/lib/random_commands.h"
 #include "tests/lib/random_stats.h"
 #include "tests/lib/tap.h"
+#include "tests/lib/write_set_check.h"
 
 #define HISTORY         30
-#define FOOTPRINT_STEPS 16
+#define WRITE_SET_STEPS 16
 
 struct effects {
     struct effect *items;
@@ -454,16 +454,16 @@ static void step(struct run *run)
     run->effects.count = run->twin_effects.count = run->expected.count = 0;
     uint64_t highest_lock = model->highest_lock;
     uint64_t token_before = model->token;
-    const bool checks_footprint = run->step % FOOTPRINT_STEPS == 0;
-    if (checks_footprint)
-        footprint_check_begin(run->table, &command);
+    const bool checks_write_set = run->step % WRITE_SET_STEPS == 0;
+    if (checks_write_set)
+        write_set_check_begin(run->table, &command);
     const bool is_futile = command.type == COMMAND_ACQUIRE && command.claim.kind != CLAIM_CREATE &&
                            !command.claim.wait && lock_table_would_refuse(run->table, &command);
     struct command_result result =
         lock_table_apply(run->table, &command, keep_effect, &run->effects);
 
-    if (checks_footprint && footprint_check_end(run->table))
-        report(run, "the command changes more than its footprint");
+    if (checks_write_set && write_set_check_end(run->table))
+        report(run, "the command changes more than its write set");
     struct command_result twin_result =
         lock_table_apply(run->twin, &command, keep_effect, &run->twin_effects);
     random_stats_before(&run->stats, model, &command);

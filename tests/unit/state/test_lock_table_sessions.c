@@ -404,13 +404,13 @@ static void test_lapsed(void)
 {
     struct world *world = world_open();
     uint64_t held = created(world, "f", 1);
-    uint64_t untold = created(world, "g", 2);
+    uint64_t unreported = created(world, "g", 2);
     struct command command = {
-        .start.boot_id = {9}, .start.lapsed = true, .start.last_told_token = held};
+        .start.boot_id = {9}, .start.lapsed = true, .start.last_reported_token = held};
     tap_equal(start_as(world, 1, command), 0, "a session has lapsed");
     const struct effect *ended = find_effect(world, EFFECT_ENDED, held);
     tap_ok(ended && ended->unclean, "a known claim of a lapsed session ends as unclean");
-    ended = find_effect(world, EFFECT_ENDED, untold);
+    ended = find_effect(world, EFFECT_ENDED, unreported);
     tap_ok(ended && !ended->unclean, "a grant that no caller saw ends as clean");
     world_close(world);
 }

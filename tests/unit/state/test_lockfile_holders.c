@@ -36,7 +36,7 @@ static void begin(void)
 static int64_t write_text(int64_t inode, const char *text)
 {
     const uint32_t pid = root.holder.processes[0].pid;
-    root.holder.number = lockfile_first_number(span_of(text)) == pid ? pid : 0;
+    root.holder.number = lockfile_parse_pid(span_of(text)) == pid ? pid : 0;
     const int64_t error = root_write(inode, text);
     root.holder.number = 0;
     return error;
@@ -87,14 +87,14 @@ static const char *numbered(const char *before, uint64_t number, const char *aft
 
 static void test_first_words(void)
 {
-    static const char *const signatures[] = {"7",      "7\n",    "         7\n", "7 host",
-                                             "7@host", "7:1700", "7.host",       "007"};
+    static const char *const pid_texts[] = {"7",      "7\n",    "         7\n", "7 host",
+                                            "7@host", "7:1700", "7.host",       "007"};
     static const char *const others[] = {"",   "0\n", "7a3f",  "7.1",     "7-12-28",
                                          "-7", "\n7", "pid 7", "4194305", "4294967303"};
-    for (size_t i = 0; i < sizeof signatures / sizeof *signatures; i++)
-        tap_equal(lockfile_first_number(span_of(signatures[i])), 7, "text %zu names the PID 7", i);
+    for (size_t i = 0; i < sizeof pid_texts / sizeof *pid_texts; i++)
+        tap_equal(lockfile_parse_pid(span_of(pid_texts[i])), 7, "text %zu names the PID 7", i);
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
-        tap_equal(lockfile_first_number(span_of(others[i])), 0, "text %zu names no process", i);
+        tap_equal(lockfile_parse_pid(span_of(others[i])), 0, "text %zu names no process", i);
 }
 
 enum fate { REMOVED, SET_ASIDE, STAYS };

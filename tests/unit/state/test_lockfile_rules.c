@@ -29,7 +29,7 @@ static void begin(void)
 
 static int64_t write_text(int64_t inode, const char *text)
 {
-    root.holder.number = lockfile_first_number(span_of(text)) == root.pid ? root.pid : 0;
+    root.holder.number = lockfile_parse_pid(span_of(text)) == root.pid ? root.pid : 0;
     const int64_t error = root_write(inode, text);
     root.holder.number = 0;
     return error;
@@ -435,12 +435,12 @@ static void test_containers(void)
 }
 
 /* A script or its child works on, and one of its steps runs in a sandbox. */
-static void test_sandboxed_step(uint32_t creator, bool is_signed, const char *text)
+static void test_sandboxed_step(uint32_t creator, bool has_pid, const char *text)
 {
     begin();
     root.pid_namespace.pid = creator;
     root_mkdir("files/d.lock");
-    if (is_signed) {
+    if (has_pid) {
         make("files/d.lock/pid", "7");
         end_holder();
     } else {
@@ -451,7 +451,7 @@ static void test_sandboxed_step(uint32_t creator, bool is_signed, const char *te
     const bool is_written = inode > 0 && write_text(inode, text) == 0;
     tap_ok(is_written && !end_holder() && root_is_lockfile("files/d.lock"),
            "%s lockfile of %s outlasts another container that writes \"%s\" into it",
-           is_signed ? "a PID" : "a plain", creator == 1 ? "the host" : "a container", text);
+           has_pid ? "a PID" : "a plain", creator == 1 ? "the host" : "a container", text);
 }
 
 int main(void)

@@ -80,13 +80,13 @@ static void test_ways(void)
     tap_ok(lock_table_next_lockfile(root.fixture->table, 0, 0, &view) && view.node == 1 &&
                view.uid == root.user && view.process.pid == 42 && view.stamp_ms == root.now_ms &&
                strcmp(view.process.comm, "program") == 0,
-           "a lockfile records its maker and time");
+           "a lockfile records its creator and time");
     root.node = 2;
     tap_equal(root_create("link.lock"), -EEXIST, "another node cannot make a lockfile that exists");
     root.node = 1;
     tap_ok(!root_unlink("link.lock") && !root_unlink("symlink.lock") &&
                !root_rmdir("files/d.lock") && !count_lockfiles(),
-           "a lockfile ends when its maker removes it");
+           "a lockfile ends when its creator removes it");
     root_create("undone.lock");
     root_submit((struct command){.type = COMMAND_FILE_UNDO,
                                  .undo.incarnation = root.fixture->incarnations[1],
@@ -389,7 +389,7 @@ static void test_what_is_refused(void)
     root.pid_namespace.start++;
     tap_equal(root_unlink("container.pid"), -EBUSY, "a namespace is known by its start, too");
     root.pid_namespace.start--;
-    tap_equal(root_unlink("container.pid"), 0, "the maker's namespace can remove a lockfile");
+    tap_equal(root_unlink("container.pid"), 0, "the creator's namespace can remove a lockfile");
     root.node = 2;
     tap_ok(root_flock(inode, 1) > 0, "another node can lock a protected lockfile");
     tap_equal(root_unlink("a.pid"), -EBUSY, "a lockfile stays protected from a node that locks it");

@@ -25,7 +25,7 @@ static struct command about(enum command_type type, const char *path)
         command.lock = inode.lock;
         command.name = inode_lock_name(inode.lock_number, buffer);
         if (type == COMMAND_ACQUIRE)
-            command.claim.heir = inode.id;
+            command.claim.recreated = inode.id;
     }
     return command;
 }
@@ -224,7 +224,7 @@ static void test_time(void)
     tap_ok(manual(timed) && manual(timed)->left_ms == 1, "time that has passed is taken off");
     keep("db/a", 0, "timed", 5000);
     count_time(5000, before_id);
-    tap_ok(manual(timed) && manual(timed)->left_ms == 5000, "a renewal voids a count under way");
+    tap_ok(manual(timed) && manual(timed)->left_ms == 5000, "a renewal voids a count in flight");
     tap_ok(lock_table_manual_times(root.fixture->table, before_id).has_later,
            "the leader sees that a claim was renewed during the count");
     count_time(1000, root_counts().next_id);

@@ -48,7 +48,7 @@ static int apply(struct lock_table *table, struct command command)
 static int join(struct lock_table *table, uint64_t identity)
 {
     return apply(table, (struct command){.type = COMMAND_JOIN,
-                                         .member.invitation = 1,
+                                         .member.join_token = 1,
                                          .member.identity = identity,
                                          .member.address = {"host:1", 6}});
 }
@@ -155,17 +155,17 @@ static int invite(struct lock_table *table, uint64_t number, uint32_t uses, uint
                                          .invite.replaces = replaces});
 }
 
-static void test_invitations(void)
+static void test_join_tokens(void)
 {
     struct lock_table *table = table_new();
     struct member_view member;
     apply(table, (struct command){.type = COMMAND_INCARNATION});
     apply(table, (struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 11});
     apply(table, (struct command){.type = COMMAND_DESCRIBE, .describe.host = {"web", 3}});
-    tap_equal(join(table, 20), -ENOKEY, "nobody joins without an invitation");
+    tap_equal(join(table, 20), -ENOKEY, "nobody joins without a join token");
     tap_equal(invite(table, 1, 1, 9), -ENOENT, "only a member can be replaced");
     tap_equal(invite(table, 1, 1, 1), 0, "a successor is invited");
-    tap_equal(lock_table_check_join(table, 1, 20, 1000), -EKEYEXPIRED, "an invitation expires");
+    tap_equal(lock_table_check_join(table, 1, 20, 1000), -EKEYEXPIRED, "a join token expires");
     tap_equal(join(table, 20), 0, "the successor joins");
     tap_ok(lock_table_get_member(table, 1, &member) && !member.leaves,
            "the join alone does not make the replaced member leave");
@@ -177,27 +177,27 @@ static void test_invitations(void)
                strcmp(member.name, "web-old") == 0 &&
                strcmp(lock_table_member_name(other, 2), "web") == 0,
            "the successor takes the name, and the replaced member leaves");
-    tap_equal(join(other, 21), -EKEYREVOKED, "the invitation is used up");
+    tap_equal(join(other, 21), -EKEYREVOKED, "the join token is used up");
     int errors = 0;
-    for (uint64_t number = 2; number < 2 + LIMIT_INVITATIONS; number++)
+    for (uint64_t number = 2; number < 2 + LIMIT_JOIN_TOKENS; number++)
         errors += invite(other, number, 1, 0) != 0;
-    tap_equal(errors, 0, "a used invitation makes room for another");
-    tap_equal(join(other, 21), -ENOKEY, "a dropped invitation stays unusable");
-    tap_equal(invite(other, 999, 1, 0), -ENOSPC, "at most LIMIT_INVITATIONS invitations are open");
-    tap_equal(invite(other, 2, 0, 0), 0, "an invitation is revoked");
-    tap_equal(invite(other, 2, 0, 0), -ENOENT, "an invitation cannot be revoked twice");
+    tap_equal(errors, 0, "a used join token makes room for another");
+    tap_equal(join(other, 21), -ENOKEY, "a dropped join token stays unusable");
+    tap_equal(invite(other, 999, 1, 0), -ENOSPC, "at most LIMIT_JOIN_TOKENS join tokens are open");
+    tap_equal(invite(other, 2, 0, 0), 0, "a join token is revoked");
+    tap_equal(invite(other, 2, 0, 0), -ENOENT, "a join token cannot be revoked twice");
     tap_ok(lock_table_check_join(other, 2, 21, 0) == -ENOKEY &&
                lock_table_check_join(other, 3, 21, 0) == 0,
-           "a revoked invitation is refused, and the others stay valid");
+           "a revoked join token is refused, and the others stay valid");
     apply(other, (struct command){.type = COMMAND_INVITE,
                                   .invite.number = 1,
-                                  .invite.uses = INVITATION_ANY_USES,
-                                  .invite.valid_ms = INVITATION_FOR_EVER,
+                                  .invite.uses = JOIN_TOKEN_ANY_USES,
+                                  .invite.valid_ms = JOIN_TOKEN_FOR_EVER,
                                   .stamp_ms = 5});
     tap_ok(join(other, 21) == 0 &&
-               lock_table_invitation(other, LIMIT_INVITATIONS - 1)->uses == INVITATION_ANY_USES &&
+               lock_table_join_token(other, LIMIT_JOIN_TOKENS - 1)->uses == JOIN_TOKEN_ANY_USES &&
                lock_table_check_join(other, 1, 22, INT64_MAX) == 0,
-           "an unlimited invitation is not used up, and does not expire");
+           "an unlimited join token is not used up, and does not expire");
     free(table);
     free(other);
 }
@@ -229,7 +229,7 @@ static void test_ephemeral(void)
            "a snapshot keeps the expiry of a member");
     join(other, 21);
     tap_ok(lock_table_get_member(other, 3, &member) && member.ephemeral,
-           "a snapshot keeps that an invitation is for ephemeral members");
+           "a snapshot keeps that a join token is for ephemeral members");
     free(table);
     free(other);
 }
@@ -278,7 +278,7 @@ int main(void)
     free(other);
     test_many();
     test_names();
-    test_invitations();
+    test_join_tokens();
     test_ephemeral();
     return tap_done();
 }

@@ -497,7 +497,7 @@ static void test_largest(void)
 }
 
 /* An unlock that splits a byte range may use capacity that a new waiter would be denied
- * (fs/state/locks/pieces.c). A table that is this full must still be restorable. */
+ * (fs/state/locks/range_storage.c). A table that is this full must still be restorable. */
 static void test_most_holes(void)
 {
     struct table_fixture *fixture = table_fixture_open();

@@ -268,12 +268,12 @@ static void test_only_for_files(void)
 
     struct command claim = flock_of(root_find("files"), "", CLAIM_SHARED, false);
     claim.name = inode_lock_name((uint64_t)outside, name);
-    claim.claim.heir = (uint64_t)inside;
+    claim.claim.recreated = (uint64_t)inside;
     cannot(give(claim), "lock a file outside its path by claiming that one inside recreates it");
     claim.name = inode_lock_name((uint64_t)inside, name);
-    claim.claim.heir = (uint64_t)outside;
+    claim.claim.recreated = (uint64_t)outside;
     cannot(give(claim), "claim that a file outside its path recreates one inside");
-    claim.claim.heir = 0;
+    claim.claim.recreated = 0;
     can(give(claim), "lock a file inside its path");
     can(root_link(inside, "files/in/b"), "link a file within its path");
 
@@ -545,7 +545,7 @@ static void ignore(void *context, const struct effect *effect)
     (void)effect;
 }
 
-/* This leaves out the fixture's check of footprints, which reads the whole table. */
+/* This leaves out the fixture's check of write sets, which reads the whole table. */
 static void share_quickly(int64_t lock, uint32_t count)
 {
     char name[16];
@@ -697,10 +697,10 @@ static uint64_t inherit_lock(bool has_second_name)
     must(lock_file("job.lock", CLAIM_FLOCK));
     must(root_unlink("job.lock"));
     be(LEARNER);
-    const int64_t heir = make_lockfile("job.lock");
+    const int64_t recreated = make_lockfile("job.lock");
     be(VOTER);
     if (has_second_name)
-        must(root_link(heir, "second"));
+        must(root_link(recreated, "second"));
     return handles;
 }
 

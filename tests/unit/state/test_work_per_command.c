@@ -414,7 +414,7 @@ static void many_runs(void)
             LOCK(.file = i % 2, .handle = 1 + i % 2, .owner = 1, .start = i, .bytes = 1);
         root_submit((struct command){.type = COMMAND_BEGIN_RUN, .token = (uint64_t)token});
     }
-    tap_equal(root_counts().runs, RUNS, "a job has thousands of runs under way");
+    tap_equal(root_counts().runs, RUNS, "a job has thousands of runs in progress");
     tap_ok(table_fixture_restore(root.fixture) &&
                lock_table_work(root.fixture->table) < 1000ULL * RUNS,
            "restoring them is not quadratic");

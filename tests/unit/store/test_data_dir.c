@@ -60,13 +60,13 @@ static void expect_refused(const char *name, int error, const char *word, const 
         data_dir_close(&data_dir);
 }
 
-static bool is_taken_for_copy(const char *name)
+static bool is_taken_for_clone(const char *name)
 {
     struct data_dir data_dir;
     const int error = try_open(name, &data_dir);
     assert(!error);
     data_dir_close(&data_dir);
-    return data_dir.is_copy;
+    return data_dir.is_clone;
 }
 
 static void test_written_over(void)
@@ -77,12 +77,12 @@ static void test_written_over(void)
 
     utimensat(AT_FDCWD, in_scratch("other/identity"), long_ago, 0);
     unlink(in_scratch("other/original"));
-    is_taken_for_copy("other");
+    is_taken_for_clone("other");
     chmod(in_scratch("other/identity"), 0640);
-    tap_ok(!is_taken_for_copy("other"), "a change of permissions makes no copy");
+    tap_ok(!is_taken_for_clone("other"), "a change of permissions makes no copy");
     read_file("other/identity", identity, sizeof identity);
     write_file("other/identity", identity);
-    tap_ok(is_taken_for_copy("other"), "files that were written over their originals are a copy");
+    tap_ok(is_taken_for_clone("other"), "files that were written over their originals are a copy");
 }
 
 static void test_make(void)

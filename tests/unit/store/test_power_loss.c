@@ -29,7 +29,7 @@ enum { RESERVE_AHEAD_BYTES = 64 << 10 };
 /* The replies that callers have got. */
 struct acknowledged {
     bool lock[LOCKS];            /* made, and not removed since */
-    uint32_t lock_unsure[LOCKS]; /* requests under way that make or remove it */
+    uint32_t lock_unsure[LOCKS]; /* requests in flight that make or remove it */
     uint64_t lock_token[LOCKS];
     uint64_t max_token;
     struct {
@@ -581,7 +581,7 @@ int main(void)
         (unsigned long long)machine.snapshots_made, (unsigned long long)machine.snapshots_failed,
         (unsigned long long)machine.snapshots_loaded, (unsigned long long)machine.dropped);
     tap_ok(cut >= cuts && machine.grants > cut / 2 && boots_cut > 0,
-           "the power was cut often, with work under way");
+           "the power was cut often, with work in flight");
     tap_ok(machine.snapshots_made > cut / 4 && machine.snapshots_failed > 0 &&
                machine.dropped > cut / 16,
            "the power was cut while there were snapshots");

@@ -245,7 +245,7 @@ static void rig_close(struct rig *rig)
     fixture_close(rig->fixture);
 }
 
-/* The log grows by so much, and the loop runs until nothing is under way. */
+/* The log grows by so much, and the loop runs until nothing is in progress. */
 static void rig_grow(struct rig *rig, uint64_t bytes, bool short_of_room)
 {
     rig->written_bytes += bytes;

@@ -359,7 +359,7 @@ static void make_sent_of_members(size_t count, struct sent *ret_sent)
     for (int i = 0; i < 3; i++)
         step(&leader,
              (struct node_event){.type = NODE_EVENT_PERSISTED, .persisted = {leader.write}});
-    leader.passed_ms = 1000; /* it commits when the loans are over that it may have given */
+    leader.passed_ms = 1000; /* it commits when the read leases are over that it may have given */
     step(&leader, (struct node_event){.type = NODE_EVENT_TIMER});
     make_sent(&fixture, disk, ret_sent);
     free(leader.memory);
@@ -742,7 +742,7 @@ static void test_power_loss(void)
            older_left, newer_left, unreported);
 }
 
-/* Whatever is under way. */
+/* Whatever is in flight. */
 static void test_close(void)
 {
     unsigned turns = 0;

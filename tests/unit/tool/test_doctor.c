@@ -103,13 +103,13 @@ static void expect_quiet(const char *when)
     become_healthy();
 }
 
-static void test_gates(void)
+static void test_blocker(void)
 {
-    facts.mount.gates = GATES_SHUT;
+    facts.mount.blocker = BLOCKER_WORKS;
     expect(AREA_MOUNT, SEVERITY_OK, "refuses flock of a directory");
-    facts.mount.gates = GATES_MISSING;
+    facts.mount.blocker = BLOCKER_MISSING;
     expect(AREA_MOUNT, SEVERITY_WARNING, "flock of a directory is granted locally");
-    facts.mount.gates = GATES_HANG;
+    facts.mount.blocker = BLOCKER_HANGS;
     expect(AREA_MOUNT, SEVERITY_WARNING, "opening a directory hangs");
     strcpy(facts.mount.directory_waiter, "java (7)");
     expect(AREA_MOUNT, SEVERITY_WARNING, "java (7) waits for flock of a directory");
@@ -451,7 +451,7 @@ int main(void)
     become_healthy();
     expect_quiet("in a healthy cluster of three");
     test_kernel();
-    test_gates();
+    test_blocker();
     test_mount();
     test_clocks();
     test_disk();

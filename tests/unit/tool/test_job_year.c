@@ -123,7 +123,8 @@ enum oracle {
 
 static struct {
     unsigned violations[ORACLES];
-    unsigned starts, runs, repeats_here, takeovers, late_takeovers, twice, outage_waits, alerts;
+    unsigned starts, runs, repeats_here, live_restarts, late_live_restarts, twice, outage_waits,
+        alerts;
     unsigned reasons[REASON_OUTAGE + 1];
 } seen;
 
@@ -244,8 +245,8 @@ static const struct job *record_of(const struct simulated_job *job)
 static struct job_facts facts_for(const struct start *start)
 {
     static const enum job_holder holders[] = {[HELD_BY_NONE] = HOLDER_UNKNOWN,
-                                              [HELD_BY_RUN] = HOLDER_NAMESAKE,
-                                              [HELD_BY_DEAD_RUN] = HOLDER_NAMESAKE,
+                                              [HELD_BY_RUN] = HOLDER_SAME_JOB,
+                                              [HELD_BY_DEAD_RUN] = HOLDER_SAME_JOB,
                                               [HELD_BY_FREEZE] = HOLDER_MANUAL,
                                               [HELD_BY_STRANGER] = HOLDER_OTHER};
     static struct step step;
@@ -258,7 +259,7 @@ static struct job_facts facts_for(const struct start *start)
                               .holder = holders[start->job->holder]};
 
     for (const struct start *other = starts; other < starts + STARTS; other++)
-        facts.namesake_waits |=
+        facts.same_job_waits |=
             other != start && other->phase == PHASE_QUEUED && other->job == start->job;
     if (record_of(start->job) == NULL)
         return facts;
@@ -289,7 +290,7 @@ static void judge_exit(const struct start *start, const struct decision *decisio
         require(HONEST_STATUS,
                 start->identity == IDENTITY &&
                     (job->held_for != NULL || has_later_success(job, start->truth)),
-                "status 75, although this job is neither done nor under way");
+                "status 75, although this job is neither done nor in flight");
     else if (decision->status == EXIT_FROZEN)
         require(HONEST_STATUS, job->holder == HELD_BY_FREEZE, "status 80 without a freeze");
     else if (decision->status != STATUS_OF_ATTEMPT)
@@ -333,8 +334,8 @@ static void judge_beginning(const struct start *start)
             "an attempt follows the last one without a pause");
     seen.runs++;
     seen.repeats_here += start->state.failed != 0;
-    seen.takeovers += truth->runs > 0 && start->state.failed == 0;
-    seen.late_takeovers += now > truth->period.end * SECOND + SKEW_MAX;
+    seen.live_restarts += truth->runs > 0 && start->state.failed == 0;
+    seen.late_live_restarts += now > truth->period.end * SECOND + SKEW_MAX;
 }
 
 static void begin_run(struct start *start)
@@ -861,12 +862,12 @@ int main(void)
               "the alert fires only if a due run has not succeeded");
     tap_equal(seen.violations[NO_MISSED_ALERT], 0,
               "the alert fires if a due run has not succeeded");
-    tap_ok(
-        seen.alerts && seen.takeovers && seen.outage_waits && reasons[REASON_DONE] &&
-            reasons[REASON_USED_UP] && reasons[REASON_OTHER_JOB],
-        "%u starts, %u runs, %u takeovers, %u of them late, %u repeats on one machine, %u alerts",
-        seen.starts, seen.runs, seen.takeovers, seen.late_takeovers, seen.repeats_here,
-        seen.alerts);
+    tap_ok(seen.alerts && seen.live_restarts && seen.outage_waits && reasons[REASON_DONE] &&
+               reasons[REASON_USED_UP] && reasons[REASON_OTHER_JOB],
+           "%u starts, %u runs, %u live restarts, %u of them late, %u repeats on one machine, %u "
+           "alerts",
+           seen.starts, seen.runs, seen.live_restarts, seen.late_live_restarts, seen.repeats_here,
+           seen.alerts);
     tap_note("%u periods succeeded twice; starts that left: %u running, %u superseded, %u frozen, "
              "%u broken, %u too late, %u in an outage, %u for another job",
              seen.twice, reasons[REASON_RUNNING], reasons[REASON_SUPERSEDED],

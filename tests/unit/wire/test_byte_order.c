@@ -10,11 +10,11 @@
 
 #include "fs/base/hash.h"
 #include "fs/membership/peer_ping.h"
-#include "fs/net/invitation.h"
+#include "fs/net/join_token.h"
 #include "fs/net/peer_frame.h"
-#include "fs/state/footprint.h"
 #include "fs/state/jobs/history.h"
 #include "fs/state/saving/snapshot.h"
+#include "fs/state/write_set.h"
 #include "fs/store/cluster_file.h"
 #include "fs/store/wal_internal.h"
 #include "fs/wire/command_codec.h"
@@ -53,9 +53,9 @@ static void test_hashes(void)
 {
     has_value(hash_bytes(WIDE, NAME NAME, 10), 0xfc599846b3124bcd, "a plain hash");
     has_value(hash_keyed(WIDE, NARROW, NAME NAME, 10), 0xb1f0c431e82388b9, "a keyed hash");
-    has_value(key_of_name(WIDE, span_of(NAME)), 0xaec9199a, "the key of a name in a footprint");
-    has_value(key_of_entries(WIDE), 0x610e1c68, "the key of a directory in a footprint");
-    has_value(invitation_identity((const unsigned char[PEER_KEY_BYTES]){1, 2}), 0xcd889a4f655606f1,
+    has_value(key_of_name(WIDE, span_of(NAME)), 0xaec9199a, "the key of a name in a write set");
+    has_value(key_of_entries(WIDE), 0x610e1c68, "the key of a directory in a write set");
+    has_value(join_token_identity((const unsigned char[PEER_KEY_BYTES]){1, 2}), 0xcd889a4f655606f1,
               "the identity of a node that joins");
 }
 
@@ -95,14 +95,14 @@ static void test_messages(void)
               "80818101b00901",
               "a frame with a ping that reports a log position");
 
-    struct invitation invitation = {.cluster = WIDE, .number = NARROW, .addresses_count = 1};
-    invitation.addresses[0] = (struct peer_address){.host = "a", .port = 7101};
-    invitation_sign(&invitation, &(struct peer_key){.bytes = {1, 2}, .number = WIDE});
-    invitation_format(&invitation, bytes);
+    struct join_token join_token = {.cluster = WIDE, .number = NARROW, .addresses_count = 1};
+    join_token.addresses[0] = (struct peer_address){.host = "a", .port = 7101};
+    join_token_sign(&join_token, &(struct peer_key){.bytes = {1, 2}, .number = WIDE});
+    join_token_format(&join_token, bytes);
     has_bytes(strlen(bytes),
               "613a373130312f4341634742515144416f4555457849424141414141503432583265646e6c474954"
               "6c47774a7252564671774849724576737050495a456a2b3935686a4c39624f",
-              "an invitation");
+              "a join token");
 }
 
 static void test_files(void)

@@ -237,7 +237,7 @@ static void test_validity(void)
         {"a description with too long a zone",
          false,
          {COMMAND_DESCRIBE, .describe = {.host = {"h", 1}, .zone = {text, LIMIT_ZONE_BYTES + 1}}}},
-        {"the end of a run that is still under way", false, {COMMAND_END_RUN, .node = 1}},
+        {"the end of a run that is still in progress", false, {COMMAND_END_RUN, .node = 1}},
         {"a manual claim whose holder has a newline",
          false,
          {COMMAND_KEEP, .name = {"f", 1}, .manual.holder = {"\n", 1}}},

@@ -14,7 +14,7 @@ static bool is_same(const struct session_message *a, const struct session_messag
            a->number == b->number && a->index == b->index && a->flags == b->flags &&
            a->clock_ms == b->clock_ms && a->has_room == b->has_room && a->full == b->full &&
            a->refuses == b->refuses && a->format == b->format && a->command.len == b->command.len &&
-           a->keyed_ms == b->keyed_ms && a->lent_keys == b->lent_keys &&
+           a->keyed_ms == b->keyed_ms && a->leased_keys == b->leased_keys &&
            memcmp(&a->keys, &b->keys, sizeof a->keys) == 0 &&
            (!a->command.len || memcmp(a->command.data, b->command.data, a->command.len) == 0);
 }
@@ -32,7 +32,7 @@ static struct session_message example(enum session_message_type type)
     message.has_room = type == SESSION_RENEW;
     message.full = message.refuses = type == SESSION_RENEWED;
     message.keyed_ms = type == SESSION_READ_INDEX ? 299 : 0;
-    message.lent_keys = type == SESSION_READ_INDEX ? UINT64_MAX - 1 : 0;
+    message.leased_keys = type == SESSION_READ_INDEX ? UINT64_MAX - 1 : 0;
     for (; type == SESSION_READ && message.keys.count < RAFT_KEYS_MAX; message.keys.count++)
         message.keys.items[message.keys.count] = 0xfedcba00 + message.keys.count;
     if (type == SESSION_COMMAND)

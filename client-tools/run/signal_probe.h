@@ -1,0 +1,26 @@
+/*
+ * Detects whether a signal was sent to `lockfs run` alone, or to its whole process group.
+ *
+ * The command is in that group, so it has already received a signal sent to the group, and `run`
+ * must not forward it a second time. Linux does not report how a signal was addressed. `run`
+ * therefore starts a "signal probe" (lockfs-witness in ps(1)): one more process in the group, which
+ * nobody signals by PID. If the probe has received the signal too, it was sent to the group.
+ */
+#ifndef CLIENT_TOOLS_RUN_SIGNAL_PROBE_H
+#define CLIENT_TOOLS_RUN_SIGNAL_PROBE_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+struct signal_probe {
+    pid_t pid; /* 0 if there is no probe; all signals then count as sent to `run` alone */
+    int socket;
+};
+
+struct signal_probe signal_probe_start(void);
+/* Returns whether the probe has received signal `number` too. Call this exactly once for each
+ * signal that `run` receives. */
+bool signal_probe_saw(const struct signal_probe *signal_probe, int number);
+void signal_probe_end(struct signal_probe *signal_probe);
+
+#endif

@@ -1,0 +1,213 @@
+/*
+ * Tests the checkpoint, from which a new worker process takes over in a live restart. It must stay
+ * consistent if its writer dies after any single write, and damage must be detected. A build whose
+ * structs have more members can load a checkpoint, but a build with fewer cannot.
+ */
+#include <setjmp.h>
+#include <string.h>
+
+#include "fs/base/checkpoint.h"
+#include "fs/base/limits.h"
+#include "tests/lib/tap.h"
+
+enum { ITEMS = 6000 };
+
+struct item {
+    uint64_t key;
+    struct chain by_key;
+};
+#define ITEM(X, T) X(T, key) X(T, by_key)
+
+struct later_item {
+    uint64_t key;
+    uint64_t added;
+    struct chain by_key;
+};
+#define LATER_ITEM(X, T) X(T, key) X(T, added) X(T, by_key)
+
+/* It has the keys from `first` up to, but not including, `end`. */
+struct program {
+    uint32_t first;
+    uint64_t end;
+    struct slab items;
+    struct index by_key;
+    struct checkpoint *checkpoint;
+    struct checkpoint_image *image;
+    size_t size;
+};
+
+static void *zeroed(size_t bytes)
+{
+    void *memory = calloc(1, bytes);
+    assert(memory);
+    return memory;
+}
+
+static void start(struct program *program, bool later)
+{
+    struct arena arena = {zeroed(ITEMS * 64), 0};
+    CHECKPOINT_MEMBERS(members, struct item, ITEM);
+    CHECKPOINT_MEMBERS(later_members, struct later_item, LATER_ITEM);
+    *program = (struct program){.checkpoint = checkpoint_init(zeroed(checkpoint_size()))};
+    slab_layout(&program->items, &arena, later ? sizeof(struct later_item) : sizeof(struct item),
+                ITEMS);
+    index_layout(&program->by_key, &arena, &program->items,
+                 later ? offsetof(struct later_item, by_key) : offsetof(struct item, by_key));
+    checkpoint_add_slab(program->checkpoint, "items", &program->items,
+                        later ? later_members : members);
+    checkpoint_add_index(program->checkpoint, "by_key", &program->by_key);
+    CHECKPOINT_VALUE(program->checkpoint, "program", program, first);
+    CHECKPOINT_VALUE(program->checkpoint, "program", program, end);
+    program->size = checkpoint_image_size(program->checkpoint);
+}
+
+static void commit(struct program *program)
+{
+    if (!program->image)
+        program->image = zeroed(program->size);
+    checkpoint_commit(program->checkpoint, program->image);
+}
+
+static void stop(struct program *program)
+{
+    free(program->items.items);
+    free(program->checkpoint);
+    free(program->image);
+}
+
+static uint32_t find(const struct program *program, uint64_t key)
+{
+    uint32_t slot = index_first(&program->by_key, hash_number(key));
+    while (slot && *(uint64_t *)slab_at(&program->items, slot) != key)
+        slot = index_next(&program->by_key, slot);
+    return slot;
+}
+
+static void advance(struct program *program, uint32_t first, uint64_t end)
+{
+    for (; program->end < end; program->end++) {
+        const uint32_t slot = slab_take(&program->items);
+        *(uint64_t *)slab_at(&program->items, slot) = program->end;
+        index_add(&program->by_key, hash_number(program->end), slot);
+    }
+    for (; program->first < first; program->first++) {
+        const uint32_t slot = find(program, program->first);
+        index_remove(&program->by_key, hash_number(program->first), slot);
+        slab_give(&program->items, slot);
+    }
+}
+
+/* Whether the next program finds exactly these keys, whatever it had before, and can add more. */
+static bool next_finds(const struct program *dead, bool later, uint32_t first, uint64_t end)
+{
+    struct program next;
+    start(&next, later);
+    advance(&next, 0, 100);
+    bool found = checkpoint_can_load(next.checkpoint, dead->image, dead->size) &&
+                 checkpoint_recover(dead->image, dead->size);
+    if (found) {
+        checkpoint_load(next.checkpoint, dead->image);
+        found = next.first == first && next.end == end && next.items.used == end - first;
+        advance(&next, first, end + 50);
+    }
+    for (uint64_t key = 0; found && key < end + 100; key++)
+        found = (find(&next, key) != 0) == (key >= first && key < end + 50);
+    stop(&next);
+    return found;
+}
+
+static jmp_buf death;
+static uint64_t writes_left;
+
+static void count_write(void *context)
+{
+    (void)context;
+    if (--writes_left == 0)
+        longjmp(death, 1);
+}
+
+static bool dies_in_commit(struct program *program, uint64_t writes)
+{
+    writes_left = writes;
+    checkpoint_observe(program->checkpoint, count_write, NULL);
+    if (setjmp(death))
+        return true;
+    commit(program);
+    return false;
+}
+
+static void test_every_write(void)
+{
+    unsigned writes = 0;
+    unsigned wrong = 0;
+    for (bool died = true; died;) {
+        struct program program;
+        start(&program, false);
+        advance(&program, 2, 15);
+        commit(&program);
+        advance(&program, 6, 22);
+        died = dies_in_commit(&program, ++writes);
+        for (int successor = 0; successor < 2; successor++)
+            wrong += !next_finds(&program, successor, died ? 2 : 6, died ? 15 : 22);
+        stop(&program);
+    }
+    tap_ok(writes > 100 && !wrong, "a death behind each of %u writes leaves the commit before",
+           writes - 1);
+}
+
+static void test_builds(void)
+{
+    struct program program;
+    start(&program, true);
+    commit(&program);
+    advance(&program, 10, 5000);
+    commit(&program);
+    tap_ok(next_finds(&program, true, 10, 5000), "a commit of thousands of items is complete");
+    tap_equal(checkpoint_peek(program.image, "program", "end"), 5000,
+              "one value can be read alone");
+    tap_ok(!next_finds(&program, false, 10, 5000), "a build that lacks a member refuses the image");
+
+    unsigned unnoticed = 0;
+    for (size_t at = 0; at < 120000; at += 509) {
+        ((char *)program.image)[at] ^= 4;
+        unnoticed += checkpoint_recover(program.image, program.size);
+        ((char *)program.image)[at] ^= 4;
+    }
+    tap_equal(unnoticed, 0, "a changed bit is noticed");
+    tap_ok(!checkpoint_recover(program.image, 20000), "a truncated image is noticed");
+    checkpoint_add_constant(program.checkpoint, 7);
+    tap_ok(!checkpoint_can_load(program.checkpoint, program.image, program.size),
+           "a build with other constants refuses the image");
+    stop(&program);
+}
+
+static void test_undo_limit(void)
+{
+    enum { WORDS = LIMIT_CHECKPOINT_UNDO_WORDS + 1024 };
+    for (int dies = 0; dies < 2; dies++) {
+        struct program program;
+        void *words = zeroed((size_t)WORDS * 8);
+        start(&program, false);
+        struct checkpoint_array *array =
+            checkpoint_add_array(program.checkpoint, "words", words, 8192, WORDS / 1024, NULL);
+        program.size = checkpoint_image_size(program.checkpoint);
+        commit(&program);
+        memset(words, 1, (size_t)WORDS * 8);
+        for (uint32_t item = 0; item < WORDS / 1024; item++)
+            checkpoint_mark(array, item);
+        dies_in_commit(&program, dies ? 4 * (uint64_t)LIMIT_CHECKPOINT_UNDO_WORDS + 2 : UINT64_MAX);
+        tap_equal(checkpoint_recover(program.image, program.size), !dies,
+                  "beyond the undo log, a commit is %s",
+                  dies ? "invalid while it lasts" : "valid at its end");
+        stop(&program);
+        free(words);
+    }
+}
+
+int main(void)
+{
+    test_every_write();
+    test_builds();
+    test_undo_limit();
+    return tap_done();
+}
