@@ -11,7 +11,7 @@
 #include "client-tools/base/fields.h"
 #include "client-tools/base/tool.h"
 #include "fs/base/version.h"
-#include "fs/os/kernel.h"
+#include "fs/io/os/kernel.h"
 #include "subcommands.h"
 
 static subcommand_main help_main, version_main;

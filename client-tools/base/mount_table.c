@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "fs/base/defaults.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 #include "tool.h"
 
 /* Calls on a mount without a daemon fail immediately, so a mount that blocks this long has one. */

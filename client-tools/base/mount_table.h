@@ -8,7 +8,7 @@
 #include <limits.h>
 #include <stdbool.h>
 
-#include "fs/os/mountinfo.h"
+#include "fs/io/os/mountinfo.h"
 
 #define LOCKFS_TYPE "fuse.lockfs"
 

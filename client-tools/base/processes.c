@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fs/proc/proc.h"
+#include "fs/io/proc/proc.h"
 #include "tool.h"
 
 pid_t child_fork_tied(int number)

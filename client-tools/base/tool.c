@@ -18,8 +18,8 @@
 #include "fs/base/learner_refusal.h"
 #include "fs/base/no_cluster.h"
 #include "fs/base/text.h"
+#include "fs/io/os/compat.h"
 #include "fs/lockfs.h"
-#include "fs/os/compat.h"
 
 /* A long reply is read in parts of this size, each of which shows that the daemon is still
  * working. */

@@ -12,7 +12,7 @@
 #include <sys/types.h>
 
 #include "fs/base/exit_codes.h"
-#include "fs/os/clock.h"
+#include "fs/io/os/clock.h"
 
 /* An exit code with a message. The function that fails fills it in, and a caller decides whether to
  * print it. */

@@ -39,8 +39,8 @@
 #include "client-tools/control/mount_path.h"
 #include "doctor.h"
 #include "fs/base/defaults.h"
-#include "fs/os/compat.h"
-#include "fs/proc/proc.h"
+#include "fs/io/os/compat.h"
+#include "fs/io/proc/proc.h"
 #include "local_daemon.h"
 
 enum {

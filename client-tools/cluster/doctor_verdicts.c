@@ -15,8 +15,8 @@
 #include "fs/base/defaults.h"
 #include "fs/base/no_cluster.h"
 #include "fs/base/text.h"
-#include "fs/os/compat.h"
-#include "fs/os/kernel.h"
+#include "fs/io/os/compat.h"
+#include "fs/io/os/kernel.h"
 #include "local_daemon.h"
 
 enum {

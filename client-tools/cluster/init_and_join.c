@@ -20,7 +20,7 @@
 #include "client-tools/subcommands.h"
 #include "fs/base/defaults.h"
 #include "fs/base/no_cluster.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 #include "local_daemon.h"
 #include "replace_data.h"
 

@@ -22,7 +22,7 @@
 #include "client-tools/base/processes.h"
 #include "client-tools/control/node_status.h"
 #include "fs/base/defaults.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 
 #define UNIT "lockfsd.service"
 

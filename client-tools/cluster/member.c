@@ -534,7 +534,7 @@ static int change(const struct options *options)
 }
 
 /* Returns the ID of a join token, or 0 if the text is not a join token. The ID is the second 64-bit
- * number in the base64 part (fs/net/join_token.c). */
+ * number in the base64 part (fs/io/net/join_token.c). */
 static uint64_t id_of(const char *join_token)
 {
     static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";

@@ -12,7 +12,7 @@
 
 #include "client-tools/base/tool.h"
 #include "client-tools/subcommands.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz-"
 

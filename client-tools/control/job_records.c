@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/display.h"
-#include "fs/os/array.h"
+#include "fs/io/os/array.h"
 
 static const char unknown_path[] = "/?";
 

@@ -1,6 +1,6 @@
 /*
- * Parses `.lockfs/locks`, which lists locks with their holders and waiters. fs/control/all_locks.c
- * writes that file.
+ * Parses `.lockfs/locks`, which lists locks with their holders and waiters.
+ * fs/node/control/all_locks.c writes that file.
  */
 #ifndef LOCK_LIST_H
 #define LOCK_LIST_H

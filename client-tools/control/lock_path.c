@@ -17,9 +17,9 @@
 
 #include "client-tools/base/mount_table.h"
 #include "fs/base/reserved_names.h"
+#include "fs/io/os/compat.h"
+#include "fs/io/os/kernel.h"
 #include "fs/lockfs.h"
-#include "fs/os/compat.h"
-#include "fs/os/kernel.h"
 
 /* Returned within this file instead of EXIT_UNAVAILABLE if a directory has no `.limit`. */
 enum { NO_SETTINGS = -1 };

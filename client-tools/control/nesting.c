@@ -20,9 +20,9 @@
 
 #include "client-tools/base/processes.h"
 #include "fs/base/limits.h"
+#include "fs/io/os/compat.h"
+#include "fs/io/proc/proc.h"
 #include "fs/lockfs.h"
-#include "fs/os/compat.h"
-#include "fs/proc/proc.h"
 
 /* A process with more children than this, or more descendants below one parent, is assumed to be
  * busy. */

@@ -1,6 +1,6 @@
 /*
  * Parses control files that have one JSON object per line, such as `.lockfs/jobs` and
- * `.lockfs/history`. fs/control/json_lines.c writes them.
+ * `.lockfs/history`. fs/node/control/json_lines.c writes them.
  */
 #ifndef RECORD_LINES_H
 #define RECORD_LINES_H

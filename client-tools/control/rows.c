@@ -16,7 +16,7 @@
 
 #include "client-tools/base/display.h"
 #include "client-tools/base/processes.h"
-#include "fs/proc/proc.h"
+#include "fs/io/proc/proc.h"
 
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
                                                 "uid",   "seconds", "file", "command"};

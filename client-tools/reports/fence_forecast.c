@@ -1,6 +1,6 @@
 /*
  * Predicts which processes fencing would stop for each holder of a lock. It reads the daemon's
- * records about the holders ("fences", written by fs/control/fence_pages.c) from extended
+ * records about the holders ("fences", written by fs/node/control/fence_pages.c) from extended
  * attributes, and searches /proc with the same code as the daemon.
  */
 #include "fence_forecast.h"
@@ -16,8 +16,8 @@
 
 #include "client-tools/control/record_lines.h"
 #include "fs/base/reserved_names.h"
-#include "fs/os/compat.h"
-#include "fs/proc/finder.h"
+#include "fs/io/os/compat.h"
+#include "fs/io/proc/finder.h"
 
 static const struct {
     const char *why;

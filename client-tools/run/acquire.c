@@ -22,7 +22,7 @@
 #include "client-tools/base/processes.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 #include "timeouts.h"
 
 static const char no_answer[] =

@@ -16,8 +16,8 @@
 #include "client-tools/base/processes.h"
 #include "client-tools/base/tool.h"
 #include "fs/base/limits.h"
-#include "fs/os/array.h"
-#include "fs/proc/proc.h"
+#include "fs/io/os/array.h"
+#include "fs/io/proc/proc.h"
 
 struct search {
     struct descendants found;

@@ -16,7 +16,7 @@
 #include "client-tools/base/processes.h"
 #include "client-tools/base/tool.h"
 #include "descendants.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 #include "signals.h"
 
 /* How long to wait for the processes of a check to exit after SIGKILL. */

@@ -13,9 +13,9 @@
 #include <sys/wait.h>
 
 #include "client-tools/base/processes.h"
-#include "fs/os/compat.h"
-#include "fs/os/datagram.h"
-#include "fs/proc/proc.h"
+#include "fs/io/os/compat.h"
+#include "fs/io/os/datagram.h"
+#include "fs/io/proc/proc.h"
 #include "keeper_internal.h"
 
 static _Noreturn void keep(int socket, int launcher, pid_t parent,

@@ -19,7 +19,7 @@
 
 #include "client-tools/base/processes.h"
 #include "client-tools/control/manual.h"
-#include "fs/proc/proc.h"
+#include "fs/io/proc/proc.h"
 #include "keeper_internal.h"
 #include "trusted_owners.h"
 

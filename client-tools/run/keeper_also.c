@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 
 #include "fs/base/inode_numbers.h"
-#include "fs/os/datagram.h"
+#include "fs/io/os/datagram.h"
 #include "keeper_internal.h"
 
 /* How long the first round may hold locks while it waits, and how that grows with each round. */

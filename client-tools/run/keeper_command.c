@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 
 #include "descendants.h"
-#include "fs/proc/proc.h"
+#include "fs/io/proc/proc.h"
 #include "keeper_internal.h"
 
 /* The latest signal that asked CMD to end, and the processes to which the keeper has sent it. */

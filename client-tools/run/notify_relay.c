@@ -13,7 +13,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "fs/proc/proc.h"
+#include "fs/io/proc/proc.h"
 
 /* The most descriptors that Linux passes in one message. */
 #define FILES_MAX 253

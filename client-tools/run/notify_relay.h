@@ -8,7 +8,7 @@
 #ifndef NOTIFY_RELAY_H
 #define NOTIFY_RELAY_H
 
-#include "fs/os/notify.h"
+#include "fs/io/os/notify.h"
 
 /* The latest STATUS= of a service. */
 struct service_status {

@@ -8,7 +8,7 @@
 #include "client-tools/base/time_zone.h"
 #include "client-tools/subcommands.h"
 #include "fs/base/text.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 #include "standby.h"
 
 #define RETRY_MS_MIN     100

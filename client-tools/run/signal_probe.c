@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/processes.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 #include "signals.h"
 
 static _Noreturn void answer_questions(int socket)

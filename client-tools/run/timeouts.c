@@ -16,7 +16,7 @@
 #include "client-tools/base/mount_table.h"
 #include "client-tools/base/processes.h"
 #include "client-tools/base/tool.h"
-#include "fs/os/compat.h"
+#include "fs/io/os/compat.h"
 
 /* A probe starts after 1/PROBE_PARTS of the time for which the node may be unresponsive, and has
  * the rest of it to get a reply. */

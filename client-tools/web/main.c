@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "client-tools/base/tool.h"
+#include "fs/io/net/listener.h"
 #include "fs/membership/peer_address.h"
-#include "fs/net/listener.h"
 #include "http.h"
 
 /* Prints the address of the page, as the only line of stdout. Returns 0 or an exit code. */

@@ -12,9 +12,9 @@
 
 /*
  * The table of control files. Each row has an enumerator, a name, a mode, and the functions that
- * serve the file (struct control_file in control/control_files.c). FENCE and the rows before LOCKFS
- * exist in every lock directory, and the others in `.lockfs`. Add new rows at the end, because
- * inode numbers and the checkpoint contain row numbers.
+ * serve the file (struct control_file in fs/node/control/control_files.c). FENCE and the rows
+ * before LOCKFS exist in every lock directory, and the others in `.lockfs`. Add new rows at the
+ * end, because inode numbers and the checkpoint contain row numbers.
  *
  * The root is an exception: its `holders` is a symbolic link (HOLDERS_LINK) to ALL_HOLDERS, and its
  * own HOLDERS is in `.lockfs`. It is a link because programs that copy, search or clean a tree do
@@ -84,11 +84,11 @@ static inline bool names_is_holders(enum control control)
  * LOCKFS_RUN_ANY_OWNER). */
 #define NAMES_XATTR_OWN_JOB NAMES_XATTR_PREFIX "own."
 /* The prefix of the extended attributes that list a lock's fencing state. The name of a page
- * follows it (control/fence_pages.c). */
+ * follows it (fs/node/control/fence_pages.c). */
 #define NAMES_XATTR_FENCES NAMES_XATTR_PREFIX "fences."
 
 /* flock(2) on a lock directory is redirected to the file with this name in it
- * (operations/directory_flock.c). */
+ * (fs/node/operations/directory_flock.c). */
 #define NAMES_LOCK_FILE "flock"
 
 /* A lockfile that lockfs moves out of the way is renamed to this prefix followed by a number. */

@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fs/os/child.h"
+#include "fs/io/os/child.h"
 #include "fs/state/saving/snapshot.h"
 
 void digester_start(struct digester *digester, const struct lock_table *table, uint64_t index)

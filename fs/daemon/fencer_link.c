@@ -16,14 +16,14 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fs/fencer/fence_file.h"
-#include "fs/fencer/fencer_watch.h"
-#include "fs/mount/process.h"
-#include "fs/os/background.h"
-#include "fs/os/clock.h"
-#include "fs/os/compat.h"
-#include "fs/os/mounts.h"
-#include "fs/supervisor/supervised.h"
+#include "fs/daemon/fencer/fence_file.h"
+#include "fs/daemon/fencer/fencer_watch.h"
+#include "fs/daemon/supervisor/supervised.h"
+#include "fs/io/mount/process.h"
+#include "fs/io/os/background.h"
+#include "fs/io/os/clock.h"
+#include "fs/io/os/compat.h"
+#include "fs/io/os/mounts.h"
 
 /* Each save scans all rows, so the interval between saves grows by 1 ms for every ROWS_PER_MS
  * rows. */

@@ -1,8 +1,8 @@
 /*
  * The worker's part of fencing. It maintains the shared table of lock holders
- * (fs/fencer/fence_table.h), saves it to the file `holders` on a background thread, and passes the
- * fencer process's reports to the node. Every function that takes a struct fencer_link accepts
- * NULL.
+ * (fs/daemon/fencer/fence_table.h), saves it to the file `holders` on a background thread, and
+ * passes the fencer process's reports to the node. Every function that takes a struct fencer_link
+ * accepts NULL.
  *
  * The table also records promises, which are leases guaranteed to programs through
  * LOCKFS_IOC_LEASE. A promise must be in the file before anybody relies on it. This module
@@ -15,8 +15,8 @@
 
 #include <uv.h>
 
-#include "fs/config/config.h"
-#include "fs/node.h"
+#include "fs/daemon/config/config.h"
+#include "fs/node/node.h"
 
 struct fencer_link;
 

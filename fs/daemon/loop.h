@@ -8,7 +8,7 @@
 #ifndef FS_DAEMON_LOOP_H
 #define FS_DAEMON_LOOP_H
 
-#include "fs/config/config.h"
+#include "fs/daemon/config/config.h"
 
 /* loop_run() returns this if the node was removed or rolled back, and another start can repair
  * that. loop_prepare() returns it if no member has answered during CONFIG_STEP_TRY. */

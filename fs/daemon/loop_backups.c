@@ -14,8 +14,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fs/os/child.h"
-#include "fs/os/clock.h"
+#include "fs/io/os/child.h"
+#include "fs/io/os/clock.h"
 #include "fs/state/saving/backup.h"
 #include "loop_internal.h"
 

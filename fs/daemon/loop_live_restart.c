@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/os/lazy_memory.h"
-#include "fs/supervisor/supervised.h"
+#include "fs/daemon/supervisor/supervised.h"
+#include "fs/io/os/lazy_memory.h"
 #include "loop.h"
 #include "loop_internal.h"
 

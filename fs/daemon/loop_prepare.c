@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/store/cluster_file.h"
+#include "fs/io/store/cluster_file.h"
 #include "loop.h"
 #include "loop_internal.h"
 

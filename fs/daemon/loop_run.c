@@ -7,11 +7,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/mount/proc_reader.h"
-#include "fs/os/privilege.h"
-#include "fs/proc/ability.h"
+#include "fs/daemon/supervisor/supervised.h"
+#include "fs/io/mount/proc_reader.h"
+#include "fs/io/os/privilege.h"
+#include "fs/io/proc/ability.h"
 #include "fs/state/jobs/event_names.h"
-#include "fs/supervisor/supervised.h"
 #include "loop.h"
 #include "loop_internal.h"
 

@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "fs/os/array.h"
-#include "fs/os/background.h"
+#include "fs/io/os/array.h"
+#include "fs/io/os/background.h"
 #include "loop_internal.h"
 
 /* The maximum number of queued messages per node: a full Raft window, plus the heartbeats in

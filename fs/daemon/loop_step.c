@@ -11,8 +11,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/os/clock.h"
-#include "fs/supervisor/supervised.h"
+#include "fs/daemon/supervisor/supervised.h"
+#include "fs/io/os/clock.h"
 #include "loop_internal.h"
 #include "notice.h"
 

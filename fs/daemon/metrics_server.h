@@ -11,7 +11,7 @@
 
 #include <uv.h>
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 
 enum {
     METRICS_SERVER_BACKLOG = 16,

@@ -5,7 +5,7 @@
 #ifndef FS_DAEMON_RESTORE_H
 #define FS_DAEMON_RESTORE_H
 
-#include "fs/config/config.h"
+#include "fs/daemon/config/config.h"
 
 /* Sets up the data directory for the new cluster, if the options ask for that or a crash has
  * interrupted an earlier attempt. Call this before going into the background, because it prints

@@ -44,7 +44,7 @@ enum peer_refusal {
     PEER_REFUSED_YET = 9,        /* the sender is being admitted, and should retry */
     PEER_REFUSED_CLONE = 10,     /* the sender is a clone of a running member */
     /* The sender wants to join as a possible voter, but no probe has reached its port yet
-     * (fs/net/peer_probe.h). The reason text is the address being probed, or empty if the hello
+     * (fs/io/net/peer_probe.h). The reason text is the address being probed, or empty if the hello
      * names none. */
     PEER_REFUSED_UNREACHED = 11,
     PEER_REFUSED_HANDSHAKE = 12, /* the TLS handshake failed for another reason; local only */

@@ -1,6 +1,6 @@
 /*
- * The options of peers_open() in fs/net/peer.h: where a node listens, whom it connects to, and with
- * which credentials.
+ * The options of peers_open() in fs/io/net/peer.h: where a node listens, whom it connects to, and
+ * with which credentials.
  */
 #ifndef FS_MEMBERSHIP_PEER_OPTIONS_H
 #define FS_MEMBERSHIP_PEER_OPTIONS_H

@@ -27,7 +27,8 @@ struct member_view {
     bool stops;                      /* its daemon is stopping or has stopped */
 };
 
-/* What a join token allows. The token's secret is not stored in the table (fs/net/join_token.h). */
+/* What a join token allows. The token's secret is not stored in the table (fs/io/net/join_token.h).
+ */
 struct join_token_terms {
     uint64_t number;
     uint64_t expires_ms; /* Unix time, or JOIN_TOKEN_FOR_EVER */

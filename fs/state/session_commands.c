@@ -3,8 +3,8 @@
  * belongs to one incarnation of a node's daemon, and is replaced when the daemon restarts or its
  * lease expires.
  *
- * This file only applies expiries. When a lease expires is decided in fs/session/leader_expiry.c
- * and fs/session/lease.c.
+ * This file only applies expiries. When a lease expires is decided in
+ * fs/node/session/leader_expiry.c and fs/node/session/lease.c.
  */
 #include <assert.h>
 #include <errno.h>

@@ -14,9 +14,9 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "fs/node.h"
-#include "fs/store/disk_format.h"
-#include "fs/store/snapshot_file_internal.h"
+#include "fs/io/store/disk_format.h"
+#include "fs/io/store/snapshot_file_internal.h"
+#include "fs/node/node.h"
 
 /* INDEX is higher than that of any entry in a new cluster. */
 enum { HOLDER = 100, INCARNATION = 1, INDEX = 1000000 };

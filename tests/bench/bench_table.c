@@ -27,10 +27,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/node.h"
+#include "fs/io/store/disk.h"
+#include "fs/io/store/snapshot_file.h"
+#include "fs/node/node.h"
 #include "fs/state/lock_table.h"
-#include "fs/store/disk.h"
-#include "fs/store/snapshot_file.h"
 
 /* The claims belong to a different node than the one that saves the snapshot, so that its start
  * does not end them. */

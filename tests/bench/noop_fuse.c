@@ -35,7 +35,7 @@
 #include <unistd.h>
 
 #include "fs/base/limits.h"
-#include "fs/requests/requests_internal.h"
+#include "fs/node/requests/requests_internal.h"
 
 enum {
     ITEMS = 1 << 14,

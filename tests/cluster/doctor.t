@@ -223,7 +223,7 @@ def not_joined():
 
 
 def of_one_machine():
-    """`lockfs doctor` finds real faults of one machine. tests/unit/tool/test_doctor.c has all verdicts."""
+    """`lockfs doctor` finds real faults of one machine. tests/unit/client-tools/test_doctor.c has all verdicts."""
     node = t.Node(mount=directory("parent") + "/locks").start()
     serving(node)
     layers(node)

@@ -5,7 +5,7 @@
  */
 #include <stdlib.h>
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "fs/wire/peer_codec.h"
 #include "tests/lib/forger.h"
 #include "tests/lib/random_below.h"

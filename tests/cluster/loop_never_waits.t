@@ -142,7 +142,7 @@ IN_MEMORY = r"\d+<(socket:|pipe:|anon_inode:|pidfd:|pid:|/dev/fuse|/memfd:)"
 QUICK_FILE = (r"(/proc/\d+/(task/\d+/)?(status|comm|children)|/proc/(self|%(pid)d)/[^>\"]*|/proc/sys/[^>\"]*"
               r"|/sys/[^>\"]*)")
 ALLOWED = [
-    # The loop's own wait, locks between threads, and the bounded wait of fs/mount/proc_reader.c.
+    # The loop's own wait, locks between threads, and the bounded wait of fs/io/mount/proc_reader.c.
     r"(epoll_p?wait2?|epoll_ctl|futex|restart_syscall|sched_yield)\(",
     r"p?poll\(.*, (0|\{tv_sec=0, tv_nsec=0\}, NULL, \d+)\) ",
     # The daemon's sockets and pipes do not block.

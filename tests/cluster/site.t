@@ -100,7 +100,7 @@ def test():
     t.same(sorted(set(shown) - {str(installed.comparable(message)) for message in messages}), [],
            "the page shows only messages that are really printed")
 
-    sources = "".join(t.cat(path) for path in glob.glob(t.REPOSITORY + "/fs/*/*.c"))
+    sources = "".join(t.cat(path) for path in glob.glob(t.REPOSITORY + "/fs/**/*.c", recursive=True))
     logged = re.findall(r"^\| `(.*?)` \|", t.cat(t.REPOSITORY + "/" + PAGE), re.M)
     t.ok(logged and all(text in re.sub(r'"\s*"', "", sources) for text in logged), "the daemon has the messages of the page's table")
 

@@ -9,9 +9,9 @@
 #include <sys/mman.h>
 
 #include "fs/base/memory.h"
-#include "fs/store/disk_format.h"
-#include "fs/store/snapshot_file_internal.h"
-#include "fs/store/wal_internal.h"
+#include "fs/io/store/disk_format.h"
+#include "fs/io/store/snapshot_file_internal.h"
+#include "fs/io/store/wal_internal.h"
 #include "fs/wire/command_codec.h"
 #include "fuzz.h"
 #include "node_fixture.h"

@@ -1,5 +1,5 @@
 /*
- * Fuzzes the path from the kernel through libfuse and fs/mount to a node. A socket replaces
+ * Fuzzes the path from the kernel through libfuse and fs/io/mount to a node. A socket replaces
  * /dev/fuse. Each `struct record` of the input becomes a request that a real kernel could send: for
  * a known inode of the right type, and through an open handle.
  *
@@ -18,8 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/io/mount/fuse_io.h"
 #include "fs/lockfs.h"
-#include "fs/mount/fuse_io.h"
 #include "fuzz.h"
 #include "node_fixture.h"
 

@@ -3,7 +3,7 @@
  * commands as expensive as possible.
  */
 #include "greedy_user.h"
-#include "fs/node.h"
+#include "fs/node/node.h"
 
 #include <stdarg.h>
 #include <stdio.h>

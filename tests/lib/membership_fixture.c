@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/node_internal.h"
+#include "fs/node/node_internal.h"
 #include "fs/state/lock_table_internal.h"
 
 enum { TURN_MS = 100 };

@@ -14,7 +14,7 @@
 #ifndef TESTS_NODE_CLUSTER_H
 #define TESTS_NODE_CLUSTER_H
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "raft/raft.h"
 
 enum {

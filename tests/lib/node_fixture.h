@@ -6,7 +6,7 @@
 #ifndef TESTS_NODE_FIXTURE_H
 #define TESTS_NODE_FIXTURE_H
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 
 enum { FIXTURE_SLOTS = 64, FIXTURE_NOTICES = 16, FIXTURE_ENTRIES = 1 << 18, FIXTURE_INODES = 512 };
 

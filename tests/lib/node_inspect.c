@@ -6,11 +6,11 @@
 
 #include <string.h>
 
-#include "fs/lockfiles/lockfiles_internal.h"
-#include "fs/node_internal.h"
-#include "fs/replica/replica_internal.h"
-#include "fs/requests/requests_internal.h"
-#include "fs/session/session_internal.h"
+#include "fs/node/lockfiles/lockfiles_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/replicated_log/replica_internal.h"
+#include "fs/node/requests/requests_internal.h"
+#include "fs/node/session/session_internal.h"
 
 struct raft *node_inspect_raft(const struct node *node)
 {

@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/fencing/fencing_internal.h"
-#include "fs/lockfiles/lockfiles_internal.h"
-#include "fs/node_internal.h"
-#include "fs/requests/requests_internal.h"
-#include "fs/session/session_internal.h"
+#include "fs/node/fencing/fencing_internal.h"
+#include "fs/node/lockfiles/lockfiles_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/requests/requests_internal.h"
+#include "fs/node/session/session_internal.h"
 
 /* Calls are skipped as needed to examine at most this many records per call on average. */
 enum { RECORDS_PER_CALL = 128 };

@@ -6,7 +6,7 @@
 #ifndef TESTS_LIB_OLD_AGE_H
 #define TESTS_LIB_OLD_AGE_H
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 
 /* The last value that each counter has handed out. */
 struct old_age {

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/io/net/peer_frame.h"
+#include "fs/io/net/peer_internal.h"
 #include "fs/membership/cluster.h"
-#include "fs/net/peer_frame.h"
-#include "fs/net/peer_internal.h"
 #include "fs/wire/peer_codec.h"
 #include "fs/wire/session_codec.h"
 #include "fuzz.h"

@@ -1,6 +1,6 @@
 /*
- * A test rig for fs/net: endpoints that connect over loopback and record their callbacks, and raw
- * sockets with which tests send arbitrary bytes.
+ * A test rig for fs/io/net: endpoints that connect over loopback and record their callbacks, and
+ * raw sockets with which tests send arbitrary bytes.
  */
 #include "peer_rig.h"
 
@@ -17,9 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/net/peer_frame.h"
-#include "fs/net/peer_internal.h"
-#include "fs/store/disk_format.h"
+#include "fs/io/net/peer_frame.h"
+#include "fs/io/net/peer_internal.h"
+#include "fs/io/store/disk_format.h"
 
 static uv_loop_t loop;
 static bool loop_is_open;

@@ -1,11 +1,11 @@
 /*
- * A test rig for fs/net: endpoints that connect over loopback on one event loop, and raw sockets
+ * A test rig for fs/io/net: endpoints that connect over loopback on one event loop, and raw sockets
  * that send invalid data. Each process has its own loopback address, so its ports are free.
  */
 #ifndef TESTS_PEER_RIG_H
 #define TESTS_PEER_RIG_H
 
-#include "fs/net/peer.h"
+#include "fs/io/net/peer.h"
 #include "fs/wire/peer_codec.h"
 
 enum {

@@ -15,7 +15,7 @@
 #ifndef TESTS_POWERLESS_DISK_H
 #define TESTS_POWERLESS_DISK_H
 
-#include "fs/store/disk.h"
+#include "fs/io/store/disk.h"
 
 #include <stdbool.h>
 

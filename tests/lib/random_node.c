@@ -10,10 +10,10 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#include "fs/node_internal.h"
-#include "fs/replica/replica_internal.h"
-#include "fs/requests/requests_internal.h"
-#include "fs/session/session_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/replicated_log/replica_internal.h"
+#include "fs/node/requests/requests_internal.h"
+#include "fs/node/session/session_internal.h"
 #include "node_inspect.h"
 #include "tap.h"
 

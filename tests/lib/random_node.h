@@ -7,7 +7,7 @@
 #ifndef TESTS_RANDOM_NODE_H
 #define TESTS_RANDOM_NODE_H
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "node_fixture.h"
 
 struct random_node {

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/store/wal_internal.h"
+#include "fs/io/store/wal_internal.h"
 #include "run_length.h"
 #include "tap.h"
 #include "wal_rig.h"

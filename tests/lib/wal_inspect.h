@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fs/store/wal.h"
+#include "fs/io/store/wal.h"
 #include "powerless_disk.h"
 #include "rng.h"
 

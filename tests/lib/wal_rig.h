@@ -12,8 +12,8 @@
 
 #include <uv.h>
 
-#include "fs/store/wal.h"
-#include "fs/store/wal_internal.h"
+#include "fs/io/store/wal.h"
+#include "fs/io/store/wal_internal.h"
 #include "powerless_disk.h"
 
 #define RIG_DIRECTORY "/data/log"

@@ -12,9 +12,9 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "fs/config/config.h"
-#include "fs/store/data_dir.h"
-#include "fs/store/first_state.h"
+#include "fs/daemon/config/config.h"
+#include "fs/io/store/data_dir.h"
+#include "fs/io/store/first_state.h"
 #include "tests/lib/old_age.h"
 
 struct restoration {

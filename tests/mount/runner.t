@@ -70,7 +70,7 @@ def repetitions():
            (1, 2, False), "a repetition has the seed of the failure")
     t.same(verdict("t.skip('x')", CI="true")[0], 1, "a skipped test fails in CI")
     t.same(verdict(FAILS_FIRST, RETRIES="0"), (1, 1, False), "RETRIES=0 repeats nothing")
-    for name in ("unit/mount/test_x", "sim/x.t", "raft/model.t", "cluster/blackbox.t"):
+    for name in ("unit/io/mount/test_x", "sim/x.t", "raft/model.t", "cluster/blackbox.t"):
         t.same(verdict(FAILS_FIRST, name), (1, 1, False), name + " is not repeated")
 
 

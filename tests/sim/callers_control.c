@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "node_kind.h"
 
 static const struct caller_request no_ask = {.file = -1, .job = -1, .claim = -1, .read = -1};

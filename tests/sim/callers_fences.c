@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "fs/lockfs.h"
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "server_node.h"
 
 /* The files that workers lock. The first is in a lock directory, and the others are in the root. */

@@ -8,7 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "node_kind.h"
 
 enum { LONG_WRITE_BYTES = LIMIT_CONTENT_BYTES + 8 };

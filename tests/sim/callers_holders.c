@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "server_node.h"
 
 /* PIDs are reused immediately, and are the same on all machines. All of these are charged to root's

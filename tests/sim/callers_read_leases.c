@@ -11,7 +11,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "server_node.h"
 
 struct question {

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 #include "fs/lockfs.h"
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "node_kind.h"
 
 /* A program can tell from a file's mode how the file was created. */

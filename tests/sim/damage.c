@@ -1,12 +1,12 @@
 /*
  * The profile `damage`: disks that lose the end of the log after reporting it as durable. The log's
- * summary (term, vote and highest entry; fs/store/wal.h) survives. There are three cases:
+ * summary (term, vote and highest entry; fs/io/store/wal.h) survives. There are three cases:
  *
  * - damaged: a record of the last batch is unreadable, so the log ends before it.
  * - lost: the last batch was never written, so the entries that it replaced are back.
  * - misdirected: a write meant for another location has overwritten the last batches.
  *
- * Damage elsewhere makes the daemon refuse to start, which tests/unit/store/test_wal_damage.c
+ * Damage elsewhere makes the daemon refuse to start, which tests/unit/io/store/test_wal_damage.c
  * covers.
  */
 #include "sim.h"

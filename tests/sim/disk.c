@@ -63,7 +63,7 @@ static void raise_high_water(struct disk *disk, uint64_t index, uint64_t term)
 }
 
 /* Updates the log's summary: the term, the vote and the highest entry ever written. As in
- * fs/store/wal.h, these never go backwards. */
+ * fs/io/store/wal.h, these never go backwards. */
 static void summarize(struct disk *disk, const struct disk_write *write)
 {
     switch (write->type) {

@@ -6,14 +6,14 @@
  * until they release it, unless they are paused or killed. With --fence the nodes of other profiles
  * also get a fencer, which sends its usual reports but stops no caller.
  *
- *   fencer.c          implements fs/step/fence.h, using only the fences that the node publishes
- *   callers_fences.c  the workers, and the faults that get them paused
- *   oracles_fences.c  the safety checks
+ *   fencer.c          implements fs/node/events/fence.h, using only the fences that the node
+ * publishes callers_fences.c  the workers, and the faults that get them paused oracles_fences.c the
+ * safety checks
  */
 #ifndef TESTS_SIM_FENCES_H
 #define TESTS_SIM_FENCES_H
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "sim.h"
 
 enum {

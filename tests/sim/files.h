@@ -6,8 +6,8 @@
 #ifndef TESTS_SIM_FILES_H
 #define TESTS_SIM_FILES_H
 
+#include "fs/node/events/events.h"
 #include "fs/state/files/inodes.h"
-#include "fs/step/events.h"
 #include "sim.h"
 
 enum {

@@ -30,7 +30,7 @@
 
 #include "fences.h"
 #include "files.h"
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "fs/state/locks/conflict_queries.h"
 #include "fs/wire/peer_codec.h"
 #include "holders.h"

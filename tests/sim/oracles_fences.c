@@ -19,7 +19,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "server_node.h"
 
 static __attribute__((noreturn)) void fail(struct server *server, const struct worker *worker,

@@ -24,7 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "server_node.h"
 
 /* One boot of a machine. */

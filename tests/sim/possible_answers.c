@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/node_internal.h"
-#include "fs/requests/requests_internal.h"
-#include "fs/session/session_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/requests/requests_internal.h"
+#include "fs/node/session/session_internal.h"
 
 /* The wall clock during a question. This odd value makes answers that show the current time easy to
  * recognize. */

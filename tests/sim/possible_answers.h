@@ -5,7 +5,7 @@
 #ifndef TESTS_SIM_POSSIBLE_ANSWERS_H
 #define TESTS_SIM_POSSIBLE_ANSWERS_H
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "fs/state/write_set.h"
 
 /* What a read is about: a lock directory or an ordinary file, or a name in a directory. */

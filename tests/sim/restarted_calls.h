@@ -5,7 +5,7 @@
 #ifndef TESTS_SIM_RESTARTED_CALLS_H
 #define TESTS_SIM_RESTARTED_CALLS_H
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "sim.h"
 
 /* The FUSE requests that make up one system call, in order. */

@@ -7,8 +7,8 @@ import system_test as s
 from system_test import t
 
 SOURCES = """tests/unit/wire/test_byte_order.c tests/lib/table_fixture.c tests/lib/write_set_check.c
-    fs/base/*.c fs/wire/*.c fs/state/*.c fs/state/*/*.c fs/store/cluster_file.c fs/store/disk.c fs/store/wal_format.c
-    fs/net/join_token.c fs/net/peer_frame.c fs/net/peer_key.c
+    fs/base/*.c fs/wire/*.c fs/state/*.c fs/state/*/*.c fs/io/store/cluster_file.c fs/io/store/disk.c fs/io/store/wal_format.c
+    fs/io/net/join_token.c fs/io/net/peer_frame.c fs/io/net/peer_key.c
     fs/membership/cluster.c fs/membership/credentials.c fs/membership/peer_address.c fs/membership/peer_ping.c"""
 
 

@@ -1,7 +1,7 @@
 /*
  * Applies the commands that remove a lockfile because its node is gone, its holder was killed, its
- * container has ended, or an operator breaks it (rule C21). fs/session/leader_expiry.c decides when
- * a node's last heartbeat is old enough.
+ * container has ended, or an operator breaks it (rule C21). fs/node/session/leader_expiry.c decides
+ * when a node's last heartbeat is old enough.
  *
  * A *fenced* holder is one that lockfs kills when it loses its lockfile. A break only marks its
  * lockfile as *revoked*, and the removal follows when the kill is confirmed.

@@ -7,7 +7,8 @@
  * requesting process. (A handle belongs to one file and could never close a cycle, so it is the
  * actor only if the process is unknown.) A process and its fcntl owner are two actors, so a cycle
  * that involves both is not found. The table also does not know by itself that a parent is waiting
- * for its child. Instead, the child's node lets it bypass the queue (fs/pending/queue_bypass.c).
+ * for its child. Instead, the child's node lets it bypass the queue
+ * (fs/node/inflight/queue_bypass.c).
  *
  * Nesting. A request from a nested `lockfs run` names its *outer* claim, whose holder is waiting
  * for it, and that claim may name another one. Whenever the actor of a request or waiter is stuck,

@@ -1,4 +1,4 @@
-/* Lets a preloaded library intercept calls of syscall(2), such as those in fs/os/compat.c. */
+/* Lets a preloaded library intercept calls of syscall(2), such as those in fs/io/os/compat.c. */
 #ifndef TESTS_MOUNT_PRELOAD_RAW_CALLS_H
 #define TESTS_MOUNT_PRELOAD_RAW_CALLS_H
 

@@ -1,5 +1,5 @@
 /*
- * Simulates the connections between daemons, as fs/net/peer.h describes them. A hello and its
+ * Simulates the connections between daemons, as fs/io/net/peer.h describes them. A hello and its
  * handshake travel in one packet. Packets arrive in order, and a short network cut only delays
  * them. A long cut breaks the connection, which a side notices only when it sends. A one-way cut
  * from A to B affects the connections that A opens.

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fs/net/listener.h"
+#include "fs/io/net/listener.h"
 #include "tests/lib/tap.h"
 
 static uv_loop_t loop;

@@ -10,9 +10,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/io/net/join_token.h"
+#include "fs/io/store/cluster_file.h"
 #include "fs/membership/cluster.h"
-#include "fs/net/join_token.h"
-#include "fs/store/cluster_file.h"
 #include "lockfs.pb.h"
 #include "tests/lib/tap.h"
 

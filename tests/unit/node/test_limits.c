@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "tests/lib/node_fixture.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"

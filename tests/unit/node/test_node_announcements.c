@@ -1,10 +1,11 @@
 /*
- * Tests which removals of files a node reports to inotify watchers, and when (fs/view/inotify.c).
+ * Tests which removals of files a node reports to inotify watchers, and when
+ * (fs/node/local_state/inotify.c).
  */
 #include <errno.h>
 #include <stdio.h>
 
-#include "fs/requests/requests_internal.h"
+#include "fs/node/requests/requests_internal.h"
 #include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 

@@ -1,6 +1,6 @@
 /*
  * Tests that a busy node sends its commands to the leader in batches, with one batch in flight at a
- * time (fs/session/outbox.c).
+ * time (fs/node/session/outbox.c).
  */
 #include "interleavings.h"
 

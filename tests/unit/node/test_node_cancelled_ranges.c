@@ -1,7 +1,7 @@
 /* Several fcntl requests of one owner are cancelled. Afterwards the owner holds exactly the bytes
  * of its successful requests (rule C8), whether its node applies the log or restores a snapshot. */
-#include "fs/node_internal.h"
-#include "fs/requests/requests_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/requests/requests_internal.h"
 #include "interleavings.h"
 
 enum { LATER_MS = 500 };

@@ -3,8 +3,8 @@
  * parent has lost.
  */
 #include "fixture_calls.h"
-#include "fs/node_internal.h"
-#include "fs/requests/requests_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/requests/requests_internal.h"
 #include "interleavings.h"
 
 enum { SHELL = 1, CHILD, STRANGER, OTHER };

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "fixture_calls.h"
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "interleavings.h"
 
 enum { CREATOR = 7, USER = 1000, LIFETIME_MS = NODES_TTL_MS + 15000, SETTLE_MS = 5000 };

@@ -5,8 +5,8 @@
 #include <errno.h>
 
 #include "fixture_fcntl.h"
-#include "fs/node_internal.h"
-#include "fs/session/session_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/session/session_internal.h"
 
 /* The end of a delay finds no room: it is tried again, and nothing else waits for it. */
 static void test_delay_without_room(void)

@@ -5,8 +5,8 @@
 #include <errno.h>
 
 #include "fixture_fcntl.h"
-#include "fs/node_internal.h"
-#include "fs/requests/requests_internal.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/requests/requests_internal.h"
 
 /* Rule C8: CANCEL returns only what its owner has not locked since. */
 static void test_interrupted_conversion(void)

@@ -3,7 +3,7 @@
  * name. Changes of ordinary files are undone when their requests time out.
  */
 #include "fixture_calls.h"
-#include "fs/requests/requests_internal.h"
+#include "fs/node/requests/requests_internal.h"
 
 /* The claim on a file has ended, and another claim has its name. No descriptor of the first file
  * reaches the second. */

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/node_internal.h"
+#include "fs/node/local_state/view.h"
+#include "fs/node/node_internal.h"
 #include "fs/state/lock_table_internal.h"
-#include "fs/view/view.h"
 #include "tests/lib/node_fixture.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"

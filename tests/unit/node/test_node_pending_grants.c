@@ -1,7 +1,7 @@
 /* A grant is pending while it is in the table but no lease covers it; its request is answered only
  * later (rule C1). These tests convert, cancel and revoke pending grants, by the log and by
  * snapshots. */
-#include "fs/node_internal.h"
+#include "fs/node/node_internal.h"
 #include "interleavings.h"
 
 enum { LATER_MS = 500 };

@@ -3,7 +3,7 @@
  * message that no caller waits for costs as much as any other. nodes_settle() lets no time pass, so
  * no heartbeat can deliver a deferred message there.
  */
-#include "fs/requests/requests_internal.h"
+#include "fs/node/requests/requests_internal.h"
 #include "interleavings.h"
 
 static struct nodes_file open_there(struct nodes *nodes, uint32_t at, const char *name)

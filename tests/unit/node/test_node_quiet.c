@@ -1,6 +1,6 @@
 /*
- * The leader sends fewer messages to an idle ("quiet") learner (fs/session/quiet_learners.c). These
- * tests check how much traffic remains, and that programs on the learner are not affected.
+ * The leader sends fewer messages to an idle ("quiet") learner (fs/node/session/quiet_learners.c).
+ * These tests check how much traffic remains, and that programs on the learner are not affected.
  */
 #include "interleavings.h"
 

@@ -27,9 +27,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/node_internal.h"
-#include "fs/requests/requests_internal.h"
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/requests/requests_internal.h"
 #include "tests/lib/random_node.h"
 #include "tests/lib/tap.h"
 

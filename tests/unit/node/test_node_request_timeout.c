@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 

@@ -4,7 +4,7 @@
  * kernel. Each caller is a process with one thread.
  */
 #include "fixture_calls.h"
-#include "fs/view/tree.h"
+#include "fs/node/local_state/tree.h"
 #include "interleavings.h"
 
 enum { CALLER = 7, OTHER = 8, LATE_MS = 10 * LIMIT_RESTART_MS };

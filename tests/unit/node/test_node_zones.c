@@ -1,6 +1,6 @@
 /*
  * Tests when a leader moves votes to spread them over failure zones (rule C23).
- * tests/unit/session/test_votes.c tests which votes move.
+ * tests/unit/node/session/test_votes.c tests which votes move.
  */
 #include "interleavings.h"
 

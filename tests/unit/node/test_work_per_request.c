@@ -14,7 +14,7 @@
 
 #include "fs/base/reserved_names.h"
 #include "fs/lockfs.h"
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "fs/state/saving/backup.h"
 #include "interleavings.h"
 #include "tests/lib/tap.h"

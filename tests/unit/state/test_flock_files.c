@@ -4,7 +4,7 @@
  */
 #include <errno.h>
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"
 

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "fs/node.h"
+#include "fs/node/node.h"
 #include "fs/state/lock_table.h"
 #include "tests/lib/naive_model.h"
 #include "tests/lib/random_below.h"

@@ -9,14 +9,14 @@
 #include <string.h>
 
 #include "fs/base/hash.h"
+#include "fs/io/net/join_token.h"
+#include "fs/io/net/peer_frame.h"
+#include "fs/io/store/cluster_file.h"
+#include "fs/io/store/wal_internal.h"
 #include "fs/membership/peer_ping.h"
-#include "fs/net/join_token.h"
-#include "fs/net/peer_frame.h"
 #include "fs/state/jobs/history.h"
 #include "fs/state/saving/snapshot.h"
 #include "fs/state/write_set.h"
-#include "fs/store/cluster_file.h"
-#include "fs/store/wal_internal.h"
 #include "fs/wire/command_codec.h"
 #include "fs/wire/session_codec.h"
 #include "tests/lib/span_of.h"

@@ -1,0 +1,139 @@
+/*
+ * The fence table is a node's record of its lock holders. It is in shared memory, and contains
+ * everything about them that must outlive the worker process:
+ * - the fences, each of which describes a holder to stop if its lock is in doubt, and the open
+ *   files (rule C30),
+ * - the leases promised to programs through LOCKFS_IOC_LEASE (rule C5),
+ * - the lockfiles whose removal had to be deferred (rule C21),
+ * - the processes that the fencer has killed.
+ *
+ * The fencer process writes the outcomes and the killed processes, and the worker writes the rest.
+ * Neither needs a system call for that, and if a writer dies in the middle of an update, the
+ * previous value stays valid. Processes of different lockfs versions share the table, so its layout
+ * must never change. fence_file.h saves a copy to disk.
+ */
+#ifndef FS_DAEMON_FENCER_FENCE_TABLE_H
+#define FS_DAEMON_FENCER_FENCE_TABLE_H
+
+#include <limits.h>
+#include <stdatomic.h>
+
+#include "fs/node/events/events.h"
+#include "fs/node/events/fence.h"
+
+/* The table is stored at this offset in the supervisor's in-memory file, which every version of
+ * lockfsd passes on to its successor. */
+enum { FENCE_TABLE_OFFSET = 64 << 20, FENCE_TABLE_ROWS = 1 << 18 };
+
+/* Each value in a row is double-buffered. The lowest bit of its version selects the valid copy. */
+struct fence_row {
+    _Atomic uint32_t version;
+    _Atomic uint32_t outcome_version;
+    uint32_t delivered_version; /* the last `outcome_version` that was delivered to the node */
+    uint32_t rebuild;           /* the table's `rebuilds` when the fence was written */
+    struct fence fence[2];
+};
+
+struct fence_file_row {
+    _Atomic uint32_t version;
+    uint32_t rebuild;
+    struct fence_open_file file[2];
+};
+
+struct promise_row {
+    _Atomic uint32_t version;
+    struct lease_promise promise[2];
+};
+
+struct fence_table {
+    uint64_t id;             /* identifies this table; 0 until a worker has used it */
+    _Atomic uint64_t device; /* device number of the mount */
+    /* The time, by clock_ms(), from which the leases of all fences are counted. */
+    _Atomic int64_t heard_ms;
+    /* If this node is the only voter, the time of its last step; otherwise 0. Nobody else can
+     * acquire such a node's locks while its worker is stalled, so the fencer uses this time as the
+     * current time. */
+    _Atomic int64_t alone_ms;
+    /* The fencer has no work until this long after `heard_ms`, unless the mount has ended. */
+    _Atomic int64_t idle_ms;
+    _Atomic uint32_t ended; /* why the mount has ended, as an enum fence_cause; 0: it has not */
+    /* A counter that is odd while a new worker is rewriting all rows. During that time a fence may
+     * move to another row. */
+    _Atomic uint32_t rebuilds;
+    _Atomic uint32_t rows_end; /* no row from here on was ever written */
+    _Atomic uint32_t files_end;
+    _Atomic uint32_t outcomes_written;
+    _Atomic uint32_t rounds; /* incremented in each round of the fencer, as a heartbeat */
+    /* Systemd keeps the mount alive even if neither worker nor supervisor is running. */
+    uint32_t is_stored;
+    _Atomic uint32_t promises_end;
+    /* If 0, `promises` is incomplete, and any open file may have a promised lease. */
+    _Atomic uint32_t has_all_promises;
+    /* Counters of the promises recorded here and of those saved to disk. They are kept in the table
+     * so that the next worker can continue them. */
+    uint64_t promises_queued;
+    uint64_t promises_written;
+    /* `removals` and `killed` are ring buffers, in which item N is at index N modulo the size. */
+    _Atomic uint64_t removals_begin;
+    _Atomic uint64_t removals_end;
+    _Atomic uint64_t killed_end;
+    struct process_id worker;
+    struct process_id supervisor;
+    char mount_point[PATH_MAX];
+    char data[PATH_MAX];
+    char reserved[1024]; /* zeros, for later versions */
+    struct fence_row rows[FENCE_TABLE_ROWS];
+    struct fence_file_row files[FENCE_TABLE_ROWS];
+    struct fence_report outcomes[FENCE_TABLE_ROWS][2];
+    /* Indexed by the open file's slot. The promise for a closed file remains until the slot is
+     * reused, which is harmless because a closed file has no claims. */
+    struct promise_row promises[FENCE_TABLE_ROWS];
+    struct node_removal removals[LIMIT_DEFERRED_REMOVALS];
+    /* Killed processes are remembered because their lockfiles cannot be removed without a quorum,
+     * so a later daemon may have to do it. */
+    struct process_id killed[LIMIT_FENCE_MEMORIES];
+};
+
+/* Maps the table from `file`, extending the file if necessary. Only rows that are used take memory.
+ * On failure, returns NULL and sets errno. */
+struct fence_table *fence_table_map(int file);
+
+void fence_table_put(struct fence_table *table, uint32_t row, const struct fence *fence);
+void fence_table_put_file(struct fence_table *table, uint32_t row,
+                          const struct fence_open_file *file);
+void fence_table_put_outcome(struct fence_table *table, const struct fence_report *report);
+void fence_table_put_promise(struct fence_table *table, uint32_t row,
+                             const struct lease_promise *promise);
+
+/* These functions copy out a consistent value, and return whether the row is in use. */
+bool fence_table_get(const struct fence_table *table, uint32_t row, struct fence *ret_fence);
+bool fence_table_get_file(const struct fence_table *table, uint32_t row,
+                          struct fence_open_file *ret_file);
+bool fence_table_get_outcome(const struct fence_table *table, uint32_t row,
+                             struct fence_report *ret_report);
+bool fence_table_get_promise(const struct fence_table *table, uint32_t row,
+                             struct lease_promise *ret_promise);
+/* Like fence_table_get(), but also returns false if the fence's processes have already been
+ * killed. */
+bool fence_table_get_live(const struct fence_table *table, uint32_t row, struct fence *ret_fence);
+
+/* A new worker rewrites its rows between these two calls. fence_table_end_rebuild() frees all rows
+ * that were not rewritten, and does nothing if no rebuild was begun. */
+void fence_table_begin_rebuild(struct fence_table *table);
+void fence_table_end_rebuild(struct fence_table *table);
+
+/* Scans all rows and returns the exact value for `idle_ms`. The stored value can be too low,
+ * because fence_table_put() never raises it. */
+int64_t fence_table_count_idle(const struct fence_table *table);
+/* Returns the times to pass to fence_verdict(). Call this before reading the rows, so that a
+ * renewed lease is never combined with older rows. */
+struct fence_times fence_table_times(const struct fence_table *table, uint64_t now_ms);
+/* Returns the milliseconds until the fencer may have work. Zero or less means that it may have work
+ * now. */
+int64_t fence_table_idle_ms(const struct fence_table *table, uint64_t now_ms);
+bool fence_table_has_live_claims(const struct fence_table *table);
+/* Whether the holder of some lockfile is still running, and there are other nodes that could take
+ * that lockfile. */
+bool fence_table_has_exposed_lockfiles(const struct fence_table *table);
+
+#endif

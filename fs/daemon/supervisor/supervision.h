@@ -1,0 +1,150 @@
+/*
+ * The state shared by the two main processes of lockfsd. The worker serves requests. The supervisor
+ * keeps the mount alive while no worker is running, and starts the next one. Either process can be
+ * replaced by one from another version, so the meaning of these constants and fields must never
+ * change.
+ */
+#ifndef FS_DAEMON_SUPERVISOR_SUPERVISION_H
+#define FS_DAEMON_SUPERVISOR_SUPERVISION_H
+
+#include <limits.h>
+#include <stdatomic.h>
+
+#include "fs/daemon/config/config.h"
+#include "fs/daemon/fencer/fencer_watch.h"
+#include "fs/io/os/rtc.h"
+
+/* The descriptors that are passed on when either process is replaced. */
+enum kept_file {
+    KEPT_RECORD, /* a memfd with the struct supervision_record and the table of fences */
+    /* A pipe that reports a hangup once systemd is no longer storing these descriptors. */
+    KEPT_LIFELINE,
+    KEPT_FUSE,      /* the mount's connection to /dev/fuse */
+    KEPT_SHARED,    /* the in-memory file with the worker's checkpoint */
+    KEPT_DATA_LOCK, /* keeps other daemons out of the data directory (rule C5) */
+    /* The socket that listens for other nodes, so no other program can take its port. */
+    KEPT_LISTENER,
+    KEPT_COUNT,
+};
+
+/* The process that has started this supervisor. */
+enum supervision_origin {
+    ORIGIN_FIRST,  /* a user or a service manager; nothing was handed over */
+    ORIGIN_STORE,  /* systemd, with the descriptors from its store */
+    ORIGIN_RELOAD, /* the previous supervisor, by exec in the same process */
+    ORIGIN_WORKER, /* a worker whose supervisor has died */
+    ORIGIN_CHECK,  /* a supervisor that only asks whether this program could take over */
+};
+
+/* Why a worker has exited. */
+enum worker_end {
+    END_CRASHED,
+    END_LEFT,        /* it exited for a live restart, and the next worker takes over */
+    END_STARTS_OVER, /* the next worker must start over with a new mount */
+    END_FINAL,       /* it exited on purpose, and must not be replaced */
+};
+
+/* The messages that a worker sends to its supervisor. */
+#define WORKER_KEEP    "keep" /* carries KEPT_FUSE, KEPT_SHARED and KEPT_DATA_LOCK */
+#define WORKER_READY   "ready"
+#define WORKER_LISTENS "listens" /* carries KEPT_LISTENER; sent any time after WORKER_KEEP */
+
+enum { LOSS_SIGNAL_SENT = -1 };
+
+/* A holder's request to be signaled when it loses its lock (LOCKFS_IOC_ON_LOSS). */
+struct loss_signal {
+    uint64_t start;
+    uint32_t pid;
+    _Atomic int32_t number; /* the signal to send, 0 for none, or LOSS_SIGNAL_SENT */
+    _Atomic uint64_t lease_ms;
+    uint64_t reserved;
+    bool is_withdrawn; /* the worker will soon clear `number`; the supervisor ignores this flag */
+    _Atomic uint32_t sender;
+};
+
+/* The disk work that a departing worker has already done, so that its successor can skip it. */
+struct handover {
+    bool is_durable;       /* all writes to the log and to the file `cluster` are synced */
+    bool start_is_counted; /* the start counter on disk needs no update by the successor */
+    bool reserved[2];
+};
+
+/* The shared memory through which the worker and the supervisor exchange their state. */
+struct supervision_record {
+    _Atomic uint64_t lease_from_ms;
+    _Atomic uint64_t lease_end_ms; /* clock_ms() at which the first claim expires; 0 if none can */
+    _Atomic uint32_t has_answered; /* the current worker has answered a request */
+    _Atomic uint32_t end;          /* enum worker_end */
+    uint64_t worker_start;
+    uint32_t worker_pid;
+    _Atomic int32_t supervisor_pid;
+    int32_t reloader_pid; /* process that waits for the outcome of a reload, or 0 */
+    uint32_t in_background;
+    uint32_t log_format; /* lets a new supervisor log that it cannot parse its options */
+    /* Identify our mount in the mount table. Mount IDs are reused, so the source must match too. It
+     * is empty while nothing is mounted. */
+    int32_t mount_id;
+    char mount_source[256];
+    char mount_point[PATH_MAX];
+    char data[PATH_MAX];
+    char program[PATH_MAX];   /* path of the executable, which a reload runs again */
+    char directory[PATH_MAX]; /* working directory in which the daemon was started */
+    /* Deadline for a new worker to take over; valid while `lease_end_ms` is set. */
+    _Atomic uint64_t live_restart_due_ms;
+    _Atomic uint64_t shortest_lease_ms;
+    _Atomic uint64_t step_due_ms; /* watchdog deadline for the worker's next step; 0 if none */
+    struct rtc_watch rtc;
+    volatile uint64_t applying_index; /* log entry that the worker is applying, or 0 */
+    uint64_t hung_index;              /* log entry at which a hung worker was killed, or 0 */
+    /* The worker was asked to exit, but keeps serving until its writes are durable. */
+    _Atomic uint32_t waits_for_disk;
+    struct handover handover; /* set by a departing worker, and cleared by the next one */
+    /* The clock_ms() at which a new worker last reported that it is waiting for a leader. */
+    _Atomic uint64_t waits_for_leader_ms;
+    char reserved[4000]; /* zeros, for later versions */
+    _Atomic uint32_t loss_signals_used;
+    struct loss_signal loss_signals[]; /* indexed by the slot of the open file */
+};
+
+struct supervision {
+    enum supervision_origin origin;
+    int files[KEPT_COUNT]; /* indexed by enum kept_file; -1 if missing */
+    int channel;           /* socket from the worker that started this supervisor, or -1 */
+    struct supervision_record *record;
+    struct fencer_watch fencer;
+    char **argv;
+    char *join_token; /* environment entry with the join token for the next supervisor, or NULL */
+    /* The last worker has stopped although the supervisor did not ask it to. */
+    bool worker_has_quit;
+};
+
+/* Picks up any descriptors that a previous lockfsd process or systemd has passed to this one.
+ * Returns 0 or a negative errno. */
+int supervision_inherit(char **argv, struct supervision *ret_supervision);
+
+/* Closes all kept descriptors, so that this process can exec a daemon that starts from scratch.
+ * Call this after supervisor_run(). */
+void supervision_end(struct supervision *supervision);
+
+/* Creates the shared record unless one was inherited, and registers this supervisor in it. Returns
+ * 0 or a negative errno. */
+int supervision_begin(struct supervision *supervision, const struct config *config);
+
+/* Takes ownership of `file` as the kept descriptor `which`, and also puts it into systemd's
+ * descriptor store. The previous descriptor is closed. Pass -1 to only close it. */
+void supervision_keep(struct supervision *supervision, enum kept_file which, int file);
+
+/* Runs the open file `program` as a supervisor with the same command line: in this process for
+ * ORIGIN_RELOAD, else in a child. Returns the child's PID, or a negative errno. */
+int supervision_hand_over(const struct supervision *supervision, int program,
+                          enum supervision_origin origin);
+
+/* Sends the requested loss signal to each holder whose lease has expired by `by_ms`, a value of
+ * clock_ms(). */
+void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms);
+
+/* Abandons the mount when no worker is running. Holders get their requested loss signals, the
+ * process trees of fenced claims are killed, and all further calls on the mount's files fail. */
+void supervision_give_up_mount(struct supervision *supervision);
+
+#endif

@@ -1,0 +1,137 @@
+/*
+ * Decides which system calls the kernel is made to restart, and tracks their progress.
+ *
+ * The kernel locks a directory while a CREATE or UNLINK in it is unanswered. In a busy directory
+ * the node therefore replies with ESTALE, and waits for the commit during the second attempt's
+ * GETATTR, which holds no lock. fs/node/operations/restarted_calls.c serves that second attempt.
+ */
+#include <assert.h>
+#include <errno.h>
+
+#include "view.h"
+
+#define TO(state) (1u << RESTART_##state)
+
+void view__set_restart_state(struct requests *requests, struct restarted_call *call,
+                             enum restart_state state)
+{
+    static const unsigned transitions[] = {
+        [RESTART_NEW] = TO(PREPARED),
+        [RESTART_PREPARED] = TO(PROPOSED),
+        [RESTART_PROPOSED] = TO(PROPOSED) | TO(DONE),
+        [RESTART_DONE] = TO(OVERDUE),
+        [RESTART_OVERDUE] = TO(OVERDUE),
+    };
+    assert(transitions[call->state] & 1u << state);
+    call->state = state;
+    call->due_ms = requests->step->now_ms + LIMIT_RESTART_MS;
+    recent_put(&requests->restarts.calls, call->recent.key); /* keeps the calls sorted by due_ms */
+    if (state >= RESTART_DONE)
+        step_emit(requests->step,
+                  &(struct node_action){.type = NODE_ACTION_WATCH, .watch = call->process});
+}
+
+/* Whether the request creates a lockfile, or removes one that belongs to this node. Only such a
+ * removal has a `name_id`, which ties it to one particular file. */
+static bool changes_lockfile(const struct node_request *request, const struct command *command)
+{
+    return request->op == NODE_OP_CREATE ? command_may_make_lockfile(command)
+                                         : request->op == NODE_OP_UNLINK && command->file.name_id;
+}
+
+/* The kernel restarts a call only once. A restart also requires that the node can serve reads
+ * locally. A distant node without a read lease might need extra round trips to resolve the path
+ * again. */
+static bool can_restart(const struct requests *requests, const struct node_request *request)
+{
+    const struct restarts *restarts = &requests->restarts;
+    uint64_t index;
+    return !recent_has(&restarts->threads, request->thread) &&
+           !recent_has(&restarts->calls, request->thread) &&
+           restarts->calls.items.used < restarts->calls.items.capacity &&
+           session_knows_read_index(requests->session, &index);
+}
+
+struct command *view__prepared_command(const struct requests *requests,
+                                       const struct restarted_call *call)
+{
+    const struct restarted_call *first = (const void *)requests->restarts.calls.items.items;
+    return &requests->restarts.commands[call - first];
+}
+
+bool view__restart_if_busy(struct requests *requests, const struct node_request *request,
+                           const struct command *command)
+{
+    if (!request->thread || !request->process.pid || !changes_lockfile(request, command))
+        return false;
+    /* Do not restart calls in a subdirectory. Its mtime is always exact, so every permission check
+     * there waits for the commits in flight, and a restart would gain nothing. */
+    if (request->inode & TREE_ORDINARY)
+        return false;
+    view__note_directory_use(requests, request->thread, command);
+    if (!view__is_busy_directory(requests, ino_of_id(command->inode)) ||
+        !can_restart(requests, request))
+        return false;
+    struct restarted_call *call = recent_put(&requests->restarts.calls, request->thread);
+    call->began_ms = requests->step->now_ms;
+    call->op = request->op;
+    call->process = request->process;
+    call->directory = command->inode;
+    call->uid = request->uid;
+    call->mode = request->mode;
+    view__attr(requests, request->inode, &call->directory_attr);
+    call->name.len = command->name.len;
+    memcpy(call->name.bytes, command->name.data, command->name.len);
+    if (request->op == NODE_OP_UNLINK) {
+        call->file = command->file.expected_inode;
+        view__ordinary_attr(requests, call->file, &call->file_attr);
+    }
+    *view__prepared_command(requests, call) = *command;
+    view__prepared_command(requests, call)->name = span_of_name(&call->name);
+    view__set_restart_state(requests, call, RESTART_PREPARED);
+    return true;
+}
+
+/* The kernel checks the caller's permissions again, so it gets the directory's attributes from the
+ * first attempt. A chmod can then fail a committed call only if the kernel learns the new mode from
+ * another thread at that very moment. */
+struct node_reply view__directory_for_call(const struct restarted_call *call, uint32_t slot)
+{
+    return (struct node_reply){.slot = slot, .type = NODE_REPLY_ATTR, .attr = call->directory_attr};
+}
+
+/* Updates a restarted call from a reply to its thread. Any error may end the system call, because
+ * the kernel passes it on to the caller. */
+static void follow_call(struct requests *requests, struct restarted_call *call,
+                        const struct request *request, struct node_reply *reply)
+{
+    const bool is_outcome = call->state == RESTART_PROPOSED && call->slot == reply->slot;
+    const bool fails = reply->type == NODE_REPLY_ERROR;
+    if (is_outcome && !fails) {
+        call->is_uncommitted = reply->uncommitted;
+        view__set_restart_state(requests, call, RESTART_DONE);
+        *reply = view__directory_for_call(call, reply->slot);
+    } else if (is_outcome) {
+        recent_forget(&requests->restarts.calls, call->recent.key);
+    } else if (fails && node_op_walks_path(request->op)) {
+        call->may_have_ended = true;
+    }
+}
+
+void view__adapt_reply(struct requests *requests, struct node_reply *reply)
+{
+    struct restarts *restarts = &requests->restarts;
+    struct request *request = view__request_at(requests, reply->slot);
+    struct restarted_call *call = recent_get(&restarts->calls, request->thread);
+    if (call)
+        follow_call(requests, call, request, reply);
+    if (request->thread && reply->type == NODE_REPLY_ERROR && reply->error == -ESTALE)
+        recent_put(&restarts->threads, request->thread);
+    else if (!node_op_walks_path(request->op) && reply->type != NODE_REPLY_ATTR)
+        recent_forget(&restarts->threads, request->thread);
+    request->thread = 0;
+    /* Keep the kernel from caching a busy directory's attributes, or a second attempt would send no
+     * GETATTR. */
+    if (reply->attr_valid_ms && view__is_busy_directory(requests, reply->attr.ino))
+        reply->attr_valid_ms = 0;
+}

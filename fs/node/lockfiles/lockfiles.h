@@ -1,0 +1,144 @@
+/*
+ * The node's side of lockfiles (rule C21). A lockfile is an ordinary file, directory or link whose
+ * existence a program treats as a lock, as in `mkdir job.lock`.
+ *
+ * The replicated state machine (fs/state/files/) decides which names are lockfiles and when they
+ * expire. This module does what only the holder's own node can do. It finds out which processes
+ * hold a lockfile, has them fenced, and reports when they exit. It also lets them remove their
+ * lockfile while the cluster has no quorum.
+ *
+ * The functions take `struct requests`, because they propose commands and answer requests. The
+ * module's own state is the member `lockfiles` of it, which no other module can look into.
+ */
+#ifndef FS_NODE_LOCKFILES_LOCKFILES_H
+#define FS_NODE_LOCKFILES_LOCKFILES_H
+
+#include "fs/base/checkpoint.h"
+#include "fs/node/events/events.h"
+#include "fs/state/files/own_lockfiles.h"
+
+struct request;
+struct requests;
+
+/* Allocates the module from the arena. Returns NULL if the arena only measures the size. */
+struct lockfiles *lockfiles_layout(struct arena *arena, const struct node_limits *limits);
+/* Registers the state that must survive a live restart with the checkpoint. */
+void lockfiles_checkpoint(struct lockfiles *lockfiles, struct checkpoint *checkpoint);
+
+/* holder_detection.c */
+/* Whether a request creates a lockfile or may put a PID into one, so that the node needs the
+ * caller's related processes from /proc. Sets `ret_number` to that PID, or to 0. */
+bool lockfiles_needs_lineage(const struct requests *requests, const struct node_request *request,
+                             uint32_t *ret_number);
+/* Decides which processes hold the lockfile that a request creates or writes. The result points
+ * into the request. */
+struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
+                                             const struct node_request *request);
+/* Checks whether a request would change, move or remove a file at the path of a lockfile that a
+ * process of this node has lost. Returns the LOSS_* bits from lock_table_find_loss(). */
+unsigned lockfiles_find_loss(const struct requests *requests, const struct node_request *request);
+
+/* holder_fencing.c */
+/* Brings the fences of lockfiles in line with the lock table. Returns the heartbeat time that may
+ * now be published to the fencer, or 0 if none may. */
+int64_t lockfiles_update_fences(struct requests *requests);
+/* Schedules a review of all lockfile fences. Call it when a snapshot has replaced the lock
+ * table. */
+void lockfiles_sweep_fences(struct requests *requests);
+/* Call this when a FILE_WRITE has been applied. If it put a PID into a lockfile but the caller gets
+ * no success reply, the lockfile is not fenced because of it. */
+void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
+                              bool is_reported);
+/* Call this when the holder of a lockfile has been killed. If another process wrote its PID into
+ * the lockfile in the meantime, that process is fenced now. */
+void lockfiles_holder_killed(struct requests *requests, uint64_t key);
+/* Call this before this node's INCARNATION is applied. If the cluster has no earlier session of the
+ * node (`is_new_member`), the lockfiles that the previous daemon has fenced count as lost. */
+void lockfiles_note_incarnation(struct requests *requests, bool is_new_member);
+/* Orders the fencer to kill the holders of all fenced lockfiles, because the daemon is stopping.
+ * Does nothing on the only voter, without which no lockfile can expire. */
+void lockfiles_kill_holders(struct requests *requests);
+/* Returns the number of fenced lockfiles that a graceful shutdown must wait for, counting no
+ * further than `most`. */
+uint32_t lockfiles_count_fenced(const struct requests *requests, uint32_t most);
+/* Whether a stopping daemon must still wait, either for fenced holders to finish or for the
+ * lockfiles of killed holders to be removed. */
+bool lockfiles_delay_drain(struct requests *requests);
+
+/* holder_exits.c */
+/* Remembers the processes in a FENCE_KILLED report, so that their lockfiles are removed once they
+ * have exited. */
+void lockfiles_note_killed(struct requests *requests, const struct fence_report *report);
+/* Proposes the kills and finished pauses that are not in the log yet. Call it at the end of each
+ * step. */
+void lockfiles_holders_tick(struct requests *requests);
+/* Advances the watches that were waiting for this process to exit. */
+void lockfiles_holder_ended(struct requests *requests, const struct process *process);
+/* Whether a HOLDER_ENDED command is in flight. */
+bool lockfiles_is_reporting_holders(const struct requests *requests);
+/* Drops all watches, so that they are rebuilt from the lock table. Call it for a new session, and
+ * when a snapshot has replaced the table. */
+void lockfiles_watch_holders_again(struct requests *requests);
+
+/* deferred_removals.c */
+/* Finds the lockfile of this node that is, or contains, the inode `id`. Returns false unless there
+ * is one that can be removed without a quorum. */
+bool lockfiles_get_own(const struct requests *requests, uint64_t id,
+                       struct own_lockfile *ret_lockfile);
+/* If a FILE_UNLINK removes one of this node's lockfiles or a name in one, pins it to the current
+ * inode and, if that is known, the content. It then cannot remove another file, however late it is
+ * applied. An unlink that depends on a lock which the caller holds on the file is not pinned. */
+void lockfiles_pin_unlink(struct requests *requests, struct command *command);
+/* Keeps retrying a pinned FILE_UNLINK in the background if it has failed for lack of a quorum or of
+ * space, and returns true. Returns false for other commands and errors, if the lock table would
+ * refuse the removal, or if too many are already deferred. */
+bool lockfiles_defer_removal(struct requests *requests, const struct command *command, int error);
+/* Call this before pending__give_up(). If the request removes one of this node's lockfiles and that
+ * removal can be deferred, the caller will see success. Any other change to such a lockfile is
+ * recorded as having an unknown outcome. */
+void lockfiles_abandon_change(struct requests *requests, struct request *request);
+/* Whether a name must be hidden because its removal has been reported to the caller but is not
+ * committed yet. */
+bool lockfiles_is_removed(const struct requests *requests, uint64_t name_id);
+/* Whether the inode `id` is part of a lockfile whose removal is deferred. */
+bool lockfiles_is_inode_removed(const struct requests *requests, uint64_t id);
+/* Proposes the deferred removals that have no command in flight. */
+void lockfiles_repeat_removals(struct requests *requests, bool is_new_session);
+/* Call this before proposing a command. It first proposes any deferred removal of the command's
+ * name, so that the command does not overtake it. */
+void lockfiles_repeat_removal_of(struct requests *requests, const struct command *command);
+/* Completes or reschedules deferred removals. Call it for each applied command of this node that
+ * concerns ordinary files. */
+void lockfiles_removals_applied(struct requests *requests, const struct command *command,
+                                int error);
+/* Retries the deferred removals that are due. Call it at the end of each step. */
+void lockfiles_removals_tick(struct requests *requests);
+
+/* reads_without_quorum.c */
+/* Whether a read that cannot reach a quorum should wait for another --op-timeout instead of
+ * failing. */
+bool lockfiles_keep_waiting(struct requests *requests, const struct node_request *request,
+                            uint64_t waited_ms);
+/* Decides about a read that no quorum has confirmed. Returns true if the caller may serve it from
+ * the local lock table. Otherwise this function has replied, with ETIMEDOUT or with attributes that
+ * show only that the name is taken. */
+bool lockfiles_screen_read(struct requests *requests, const struct node_request *request);
+/* Returns the fence row of a lockfile that is protected against removal by other nodes, or 0 if it
+ * is unprotected or not fenced. */
+uint32_t lockfiles_protected_fence(const struct requests *requests,
+                                   const struct own_lockfile *lockfile);
+
+/* liblockfile.c */
+/* Tracks which processes use liblockfile, and what they open. Call it for each request on the
+ * ordinary file or directory `id`. */
+void lockfiles_watch_liblockfile(struct requests *requests, const struct node_request *request,
+                                 uint64_t id);
+/* If a process is locking with liblockfile in this directory, returns the only inode that it may
+ * unlink there. Returns 0 if it is not restricted. */
+uint64_t lockfiles_only_inode_to_unlink(struct requests *requests, const struct process *process,
+                                        uint64_t directory);
+/* If a program that uses liblockfile cannot remove a lockfile that it takes for stale, it exits and
+ * leaves its temporary file behind. This function removes the temporary file. */
+void lockfiles_clean_up_for_liblockfile(struct requests *requests, const struct request *refused);
+
+#endif

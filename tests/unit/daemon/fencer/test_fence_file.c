@@ -1,0 +1,229 @@
+/*
+ * Tests the file `holders`, which records the processes to be fenced: what a daemon reads back from
+ * it, and when it refuses to trust the file.
+ */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "fs/daemon/fencer/fence_file.h"
+#include "fs/io/proc/proc.h"
+#include "tests/lib/tap.h"
+
+enum { ROW = 3, FAR_ROW = 500 };
+
+static struct fence_file *writer;
+static struct fence_table *table;
+static struct fence_table *loaded;
+static int directory;
+
+static void must(bool is_done)
+{
+    assert(is_done);
+}
+
+static struct fence_table *new_table(void)
+{
+    const int file = memfd_create("table", MFD_CLOEXEC);
+    struct fence_table *result = fence_table_map(file);
+
+    must(result != NULL && close(file) == 0);
+    return result;
+}
+
+static void load_from(int from)
+{
+    if (loaded)
+        munmap(loaded, sizeof *loaded);
+    loaded = new_table();
+    fence_file_load(from, loaded);
+}
+
+static void save_and_load(void)
+{
+    must(fence_file_save(directory, table, writer) == 0);
+    load_from(directory);
+}
+
+static uint64_t loaded_fence(void)
+{
+    struct fence fence;
+
+    return fence_table_get(loaded, ROW, &fence) ? fence.id : 0;
+}
+
+static struct lease_promise loaded_promise(uint32_t row)
+{
+    struct lease_promise promise;
+
+    fence_table_get_promise(loaded, row, &promise);
+    return promise;
+}
+
+static void put_fence(uint64_t id)
+{
+    fence_table_put(table, ROW, &(struct fence){.id = id, .kind = FENCE_LOCKFILE});
+}
+
+static void put_promise(uint32_t row, uint64_t handle)
+{
+    fence_table_put_promise(table, row, &(struct lease_promise){handle, {{11, 1}, {12, 1}}});
+}
+
+static void test_changes(void)
+{
+    load_from(directory);
+    tap_ok(!loaded->has_all_promises, "without a file, any lease may have been promised");
+    table->has_all_promises = true;
+    put_fence(7);
+    put_promise(ROW, 8);
+    save_and_load();
+    tap_ok(loaded_fence() == 7 && loaded_promise(ROW).handle == 8 && loaded->has_all_promises,
+           "a fence and a promise are read back");
+    put_promise(ROW, 9);
+    save_and_load();
+    tap_equal(loaded_promise(ROW).handle, 9, "a changed promise is written again");
+    fence_table_put_outcome(table, &(struct fence_report){.row = ROW,
+                                                          .fence.id = 7,
+                                                          .outcome = FENCE_KILLED,
+                                                          .named = 1,
+                                                          .processes[0].pid = 13});
+    save_and_load();
+    tap_ok(!loaded_fence() && loaded->killed_end == 1 && loaded->killed[0].pid == 13,
+           "a killed job leaves its processes in the file, but not its fence");
+}
+
+static void test_foreign_file(void)
+{
+    char path[] = "/tmp/lockfs-test-XXXXXX";
+
+    put_fence(17);
+    save_and_load();
+    must(mkdtemp(path) != NULL);
+    const int other = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    must(linkat(directory, "holders", other, "holders", 0) == 0);
+    load_from(other);
+    tap_ok(!loaded_fence() && !loaded->killed_end, "the file of another place stops nobody");
+    tap_ok(loaded_promise(ROW).handle == 9 && !loaded_promise(ROW).holders[0].pid,
+           "the promises in the file of another place count whichever processes live");
+    must(fence_file_remove(other) == 0 && close(other) == 0 && rmdir(path) == 0);
+}
+
+/* Leaves the file as a daemon would that is killed before it has written FAR_ROW. */
+static void save_in_part_and_load(void)
+{
+    struct rlimit before;
+
+    signal(SIGXFSZ, SIG_IGN);
+    getrlimit(RLIMIT_FSIZE, &before);
+    put_promise(FAR_ROW, 10);
+    setrlimit(RLIMIT_FSIZE, &(struct rlimit){8192, before.rlim_max});
+    const int error = fence_file_save(directory, table, writer);
+    setrlimit(RLIMIT_FSIZE, &before);
+    must(error == -EFBIG || error == -ENOSPC); /* the second after a short write */
+    load_from(directory);
+}
+
+static void test_failures(void)
+{
+    save_in_part_and_load();
+    tap_equal(loaded_fence(), 17, "a save that is cut short leaves the earlier fences");
+    tap_ok(loaded_promise(ROW).handle == 9 && loaded->has_all_promises,
+           "a save that is cut short leaves the earlier promises");
+    table->has_all_promises = false;
+    save_in_part_and_load();
+    tap_ok(loaded_fence() == 17 && !loaded->has_all_promises,
+           "if the table may lack promises, so may the file from the start of the save");
+    table->has_all_promises = true;
+    must(fence_file_remove(directory) == 0);
+    save_and_load();
+    tap_ok(loaded_fence() == 17 && loaded_promise(FAR_ROW).handle == 10,
+           "the next save writes everything again");
+
+    const int file = openat(directory, "holders", O_WRONLY | O_CLOEXEC);
+    must(ftruncate(file, 8192) == 0 && close(file) == 0);
+    load_from(directory);
+    tap_ok(!loaded->has_all_promises, "with a short file, any lease may have been promised");
+}
+
+static void test_ring(void)
+{
+    for (int lap = 1; lap <= 2; lap++) {
+        for (int i = 0; i < LIMIT_DEFERRED_REMOVALS; i++) {
+            const uint64_t number = table->removals_end++;
+            table->removals[number % LIMIT_DEFERRED_REMOVALS].inode = number;
+        }
+        save_and_load();
+    }
+    tap_ok(loaded->removals[0].inode == LIMIT_DEFERRED_REMOVALS &&
+               loaded->removals[LIMIT_DEFERRED_REMOVALS - 1].inode == loaded->removals_end - 1,
+           "the latest removals replace the oldest");
+}
+
+/* Returns a counter of /proc/self/io, or 0 if the kernel has none. */
+static uint64_t io_counter(const char *name)
+{
+    char text[512];
+
+    if (proc_read_file("/proc/self/io", text, sizeof text) != 0)
+        return 0;
+    return strtoull(strstr(text, name) + strlen(name), NULL, 10);
+}
+
+/* Gives every `step`th row below `end` a new fence. Returns what their save adds to a counter. */
+static uint64_t cost_of_change(uint32_t step, uint32_t end, const char *counter)
+{
+    static uint64_t id = 100;
+
+    for (uint32_t row = step; row < end; row += step)
+        fence_table_put(table, row, &(struct fence){.id = ++id, .kind = FENCE_LOCKFILE});
+    const uint64_t before = io_counter(counter);
+    save_and_load();
+    return io_counter(counter) - before;
+}
+
+static void test_cost(void)
+{
+    enum { HELD = 10000 };
+    struct fence ours;
+    struct fence theirs;
+    uint32_t equal = 0;
+
+    const uint64_t writes = cost_of_change(1, HELD + 1, "syscw:");
+    const uint64_t bytes = cost_of_change(HELD / 2, HELD, "wchar:");
+    if (io_counter("wchar:")) {
+        tap_ok(writes > 0 && writes < HELD / 16, "adjacent rows are written together");
+        tap_ok(bytes > 0 && bytes <= 1024, "one change among 10,000 fences writes at most 1 KiB");
+    } else {
+        tap_ok(true, "# SKIP the kernel does not count the writes of a process");
+    }
+    cost_of_change(3, HELD, "wchar:");
+    cost_of_change(1, 50, "wchar:");
+    for (uint32_t row = 1; row <= HELD; row++)
+        equal += fence_table_get(table, row, &ours) && fence_table_get(loaded, row, &theirs) &&
+                 ours.id == theirs.id;
+    tap_equal(equal, HELD, "adjacent and scattered changes are read back in their rows");
+}
+
+int main(void)
+{
+    char path[] = "/tmp/lockfs-test-XXXXXX";
+
+    must(mkdtemp(path) != NULL);
+    directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    table = new_table();
+    writer = fence_file_new(directory);
+    test_changes();
+    test_foreign_file();
+    test_failures();
+    test_ring();
+    test_cost();
+    must(fence_file_remove(directory) == 0 && rmdir(path) == 0);
+    return tap_done();
+}
