@@ -27,9 +27,9 @@ bool node_inspect_keeps_entries(const struct node *node)
 
 uint64_t node_inspect_held_ms(const struct node *node, uint64_t handle)
 {
-    const struct handle *held = view__handle(node->requests, handle);
+    const struct handle *held = local__handle(node->requests, handle);
 
-    if (held == NULL || !view__handle_holds(held))
+    if (held == NULL || !local__handle_holds(held))
         return 0;
     return session_lease_left_ms(node->session, held->ttl_ms);
 }
@@ -56,7 +56,7 @@ uint32_t node_inspect_files(const struct node *node)
     uint32_t count = 0;
 
     for (uint32_t slot = 1; slot <= node->requests->handles.touched; slot++) {
-        const struct handle *handle = view__handle_at(node->requests, slot);
+        const struct handle *handle = local__handle_at(node->requests, slot);
         count += handle->type == HANDLE_FILE;
     }
     for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
@@ -148,7 +148,7 @@ bool node_inspect_has_deferred_removals(const struct node *node)
 void node_inspect_make_busy(struct node *node, uint64_t inode)
 {
     struct directory_use *use = recent_put(&node->requests->restarts.directories,
-                                           ino_of_id(view__ordinary_inode(node->requests, inode)));
+                                           ino_of_id(local__ordinary_inode(node->requests, inode)));
 
     use->busy_until_ms = node->step.now_ms + LIMIT_BUSY_MS;
 }
@@ -171,7 +171,7 @@ uint64_t node_inspect_file_of(const struct node *node, uint64_t handle, char *bu
                               struct span *ret_name)
 {
     const struct tree *tree = &node->requests->tree;
-    const struct kernel_inode *inode = tree_at(tree, view__handle(node->requests, handle)->inode);
+    const struct kernel_inode *inode = tree_at(tree, local__handle(node->requests, handle)->inode);
 
     const struct span copy = TREE_NAME(tree, inode);
     *ret_name = (struct span){memcpy(buffer, copy.data, copy.len), copy.len};

@@ -106,7 +106,7 @@ static void take_reply(void *context, const struct node_action *action)
 static void test_lock(struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode =
-        tree_at(&requests->tree, view__handle(requests, request->handle)->inode);
+        tree_at(&requests->tree, local__handle(requests, request->handle)->inode);
     const struct command test = {.lock = inode->lock,
                                  .name = TREE_NAME(&requests->tree, inode),
                                  .handle = request->handle,
@@ -176,7 +176,7 @@ static bool is_missed_by_write_sets(struct inquiry *inquiry, const struct target
     for (uint32_t i = 0; i < keys.count; i++) {
         const enum key_state state = inquiry->test_key(inquiry->context, keys.items[i]);
         if (state == KEY_AWAITED || (state == KEY_OF_OWN_COMMAND &&
-                                     (!view__may_show_table(&inquiry->copy) ||
+                                     (!local__may_show_table(&inquiry->copy) ||
                                       session_may_be_changing(inquiry->copy.session, &keys))))
             return false;
     }
@@ -196,7 +196,7 @@ static void show_as_leaseholder(const struct inquiry *inquiry, struct node_attr 
     if (attr->type == NODE_DIRECTORY &&
         lock_table_get_lock(inquiry->copy.table,
                             lock_table_id_of_ino(inquiry->copy.table, attr->ino), &lock) &&
-        view__counts_as_busy(&inquiry->copy, &lock)) {
+        local__counts_as_busy(&inquiry->copy, &lock)) {
         attr->ctime_ms = present_ms;
         attr->nlink = 1;
     }
@@ -232,7 +232,7 @@ static void ask(struct inquiry *inquiry, const char *question, struct node_reque
     request.ancestors = &bystander;
     request.ancestors_count = 1;
     requests__find_target(requests, &request, &target);
-    if (view__is_fresh(requests) || requests__is_unaffected(requests, &target))
+    if (local__is_fresh(requests) || requests__is_unaffected(requests, &target))
         compare(inquiry, question, &request, GROUND_LEASE);
     else if (!requests__needs_read(requests, &target))
         compare(inquiry, question, &request,
@@ -299,7 +299,7 @@ static void ask_about_claimed_name(struct inquiry *inquiry, uint32_t lock, struc
 {
     struct tree *tree = &inquiry->copy.tree;
     const uint32_t name = tree_make_name(tree, lock, text);
-    const uint32_t file = pin(tree, view__make_file_inode(&inquiry->copy, name));
+    const uint32_t file = pin(tree, local__make_file_inode(&inquiry->copy, name));
 
     ask_about_file(inquiry, file, name);
     ask(inquiry, "listxattr", (struct node_request){.op = NODE_OP_LISTXATTR, .inode = file});

@@ -52,8 +52,8 @@ static bool sees_all(const struct rendering *file)
 
 static bool is_open(const struct rendering *file, const struct lock_view *lock)
 {
-    return sees_all(file) || (view__has_right(lock, file->request, NODE_RIGHT_TO_READ) &&
-                              view__has_right(lock, file->request, NODE_RIGHT_TO_SEARCH));
+    return sees_all(file) || (local__has_right(lock, file->request, NODE_RIGHT_TO_READ) &&
+                              local__has_right(lock, file->request, NODE_RIGHT_TO_SEARCH));
 }
 
 /* Whether the caller would find this lock by listing directories from the root. Search permission
@@ -97,7 +97,7 @@ typedef bool next_of_lock(const struct rendering *file, bool is_shown, struct te
  * it adds nothing and makes the read end early. Returns false at the end. */
 static bool walk(struct rendering file, next_of_lock *next, struct text *line)
 {
-    const uint64_t before = view__work(file.requests);
+    const uint64_t before = local__work(file.requests);
     struct reader *reader = file.reader;
     struct lock_view lock = *file.lock;
     file.lock = &lock;
@@ -105,7 +105,7 @@ static bool walk(struct rendering file, next_of_lock *next, struct text *line)
          is_shown = is_open(&file, &lock)) {
         if (!advance(&file, is_shown, &lock))
             return false;
-        if (!reader->steps || view__must_pause(file.requests, before)) {
+        if (!reader->steps || local__must_pause(file.requests, before)) {
             reader->pauses = true;
             break;
         }

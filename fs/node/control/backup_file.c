@@ -17,13 +17,13 @@ static void give_task(struct requests *requests, struct node_backup_task task)
 int control__read_backup(struct requests *requests, const struct node_request *request,
                          struct reader *reader)
 {
-    struct request *waiting = view__request_at(requests, request->slot);
+    struct request *waiting = local__request_at(requests, request->slot);
     const bool begins = !reader->started || !request->read.offset;
     assert(waiting->state == REQUEST_FREE);
     *reader = (struct reader){.started = true};
     *waiting = (struct request){.op = NODE_OP_READ, .round = ++requests->control->backup_tasks};
-    pending__set_state(requests, waiting, REQUEST_BACKING_UP);
-    pending__start_deadline(requests, waiting);
+    inflight__set_state(requests, waiting, REQUEST_BACKING_UP);
+    inflight__start_deadline(requests, waiting);
     give_task(requests,
               (struct node_backup_task){.type = begins ? BACKUP_TASK_BEGIN : BACKUP_TASK_READ,
                                         .handle = request->handle,
@@ -37,18 +37,18 @@ void control__end_backup_read(struct requests *requests, struct request *request
                               struct span text)
 {
     assert(request->state == REQUEST_BACKING_UP);
-    pending__stop_deadline(requests, request);
-    pending__set_state(requests, request, REQUEST_FREE);
+    inflight__stop_deadline(requests, request);
+    inflight__set_state(requests, request, REQUEST_FREE);
     if (error)
-        view__reply_error(requests, view__slot_of(requests, request), error);
+        local__reply_error(requests, local__slot_of(requests, request), error);
     else
-        view__reply_data(requests, view__slot_of(requests, request), text);
+        local__reply_data(requests, local__slot_of(requests, request), text);
 }
 
 void requests_backup_answer(struct requests *requests, const struct node_event *event)
 {
     const struct node_backup_ticket ticket = event->backup_answer.ticket;
-    struct request *request = view__request_at(requests, ticket.slot);
+    struct request *request = local__request_at(requests, ticket.slot);
     if (request->state == REQUEST_BACKING_UP && request->round == ticket.number)
         control__end_backup_read(requests, request, event->backup_answer.error,
                                  event->backup_answer.text);

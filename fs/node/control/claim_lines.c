@@ -16,10 +16,10 @@ bool control__may_read_holders(const struct requests *requests, const struct nod
 {
     struct lock_view lock;
     bool may = lock_table_get_lock(requests->table, id, &lock) &&
-               view__has_right(&lock, request, NODE_RIGHT_TO_READ);
+               local__has_right(&lock, request, NODE_RIGHT_TO_READ);
     for (; may && id; id = lock.parent)
         may = lock_table_get_lock(requests->table, id, &lock) &&
-              view__has_right(&lock, request, NODE_RIGHT_TO_SEARCH);
+              local__has_right(&lock, request, NODE_RIGHT_TO_SEARCH);
     return may;
 }
 

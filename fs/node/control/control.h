@@ -10,7 +10,7 @@
 
 #include "entry_points.h"
 #include "fs/base/json.h"
-#include "fs/node/inflight/pending.h"
+#include "fs/node/inflight/inflight.h"
 
 /* A reader's position among the per-job samples of `metrics`. */
 struct job_metrics_cursor {

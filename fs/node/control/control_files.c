@@ -64,7 +64,7 @@ static void show_fence(const struct rendering *file, struct text *text)
 
 static bool next_user(const struct rendering *file, struct text *line)
 {
-    return view__next_user(file->requests, &file->reader->key, line);
+    return local__next_user(file->requests, &file->reader->key, line);
 }
 
 /* Renders `.lockfs/backup` from the live table. This is used only to measure the file's size within
@@ -88,7 +88,7 @@ static int write_start(struct requests *requests, const struct node_request *req
         !text_parse_number(rest, &start))
         return -EINVAL;
     *reader = (struct reader){.start = start};
-    return view__reply_written(requests, request->slot, request->write.data.len);
+    return local__reply_written(requests, request->slot, request->write.data.len);
 }
 
 #define ROW(id, name, mode, ...) [CONTROL_##id] = {__VA_ARGS__},
@@ -136,9 +136,9 @@ bool control__measure(struct requests *requests, const struct node_request *requ
     const bool is_long = more && has_many_lines(control, &lock);
     const struct rendering file = {
         .requests = requests, .lock = &lock, .reader = &reader, .request = request};
-    const uint64_t before = view__work(requests);
+    const uint64_t before = local__work(requests);
     while (more && !is_long && len <= NODE_DATA_BYTES && !reader.pauses &&
-           !view__must_pause(requests, before)) {
+           !local__must_pause(requests, before)) {
         struct text line = {.data = requests->control->line, .size = LIMIT_CONTROL_LINE_BYTES};
         more = render(control, &file, &line);
         len += more ? line.len : 0;
@@ -198,7 +198,7 @@ static bool refill(enum control control, const struct rendering *file)
 static size_t take(enum control control, const struct rendering *file, char *buffer, uint64_t size)
 {
     struct reader *reader = file->reader;
-    const uint64_t before = view__work(file->requests);
+    const uint64_t before = local__work(file->requests);
     size_t taken = 0;
     assert(reader->line_used <= reader->line_len && reader->line_len <= LIMIT_CONTROL_LINE_BYTES);
     while (taken < size) {
@@ -212,7 +212,7 @@ static size_t take(enum control control, const struct rendering *file, char *buf
                    len);
         reader->line_used += len;
         taken += len;
-        if ((reader->pauses || (taken && view__must_pause(file->requests, before))) &&
+        if ((reader->pauses || (taken && local__must_pause(file->requests, before))) &&
             reader->line_used == reader->line_len) {
             reader->pauses = false;
             break;
@@ -256,7 +256,7 @@ int control__read(struct requests *requests, const struct node_request *request,
                            reader->line_used == reader->line_len;
     uint64_t own = 0;
     if (handle->control.file == CONTROL_TOKEN && !is_at_end) {
-        int found = view__own_token(requests, inode, request, &own);
+        int found = local__own_token(requests, inode, request, &own);
         if (found < 0)
             return found;
     }
@@ -276,7 +276,7 @@ int control__read(struct requests *requests, const struct node_request *request,
         return -EINPROGRESS;
     if (!len && !request->read.offset && handle->control.file == CONTROL_TOKEN)
         return -ENODATA;
-    return view__reply_data(requests, request->slot, (struct span){requests->data, len});
+    return local__reply_data(requests, request->slot, (struct span){requests->data, len});
 }
 
 int control__write(struct requests *requests, const struct node_request *request,

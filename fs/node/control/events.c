@@ -138,7 +138,7 @@ static void record_declared_dead(struct requests *requests, const struct effect 
                                        .holder_node = effect->node};
     record_effect(requests, event_name(EVENT_DECLARED_DEAD), effect);
     if (!requests->step->catches_up)
-        view__notice(requests, &notice, effect->lock, effect->name);
+        local__notice(requests, &notice, effect->lock, effect->name);
 }
 
 /* Logs a lost claim or lockfile for the operator. A node logs the claims that its own callers lose
@@ -172,7 +172,7 @@ static void notify_operator(struct requests *requests, const struct effect *effe
                                        .command = effect->manual ? holder : effect->label.command,
                                        .set_aside = effect->set_aside,
                                        .holder_node = effect->node};
-    view__notice(requests, &notice, effect->lock, effect->name);
+    local__notice(requests, &notice, effect->lock, effect->name);
 }
 
 static void count_end(struct requests *requests, const struct effect *effect, bool lost)
@@ -269,7 +269,7 @@ static struct event_actor sender_of(const struct requests *requests, const struc
 {
     bool own = command->node == requests->step->config.id &&
                command->incarnation == session_incarnation(requests->session);
-    const struct request *request = own ? pending__find_by_seq(requests, command->seq) : NULL;
+    const struct request *request = own ? inflight__find_by_seq(requests, command->seq) : NULL;
     if (!request)
         return (struct event_actor){NULL, 0};
     return (struct event_actor){&request->process, request->uid};

@@ -60,11 +60,11 @@ static bool add_next_claim(struct page *page)
         return false;
     page->position = claim.token;
     const struct handle *handle =
-        claim.node == requests->step->config.id ? view__handle(requests, claim.handle) : NULL;
+        claim.node == requests->step->config.id ? local__handle(requests, claim.handle) : NULL;
     if (!handle)
         return true;
     const struct fcntl_record *record =
-        view__find_fcntl(requests, handle->inode, claim.owner, claim.token);
+        local__find_fcntl(requests, handle->inode, claim.owner, claim.token);
     struct json json = control__begin_json(page->text, "holder");
     json_number(&json, "token", claim.token);
     add_fence(page, &json,
@@ -72,7 +72,7 @@ static bool add_next_claim(struct page *page)
               : claim.token == handle->create.token ? handle->create.fence
               : claim.token == handle->flock.token  ? handle->flock.fence
                                                     : 0,
-              reasons[view__fence_exemption(requests, handle)]);
+              reasons[local__fence_exemption(requests, handle)]);
     control__end_json(&json, page->text);
     return true;
 }
@@ -107,12 +107,12 @@ static bool add_next_open_file(struct page *page)
     const struct requests *requests = page->requests;
     if (page->position >= requests->handles.touched)
         return false;
-    const struct handle *handle = view__handle_at(requests, (uint32_t)++page->position);
+    const struct handle *handle = local__handle_at(requests, (uint32_t)++page->position);
     if (handle->type != HANDLE_FILE || !handle_is_open(handle) ||
         tree_at(&requests->tree, handle->inode)->lock != page->lock ||
         (page->reader && handle->account != requests->step->account))
         return true;
-    const struct fence_open_file file = view__describe_open_file(requests, handle);
+    const struct fence_open_file file = local__describe_open_file(requests, handle);
     const struct process_id ids[] = {
         [FENCE_OPENER_AT] = file.opener, [FENCE_LOCKER_AT] = file.locker};
     struct json json = control__begin_json(page->text, "open");

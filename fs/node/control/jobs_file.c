@@ -147,5 +147,5 @@ int control__write_jobs(struct requests *requests, const struct node_request *re
                               .forget.path = {buffer, path.len},
                               .uid = request->uid,
                               .process = request->process};
-    return pending__submit(requests, request, &command, 0, false);
+    return inflight__submit(requests, request, &command, 0, false);
 }

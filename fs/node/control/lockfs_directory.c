@@ -34,7 +34,7 @@ int control__read_events(struct requests *requests, const struct node_request *r
     const size_t size = request->read.size < NODE_DATA_BYTES ? request->read.size : NODE_DATA_BYTES;
     const size_t len =
         control__take_events(requests, reader, request->read.offset, requests->data, size);
-    return view__reply_data(requests, request->slot, (struct span){requests->data, len});
+    return local__reply_data(requests, request->slot, (struct span){requests->data, len});
 }
 
 /* The lines of `settings` and `status` */
@@ -117,7 +117,7 @@ int control__write_settings(struct requests *requests, const struct node_request
     struct command command;
     if (!parse_cluster_setting(requests, line, &command))
         return -EINVAL;
-    return pending__submit(requests, request, &command, 0, false);
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 /* The file .lockfs/status */
@@ -178,7 +178,7 @@ void control__show_status(const struct rendering *file, struct text *text)
     add_word(text, "role", roles[raft_get_role(replica_raft(requests->replica))]);
     add_word(text, "state",
              requests->step->failed                             ? "failed"
-             : view__refuses_claims(requests)                   ? "draining"
+             : local__refuses_claims(requests)                  ? "draining"
              : control__waits_for_room(requests)                ? "disk_full"
              : control__is_stalled(requests)                    ? "stalled"
              : session_is_full(requests->session)               ? "full"
@@ -229,7 +229,7 @@ void control__show_status(const struct rendering *file, struct text *text)
     add_pair(text, "ttl_ms", session_ttl_ms(requests->session));
     add_pair(text, "op_timeout_ms", requests->step->config.op_timeout_ms);
     if (requests->request_timeout_s) {
-        add_pair(text, "wait_max_ms", view__wait_max_ms(requests));
+        add_pair(text, "wait_max_ms", local__wait_max_ms(requests));
         add_word(text, "wait_max_ms_follows_from", requests->request_timeout_by);
     }
     add_pair(text, "log_room_bytes", requests->step->log_room);

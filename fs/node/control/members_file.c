@@ -122,7 +122,7 @@ static void set_answer(const struct requests *requests, struct reader *reader, b
 
 void requests_member_answer(struct requests *requests, const struct node_event *event)
 {
-    const struct handle *handle = view__handle(requests, event->member_answer.handle);
+    const struct handle *handle = local__handle(requests, event->member_answer.handle);
     if (handle && handle->type == HANDLE_CONTROL && handle_is_open(handle))
         set_answer(requests, slab_at(&requests->readers, handle->control.reader),
                    event->member_answer.failed, event->member_answer.text);
@@ -145,7 +145,7 @@ int control__read_answer(struct requests *requests, const struct node_request *r
     reader->line_used += part.len;
     if (!reader->line_len)
         return -EAGAIN;
-    return view__reply_data(requests, request->slot, part);
+    return local__reply_data(requests, request->slot, part);
 }
 
 /* Parsing and executing commands */
@@ -475,7 +475,7 @@ static int invite(struct requests *requests, const struct node_request *request,
                               .invite.valid_ms = order->valid_ms,
                               .invite.learner = order->learner,
                               .invite.ephemeral = order->ephemeral};
-    const int error = pending__submit(requests, request, &command, 0, false);
+    const int error = inflight__submit(requests, request, &command, 0, false);
     if (!error)
         give_task(requests, &(struct node_member_task){MEMBER_TASK_INVITE, request->handle, number,
                                                        order->address});
@@ -521,7 +521,7 @@ static int remove_members(struct requests *requests, const struct node_request *
 {
     struct command command = {.type = COMMAND_LEAVE, .member.drains = !order->force};
     int error = session_is_stalled(requests->session) ? -ETIMEDOUT : 0;
-    pending__name_caller(request, &command);
+    inflight__name_caller(request, &command);
     for (struct span rest = order->name; rest.len && !error;) {
         command.member.id = member_named(requests, take_word(&rest));
         if (command.member.id != order->member)
@@ -530,7 +530,7 @@ static int remove_members(struct requests *requests, const struct node_request *
     command.member.id = order->member;
     if (error)
         return error;
-    return pending__submit(requests, request, &command, 0, false);
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 int control__write_members(struct requests *requests, const struct node_request *request,
@@ -554,12 +554,12 @@ int control__write_members(struct requests *requests, const struct node_request 
     if (order.verb == VERB_LEAD) {
         struct command command = {.type = COMMAND_LEAD, .member.id = order.member};
         set_answer(requests, reader, false, "");
-        return pending__submit(requests, request, &command, 0, false);
+        return inflight__submit(requests, request, &command, 0, false);
     }
     if (order.verb == VERB_REVOKE) {
         struct command command = {.type = COMMAND_INVITE, .invite.number = order.join_token};
         set_answer(requests, reader, false, "");
-        return pending__submit(requests, request, &command, 0, false);
+        return inflight__submit(requests, request, &command, 0, false);
     }
     if (order.verb == VERB_INVITATIONS)
         list_join_tokens(requests, reader);
@@ -567,5 +567,5 @@ int control__write_members(struct requests *requests, const struct node_request 
         give_task(requests, &(struct node_member_task){
                                 order.verb == VERB_MOVE ? MEMBER_TASK_MOVE : MEMBER_TASK_REKEY,
                                 request->handle, order.member, order.address});
-    return view__reply_written(requests, request->slot, request->write.data.len);
+    return local__reply_written(requests, request->slot, request->write.data.len);
 }

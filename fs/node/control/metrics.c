@@ -84,7 +84,7 @@ static void add_quota_refusals(const struct node_counts *counts, struct text *te
         char buffer[64] = "";
         struct text labels = {.data = buffer, .size = sizeof buffer - 1};
         text_string(&labels, "what=\"");
-        text_string(&labels, view__resource_label(what));
+        text_string(&labels, local__resource_label(what));
         text_string(&labels, "\"");
         add_counter(text, "lockfs_quota_refusals_total", what ? NULL : help, buffer,
                     counts->over_quota[what]);

@@ -1,6 +1,6 @@
 /*
  * Serves the control files in each lock directory: reads of `token`, `holders` and `waiters`, and
- * writes to `token` and to the lock's settings. A holder's own token comes from view__own_token().
+ * writes to `token` and to the lock's settings. A holder's own token comes from local__own_token().
  */
 #include <errno.h>
 
@@ -14,20 +14,20 @@ bool control__is_own(const struct requests *requests, const struct node_request 
     uint64_t own;
     if (request->op == NODE_OP_WRITE)
         return false;
-    int found = view__own_token(requests, inode, request, &own);
+    int found = local__own_token(requests, inode, request, &own);
     struct claim_view claim;
     if (found <= 0 || !lock_table_find_token(requests->table, own, &claim))
         return found != 0;
-    const struct handle *holder = view__handle(requests, claim.handle);
+    const struct handle *holder = local__handle(requests, claim.handle);
     return session_lease_covers(requests->session, claim.ttl_ms) &&
-           !(holder && view__may_be_releasing(requests, holder));
+           !(holder && local__may_be_releasing(requests, holder));
 }
 
 static bool next_visible_claim(const struct requests *requests, uint64_t lock, uint64_t after,
                                struct claim_view *ret_view)
 {
     while (lock_table_next_claim(requests->table, lock, after, ret_view)) {
-        if (view__visible_claim(requests, ret_view))
+        if (local__visible_claim(requests, ret_view))
             return true;
         after = ret_view->token;
     }
@@ -40,7 +40,7 @@ static bool next_visible_waiter(const struct requests *requests, uint64_t lock, 
 {
     while (lock_table_next_waiter(requests->table, lock, after, ret_view)) {
         if (ret_view->node != requests->step->config.id ||
-            pending__find_by_seq(requests, ret_view->seq))
+            inflight__find_by_seq(requests, ret_view->seq))
             return true;
         after = ret_view->position;
     }
@@ -60,7 +60,7 @@ static bool add_bystander_token(const struct requests *requests, const struct lo
             return false;
         view.token = 0;
         while (!last && lock_table_prev_claim(requests->table, lock->id, view.token, &view))
-            last = view__visible_claim(requests, &view) ? view.token : 0;
+            last = local__visible_claim(requests, &view) ? view.token : 0;
         *key = UINT64_MAX;
         if (!last)
             return false;
@@ -206,7 +206,7 @@ int control__write_setting(struct requests *requests, const struct node_request 
         error = parse_setting(requests, handle->control.file, &lock, request->write.data, &command);
     if (error)
         return error;
-    return pending__submit(requests, request, &command, 0, false);
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 /* A lock's owner can exempt it from fencing, but can choose the mode `all` only if root has set
@@ -220,7 +220,7 @@ int control__write_fence(struct requests *requests, const struct node_request *r
         (command.cluster.fence == FENCE_ALL &&
          session_settings(requests->session).fence != FENCE_ALL))
         return -EINVAL;
-    return pending__submit(requests, request, &command, 0, false);
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 /* Writing a token to `token` asks whether its claim is held. */
@@ -235,15 +235,15 @@ static int check_token(const struct requests *requests, const struct handle *han
     if (!token)
         return -ESTALE;
     bool held = lock_table_get_claim(requests->table, inode->lock, token, &claim) &&
-                (claim.node != requests->step->config.id || view__has_claim(requests, &claim));
+                (claim.node != requests->step->config.id || local__has_claim(requests, &claim));
     /* A handle or process with two claims keeps using the larger token even after that claim has
      * ended, so accept such a token too. */
-    return held || view__is_token_of_holder(requests, inode->lock, token) ? 0 : -ESTALE;
+    return held || local__is_token_of_holder(requests, inode->lock, token) ? 0 : -ESTALE;
 }
 
 int control__check_token(struct requests *requests, const struct node_request *request,
                          const struct handle *handle)
 {
     const int error = check_token(requests, handle, request->write.data);
-    return error ? error : view__reply_written(requests, request->slot, request->write.data.len);
+    return error ? error : local__reply_written(requests, request->slot, request->write.data.len);
 }

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "pending.h"
+#include "inflight.h"
 
 /* Builds the CANCEL command for a request. `name` is a buffer of LIMIT_NAME_BYTES into which the
  * command may point. */
@@ -25,49 +25,49 @@ static struct command describe_cancel(const struct requests *requests,
     return command;
 }
 
-void pending__cancel(struct requests *requests, struct request *request, int error)
+void inflight__cancel(struct requests *requests, struct request *request, int error)
 {
-    assert(pending__may_become_claim(request) && error < 0);
+    assert(inflight__may_become_claim(request) && error < 0);
     assert(request->state != REQUEST_FREE && request->seq);
-    struct handle *handle = request->handle ? view__handle(requests, request->handle) : NULL;
+    struct handle *handle = request->handle ? local__handle(requests, request->handle) : NULL;
     char name[LIMIT_NAME_BYTES];
     struct command command = describe_cancel(requests, request, name);
     requests->step->account = request->account;
     if (request->state == REQUEST_GRANTED)
-        pending__end_converted(requests, handle, request);
+        inflight__end_converted(requests, handle, request);
     request->keeps_leftover = false; /* leftover claims are released when the CANCEL is applied */
-    pending__finish(requests, request);
-    if (pending__propose(requests, &command, true))
+    inflight__finish(requests, request);
+    if (inflight__propose(requests, &command, true))
         step_fail(requests->step, "no room in the log to give up a request");
     if (request->kind == KIND_CREATE && handle)
-        view__handle_abandon(requests, handle);
-    view__reply_error(requests, view__slot_of(requests, request), error);
+        local__handle_abandon(requests, handle);
+    local__reply_error(requests, local__slot_of(requests, request), error);
 }
 
-void pending__cancel_all_of(struct requests *requests, const struct handle *handle)
+void inflight__cancel_all_of(struct requests *requests, const struct handle *handle)
 {
-    const uint32_t of = view__handle_slot(requests, handle);
+    const uint32_t of = local__handle_slot(requests, handle);
     uint32_t next;
     for (uint32_t at = index_first(&requests->pending->requests_by_handle, hash_number(of)); at;
          at = next) {
-        struct request *request = view__linked(requests, at);
+        struct request *request = local__linked(requests, at);
         next = index_next(&requests->pending->requests_by_handle, at);
         if (request->handle == handle->number &&
             (request->kind == KIND_FLOCK || request->kind == KIND_FCNTL))
-            pending__cancel(requests, request, -ESTALE);
+            inflight__cancel(requests, request, -ESTALE);
         else if (request->handle == handle->number && request->kind == KIND_BEGIN_RUN)
-            pending__give_up(requests, request, -ESTALE);
+            inflight__give_up(requests, request, -ESTALE);
     }
 }
 
-void pending__cancel_closed_waits(struct requests *requests, uint32_t inode, uint64_t handle,
-                                  uint64_t owner)
+void inflight__cancel_closed_waits(struct requests *requests, uint32_t inode, uint64_t handle,
+                                   uint64_t owner)
 {
-    struct request *next = pending__next_of_owner(requests, inode, owner, NULL);
+    struct request *next = inflight__next_of_owner(requests, inode, owner, NULL);
     while (next) {
         struct request *request = next;
-        next = pending__next_of_owner(requests, inode, owner, request);
-        if (request->blocking && request->handle == handle && pending__may_become_claim(request))
-            pending__cancel(requests, request, -EBADF);
+        next = inflight__next_of_owner(requests, inode, owner, request);
+        if (request->blocking && request->handle == handle && inflight__may_become_claim(request))
+            inflight__cancel(requests, request, -EBADF);
     }
 }

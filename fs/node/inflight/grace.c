@@ -11,7 +11,7 @@
  */
 #include <assert.h>
 
-#include "pending.h"
+#include "inflight.h"
 
 /* Returns when a handle in doubt loses its claims, which is the earliest end of a grace period
  * among its fences, or 0 if it has no grace period. */
@@ -19,7 +19,7 @@ static uint64_t grace_until_ms(struct requests *requests, struct handle *handle)
 {
     struct fence_walk walk = {0};
     uint64_t until_ms = UINT64_MAX;
-    for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));) {
+    for (const uint32_t *row; (row = local__next_fence_of(requests, handle, &walk));) {
         const uint64_t of_fence_ms = fencing_grace_until_ms(requests->fencing, *row);
         until_ms = of_fence_ms < until_ms ? of_fence_ms : until_ms;
     }
@@ -30,7 +30,7 @@ static uint64_t grace_until_ms(struct requests *requests, struct handle *handle)
  * other handle, which only its lease limits. */
 static uint64_t deadline_ms(struct requests *requests, struct handle *handle)
 {
-    if (view__is_in_doubt(requests, handle))
+    if (local__is_in_doubt(requests, handle))
         return handle->withheld_until_ms ? 0 : grace_until_ms(requests, handle);
     return handle->withheld_until_ms ? handle->withheld_until_ms : UINT64_MAX;
 }
@@ -40,7 +40,7 @@ static void note_held(struct requests *requests, struct handle *handle)
     const uint64_t due_ms = deadline_ms(requests, handle);
     if (due_ms != UINT64_MAX)
         session_review_claims_at(requests->session, due_ms);
-    if (view__is_in_doubt(requests, handle))
+    if (local__is_in_doubt(requests, handle))
         session_note_ttl(requests->session, handle->ttl_ms);
     else
         session_note_held(requests->session, handle->ttl_ms);
@@ -48,12 +48,12 @@ static void note_held(struct requests *requests, struct handle *handle)
 
 static bool has_fence(const struct requests *requests, struct handle *handle)
 {
-    return view__next_fence_of(requests, handle, &(struct fence_walk){0});
+    return local__next_fence_of(requests, handle, &(struct fence_walk){0});
 }
 
 static void withhold(struct requests *requests, struct handle *handle, uint64_t for_ms)
 {
-    assert(view__handle_holds(handle) && handle_is_lost(handle));
+    assert(local__handle_holds(handle) && handle_is_lost(handle));
     handle->withheld_until_ms = requests->step->now_ms + for_ms;
     session_review_claims_at(requests->session, handle->withheld_until_ms);
 }
@@ -61,36 +61,36 @@ static void withhold(struct requests *requests, struct handle *handle, uint64_t 
 static enum fence_cause cause_of_taking(const struct requests *requests,
                                         const struct handle *handle)
 {
-    return view__losses_of(requests, handle).revoked ? FENCE_LOCK_BROKEN : FENCE_DAEMON_STOPS;
+    return local__losses_of(requests, handle).revoked ? FENCE_LOCK_BROKEN : FENCE_DAEMON_STOPS;
 }
 
-void pending__take_claims(struct requests *requests, struct handle *handle,
-                          enum node_notice_type why)
+void inflight__take_claims(struct requests *requests, struct handle *handle,
+                           enum node_notice_type why)
 {
-    assert(view__handle_holds(handle));
+    assert(local__handle_holds(handle));
     const bool is_fenced = has_fence(requests, handle);
     const uint64_t left_ms = is_fenced ? session_lease_left_ms(requests->session, handle->ttl_ms)
-                                       : pending__promised_ms(requests, handle);
+                                       : inflight__promised_ms(requests, handle);
     if (handle->withheld_until_ms)
         return;
     if (!is_fenced && !left_ms) {
-        pending__handle_lose(requests, handle, why);
+        inflight__handle_lose(requests, handle, why);
         return;
     }
     const bool guard_kills = is_fenced && handle->on_loss.guards_command && left_ms;
     if (!guard_kills)
-        view__kill_holders(requests, handle, cause_of_taking(requests, handle));
-    pending__announce_loss(requests, handle, why);
+        local__kill_holders(requests, handle, cause_of_taking(requests, handle));
+    inflight__announce_loss(requests, handle, why);
     withhold(requests, handle, guard_kills ? LIMIT_FENCE_GUARD_MS : left_ms);
 }
 
-void pending__withhold_replacement(struct requests *requests, struct handle *handle)
+void inflight__withhold_replacement(struct requests *requests, struct handle *handle)
 {
-    const bool is_killing = view__kill_holders(requests, handle, FENCE_LOCK_LOST);
+    const bool is_killing = local__kill_holders(requests, handle, FENCE_LOCK_LOST);
     if (!handle->withheld_until_ms)
         withhold(requests, handle,
                  is_killing ? session_lease_left_ms(requests->session, handle->ttl_ms)
-                            : pending__promised_ms(requests, handle));
+                            : inflight__promised_ms(requests, handle));
 }
 
 /* `lockfs run` kills its own command after a loss. If it has missed its deadline, perhaps because
@@ -99,7 +99,7 @@ static void overrule_guard(struct requests *requests, struct handle *handle)
 {
     if (!handle->on_loss.guards_command || !handle->withheld_until_ms ||
         handle->withheld_until_ms > requests->step->now_ms ||
-        !view__kill_holders(requests, handle, cause_of_taking(requests, handle)))
+        !local__kill_holders(requests, handle, cause_of_taking(requests, handle)))
         return;
     handle->on_loss.guards_command = false;
     withhold(requests, handle, session_lease_left_ms(requests->session, handle->ttl_ms));
@@ -110,12 +110,12 @@ uint32_t requests_lose_uncovered(struct requests *requests)
     uint32_t holding = 0;
     session_forget_held(requests->session);
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
-        if (handle->type != HANDLE_FILE || !view__handle_holds(handle))
+        struct handle *handle = local__handle_at(requests, slot);
+        if (handle->type != HANDLE_FILE || !local__handle_holds(handle))
             continue;
         overrule_guard(requests, handle);
         if (deadline_ms(requests, handle) <= requests->step->now_ms) {
-            pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
         } else {
             holding++;
             note_held(requests, handle);
@@ -129,12 +129,12 @@ void requests_note_ttls(struct requests *requests)
     struct lock_view lock;
     session_forget_ttls(requests->session);
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
+        struct handle *handle = local__handle_at(requests, slot);
         if (handle->type != HANDLE_FILE)
             continue;
-        if (view__handle_holds(handle))
+        if (local__handle_holds(handle))
             note_held(requests, handle);
-        if ((handle->commands || view__waits_in_table(requests, handle)) &&
+        if ((handle->commands || local__waits_in_table(requests, handle)) &&
             lock_table_get_lock(requests->table, tree_at(&requests->tree, handle->inode)->lock,
                                 &lock))
             session_note_ttl(requests->session, lock.ttl_ms ? lock.ttl_ms : handle->options.ttl_ms);
@@ -143,16 +143,16 @@ void requests_note_ttls(struct requests *requests)
 
 /* Ends the claims of a holder that the fencer has killed. A lease that LOCKFS_IOC_LEASE has
  * promised is still honoured, because the process that relies on it may have been spared. */
-void pending__job_killed(struct requests *requests, const struct fence_report *report)
+void inflight__job_killed(struct requests *requests, const struct fence_report *report)
 {
     const struct fence_record *record = fencing_at(requests->fencing, report->row);
-    struct handle *handle = view__handle(requests, record->fence.handle);
+    struct handle *handle = local__handle(requests, record->fence.handle);
     /* One of the handle's claims still uses the fence. */
-    assert(handle && view__handle_holds(handle));
-    const bool is_killing = view__kill_holders(requests, handle, report->fence.cause);
+    assert(handle && local__handle_holds(handle));
+    const bool is_killing = local__kill_holders(requests, handle, report->fence.cause);
     const bool is_command = record->fence.kind == FENCE_COMMAND && report->count;
-    if (is_killing || (pending__promised_ms(requests, handle) && !is_command))
-        pending__take_claims(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+    if (is_killing || (inflight__promised_ms(requests, handle) && !is_command))
+        inflight__take_claims(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     else
-        pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
 }

@@ -12,7 +12,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "pending.h"
+#include "inflight.h"
 
 static struct effect claim_of(const struct request *request)
 {
@@ -28,19 +28,19 @@ static struct effect claim_of(const struct request *request)
 static void reply_created(struct requests *requests, struct handle *handle, struct request *request)
 {
     assert(request->op == NODE_OP_CREATE && !handle->file);
-    struct node_reply reply = {.slot = view__slot_of(requests, request),
+    struct node_reply reply = {.slot = local__slot_of(requests, request),
                                .type = NODE_REPLY_CREATED,
                                .handle = handle->number,
                                .no_flush = !handle->create.fence,
                                .attr_valid_ms = NODE_CREATE_ATTR_VALID_MS};
-    pending__finish(requests, request);
-    const bool found = view__handle_attach_file(requests, handle);
+    inflight__finish(requests, request);
+    const bool found = local__handle_attach_file(requests, handle);
     assert(found); /* lacks_inode() has checked that there is room */
     reply.inode = tree_number(handle->file, CONTROL_NONE);
-    const int error = view__attr(requests, reply.inode, &reply.attr);
+    const int error = local__attr(requests, reply.inode, &reply.attr);
     assert(!error); /* a lock with a claim cannot be removed */
     tree_at(&requests->tree, handle->file)->lookups++;
-    view__reply(requests, &reply);
+    local__reply(requests, &reply);
 }
 
 /* Replies with success to a request whose claim is already recorded as reported. */
@@ -52,9 +52,9 @@ static void reply_granted(struct requests *requests, struct handle *handle, stru
         reply_created(requests, handle, request);
         return;
     }
-    if (claim->already_held && claim->kind == CLAIM_FCNTL && !view__handle_holds(handle))
+    if (claim->already_held && claim->kind == CLAIM_FCNTL && !local__handle_holds(handle))
         handle->fcntl.shares_with = claim->owner;
-    pending__conclude(requests, request, 0);
+    inflight__conclude(requests, request, 0);
 }
 
 /* Fails a request that the lock table has refused. The handle of a refused CREATE is freed later,
@@ -65,11 +65,11 @@ static void reply_refused(struct requests *requests, struct handle *handle, stru
     if (request->kind == KIND_CREATE) {
         const struct kernel_inode *parent = tree_inode(&requests->tree, request->inode);
         struct lock_view lock;
-        view__handle_abandon(requests, handle);
+        local__handle_abandon(requests, handle);
         if (parent && !lock_table_get_lock(requests->table, parent->lock, &lock))
-            error = view__error_of_removed(requests, parent);
+            error = local__error_of_removed(requests, parent);
     }
-    pending__conclude(requests, request, error);
+    inflight__conclude(requests, request, error);
 }
 
 /*
@@ -86,16 +86,16 @@ static void answer_unreported(struct requests *requests, struct handle *handle,
     struct claim_view view;
     if (claim->kind != CLAIM_FCNTL ||
         !lock_table_find_token(requests->table, claim->token, &view)) {
-        pending__retry(requests, request);
+        inflight__retry(requests, request);
         return;
     }
-    struct handle *holder = view__handle(requests, view.handle);
+    struct handle *holder = local__handle(requests, view.handle);
     if (holder && handle_is_open(holder) && !handle_is_stale(holder) && !view.revoked) {
-        view__note_reported(requests, holder, claim);
+        local__note_reported(requests, holder, claim);
         reply_granted(requests, handle, request, claim);
     } else {
-        pending__end_unreported(requests, claim->token, true);
-        pending__retry(requests, request);
+        inflight__end_unreported(requests, claim->token, true);
+        inflight__retry(requests, request);
     }
 }
 
@@ -105,13 +105,13 @@ static uint32_t next_pending(const struct requests *requests, uint64_t token, ui
 {
     const struct index *index = &requests->pending->granted_by_token;
     if (at)
-        at = view__linked(requests, at)->by_token.before;
+        at = local__linked(requests, at)->by_token.before;
     else
         for (uint32_t older = index_first(index, hash_number(token)); older;
              older = index_next(index, older))
             at = older;
-    while (at && view__linked(requests, at)->token != token)
-        at = view__linked(requests, at)->by_token.before;
+    while (at && local__linked(requests, at)->token != token)
+        at = local__linked(requests, at)->by_token.before;
     return at;
 }
 
@@ -119,7 +119,7 @@ static uint32_t next_pending(const struct requests *requests, uint64_t token, ui
 static bool is_pending(const struct requests *requests, uint64_t token)
 {
     uint32_t at = next_pending(requests, token, 0);
-    while (at && view__linked(requests, at)->origin == GRANT_ALREADY_HELD)
+    while (at && local__linked(requests, at)->origin == GRANT_ALREADY_HELD)
         at = next_pending(requests, token, at);
     return at != 0;
 }
@@ -164,7 +164,7 @@ static void keep_granted(struct requests *requests, struct request *request,
                       : claim->converted  ? GRANT_CONVERTED
                                           : GRANT_NEW;
     request->owner = claim->owner;
-    pending__set_state(requests, request, REQUEST_GRANTED);
+    inflight__set_state(requests, request, REQUEST_GRANTED);
     session_note_ttl(requests->session, claim->ttl_ms);
     session_renew_soon(requests->session);
 }
@@ -174,7 +174,7 @@ static void keep_granted(struct requests *requests, struct request *request,
  * time. */
 static bool may_be_withheld(const struct requests *requests, const struct handle *handle)
 {
-    return pending__promised_ms(requests, handle) || !view__fence_exemption(requests, handle);
+    return inflight__promised_ms(requests, handle) || !local__fence_exemption(requests, handle);
 }
 
 /* Whether any fcntl claim of the owner is fenced, including one that is just being replaced. An
@@ -182,7 +182,7 @@ static bool may_be_withheld(const struct requests *requests, const struct handle
 static bool has_fence(const struct requests *requests, uint32_t inode, uint64_t owner)
 {
     bool found = requests->replaced_fenced;
-    for (uint32_t slot = 0; !found && (slot = view__next_fcntl(requests, inode, owner, slot));)
+    for (uint32_t slot = 0; !found && (slot = local__next_fcntl(requests, inode, owner, slot));)
         found = ((const struct fcntl_record *)slab_at(&requests->fcntl_records, slot))->fence;
     return found;
 }
@@ -196,15 +196,15 @@ static void keep_replacement(struct requests *requests, struct handle *handle,
     const struct request *request = NULL;
     bool is_wanted = has_fence(requests, handle->inode, claim->owner);
     while (!is_wanted &&
-           (request = pending__next_of_owner(requests, handle->inode, claim->owner, request)))
-        is_wanted = pending__may_become_claim(request);
-    view__note_reported(requests, handle, claim);
+           (request = inflight__next_of_owner(requests, handle->inode, claim->owner, request)))
+        is_wanted = inflight__may_become_claim(request);
+    local__note_reported(requests, handle, claim);
     if (!is_wanted)
         fencing_leave(
             requests->fencing,
-            &view__find_fcntl(requests, handle->inode, claim->owner, claim->token)->fence);
+            &local__find_fcntl(requests, handle->inode, claim->owner, claim->token)->fence);
     if (handle_is_lost(handle))
-        pending__withhold_replacement(requests, handle);
+        inflight__withhold_replacement(requests, handle);
 }
 
 /* Handles an fcntl conversion that was granted but cannot be answered, usually because its request
@@ -216,23 +216,23 @@ static void keep_converted(struct requests *requests, struct handle *handle,
 {
     if (!claim->converted || !handle_is_open(handle))
         return;
-    if (view__find_fcntl(requests, handle->inode, claim->owner, claim->token))
+    if (local__find_fcntl(requests, handle->inode, claim->owner, claim->token))
         return;
     if ((!handle_is_lost(handle) || may_be_withheld(requests, handle)) &&
-        view__knew_replaced(requests, handle, claim->owner, claim->token))
+        local__knew_replaced(requests, handle, claim->owner, claim->token))
         keep_replacement(requests, handle, claim);
     else if (handle_is_lost(handle))
-        pending__end_unreported(requests, claim->token, false);
+        inflight__end_unreported(requests, claim->token, false);
 }
 
 /* If `claim` is an unreported fcntl claim whose request was cancelled, and its handle is still
  * open, returns that handle. Otherwise returns NULL. */
 static struct handle *given_up_by(const struct requests *requests, const struct claim_view *claim)
 {
-    if (claim->kind != CLAIM_FCNTL || !view__is_hidden(requests, claim) ||
-        pending__find_by_seq(requests, claim->seq))
+    if (claim->kind != CLAIM_FCNTL || !local__is_hidden(requests, claim) ||
+        inflight__find_by_seq(requests, claim->seq))
         return NULL;
-    struct handle *handle = view__handle(requests, claim->handle);
+    struct handle *handle = local__handle(requests, claim->handle);
     return !handle_is_open(handle) ? NULL : handle;
 }
 
@@ -249,20 +249,21 @@ static void keep_given_up(struct requests *requests, struct handle *handle,
 static void forget_replaced(struct requests *requests, uint32_t inode, const struct claim_view *by)
 {
     struct claim_view view;
-    for (uint32_t slot = view__next_fcntl(requests, inode, by->owner, 0), next; slot; slot = next) {
+    for (uint32_t slot = local__next_fcntl(requests, inode, by->owner, 0), next; slot;
+         slot = next) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-        next = view__next_fcntl(requests, inode, by->owner, slot);
+        next = local__next_fcntl(requests, inode, by->owner, slot);
         if (record->token < by->since || record->start < by->range_start ||
             record->end > by->range_end ||
             lock_table_find_token(requests->table, record->token, &view))
             continue;
-        struct handle *handle = view__handle(requests, record->handle);
-        view__forget_fcntl(requests, handle, slot);
-        view__handle_changed(requests, handle);
+        struct handle *handle = local__handle(requests, record->handle);
+        local__forget_fcntl(requests, handle, slot);
+        local__handle_changed(requests, handle);
     }
 }
 
-void pending__keep_conversions(struct requests *requests)
+void inflight__keep_conversions(struct requests *requests)
 {
     struct claim_view claim = {.token = 0};
     requests->replaced_known = requests->replaced_fenced = false;
@@ -270,7 +271,7 @@ void pending__keep_conversions(struct requests *requests)
                                     session_incarnation(requests->session), claim.token, &claim)) {
         struct handle *handle = given_up_by(requests, &claim);
         if (handle && (!handle_is_lost(handle) || may_be_withheld(requests, handle)) &&
-            view__knew_replaced(requests, handle, claim.owner, claim.token)) {
+            local__knew_replaced(requests, handle, claim.owner, claim.token)) {
             keep_given_up(requests, handle, &claim);
             forget_replaced(requests, handle->inode, &claim);
         }
@@ -295,7 +296,7 @@ static int keep_conversions_within(struct requests *requests, const struct handl
         struct handle *holder = claim.token > request->token ? given_up_by(requests, &claim) : NULL;
         if (holder && (handle_is_lost(holder) || claim.revoked))
             return -ESTALE;
-        if (holder && !view__has_room_for_fcntl(requests))
+        if (holder && !local__has_room_for_fcntl(requests))
             return -ENOLCK;
         if (holder)
             keep_given_up(requests, holder, &claim);
@@ -323,7 +324,7 @@ static enum outcome outcome_of(const struct requests *requests, const struct han
         return OUTCOME_NO_CALLER;
     if (error)
         return OUTCOME_REFUSE;
-    if (view__is_reported(requests, handle, claim))
+    if (local__is_reported(requests, handle, claim))
         return session_lease_ran_out(requests->session, claim->ttl_ms) ? OUTCOME_WAIT_FOR_LEASE
                                                                        : OUTCOME_CONFIRM;
     if (claim->already_held) {
@@ -336,8 +337,8 @@ static enum outcome outcome_of(const struct requests *requests, const struct han
     return is_covered(requests, claim) ? OUTCOME_REPORT : OUTCOME_WAIT_FOR_LEASE;
 }
 
-void pending__settle_request(struct requests *requests, struct handle *handle,
-                             struct request *request, const struct effect *claim, int error)
+void inflight__settle_request(struct requests *requests, struct handle *handle,
+                              struct request *request, const struct effect *claim, int error)
 {
     assert(!request || request->handle == handle->number);
     /* The reply may need a new inode, which is charged to the handle's user. */
@@ -358,14 +359,14 @@ void pending__settle_request(struct requests *requests, struct handle *handle,
         reply_refused(requests, handle, request, error);
         break;
     case OUTCOME_GIVE_UP:
-        pending__cancel(requests, request, -ENOLCK);
+        inflight__cancel(requests, request, -ENOLCK);
         break;
     case OUTCOME_WAIT_FOR_LEASE:
         keep_granted(requests, request, claim);
         break;
     case OUTCOME_REPORT:
         if (handle_is_open(handle))
-            view__note_reported(requests, handle, claim);
+            local__note_reported(requests, handle, claim);
         reply_granted(requests, handle, request, claim);
         break;
     case OUTCOME_CONFIRM:
@@ -381,7 +382,7 @@ void pending__settle_request(struct requests *requests, struct handle *handle,
  * must be given up. */
 static void answer_pending(struct requests *requests, struct request *request)
 {
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     const struct effect claim = claim_of(request);
     struct claim_view view;
     assert(request->state == REQUEST_GRANTED && is_covered(requests, &claim));
@@ -391,20 +392,20 @@ static void answer_pending(struct requests *requests, struct request *request)
          * proposed again even if it is not blocking: it will find the new claim already held, or
          * convert it back. */
         request->origin = GRANT_ALREADY_HELD;
-        pending__retry_or_fail(requests, request);
+        inflight__retry_or_fail(requests, request);
         return;
     }
     int error = lacks_inode(requests, request) ? -ENOLCK : 0;
     if (claim.kind == CLAIM_FCNTL)
         error = keep_conversions_within(requests, handle, request);
     if (error) {
-        pending__cancel(requests, request, error);
-    } else if (view__is_reported(requests, handle, &claim)) {
+        inflight__cancel(requests, request, error);
+    } else if (local__is_reported(requests, handle, &claim)) {
         reply_granted(requests, handle, request, &claim);
     } else if (claim.already_held) {
         answer_unreported(requests, handle, request, &claim);
     } else {
-        view__note_reported(requests, handle, &claim);
+        local__note_reported(requests, handle, &claim);
         reply_granted(requests, handle, request, &claim);
     }
 }
@@ -431,63 +432,64 @@ static int error_instead_of_retry(const struct request *request, const struct ha
     return request->blocking ? 0 : -ETIMEDOUT;
 }
 
-void pending__retry_or_fail(struct requests *requests, struct request *request)
+void inflight__retry_or_fail(struct requests *requests, struct request *request)
 {
     assert(request->state == REQUEST_GRANTED || request->state == REQUEST_RETRYING);
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     const bool creates = request->kind == KIND_CREATE;
     const int error = error_instead_of_retry(request, handle);
     if (!error) {
-        pending__retry(requests, request);
+        inflight__retry(requests, request);
         return;
     }
-    pending__conclude(requests, request, error);
+    inflight__conclude(requests, request, error);
     if (creates) {
-        view__handle_abandon(requests, handle);
-        view__handle_drop_unused(requests, handle);
+        local__handle_abandon(requests, handle);
+        local__handle_drop_unused(requests, handle);
     }
 }
 
-void pending__end_pending_grants(struct requests *requests, uint64_t token)
+void inflight__end_pending_grants(struct requests *requests, uint64_t token)
 {
     for (uint32_t at = next_pending(requests, token, 0); at;) {
-        struct request *request = view__linked(requests, at);
+        struct request *request = local__linked(requests, at);
         at = next_pending(requests, token, at);
-        pending__retry_or_fail(requests, request);
+        inflight__retry_or_fail(requests, request);
     }
 }
 
-void pending__revoke_pending_grants(struct requests *requests, uint64_t token)
+void inflight__revoke_pending_grants(struct requests *requests, uint64_t token)
 {
     bool found = false;
     for (uint32_t at = next_pending(requests, token, 0); at;) {
-        struct request *request = view__linked(requests, at);
+        struct request *request = local__linked(requests, at);
         at = next_pending(requests, token, at);
         const struct effect claim = claim_of(request);
         found |= claim.already_held &&
-                 !view__is_reported(requests, view__handle(requests, request->handle), &claim);
+                 !local__is_reported(requests, local__handle(requests, request->handle), &claim);
         if (request->origin == GRANT_ALREADY_HELD)
-            pending__retry_or_fail(requests, request);
+            inflight__retry_or_fail(requests, request);
         else
-            pending__cancel(requests, request, request->kind == KIND_CREATE ? -ETIMEDOUT : -ESTALE);
+            inflight__cancel(requests, request,
+                             request->kind == KIND_CREATE ? -ETIMEDOUT : -ESTALE);
     }
     /* A CANCEL spares a claim that another request has found already held, so end the claim
      * explicitly. */
     if (found)
-        pending__end_unreported(requests, token, true);
+        inflight__end_unreported(requests, token, true);
 }
 
-void pending__schedule_retry(struct requests *requests, struct request *request)
+void inflight__schedule_retry(struct requests *requests, struct request *request)
 {
     if (request->state == REQUEST_FREE || request->state == REQUEST_READING ||
-        request->state == REQUEST_RETRYING || !pending__may_become_claim(request) ||
+        request->state == REQUEST_RETRYING || !inflight__may_become_claim(request) ||
         request->kind == KIND_MKDIR)
         return;
-    pending__set_state(requests, request, REQUEST_RETRYING);
+    inflight__set_state(requests, request, REQUEST_RETRYING);
 }
 
-void pending__retry_in_order(struct requests *requests)
+void inflight__retry_in_order(struct requests *requests)
 {
     while (requests->pending->retries.head)
-        pending__retry_or_fail(requests, view__linked(requests, requests->pending->retries.head));
+        inflight__retry_or_fail(requests, local__linked(requests, requests->pending->retries.head));
 }

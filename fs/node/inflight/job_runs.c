@@ -4,9 +4,9 @@
  */
 #include <assert.h>
 
-#include "pending.h"
+#include "inflight.h"
 
-void pending__set_run(struct requests *requests, struct handle *handle, uint64_t token)
+void inflight__set_run(struct requests *requests, struct handle *handle, uint64_t token)
 {
     /* Nothing would ever end the run of a closed handle. */
     assert(!token || handle_is_open(handle));
@@ -17,20 +17,20 @@ void pending__set_run(struct requests *requests, struct handle *handle, uint64_t
 
 /* The END_RUN is not proposed as urgent, because it is flushed together with the unlock that
  * follows it. */
-void pending__propose_run_end(struct requests *requests, struct handle *handle,
-                              struct run_outcome outcome)
+void inflight__propose_run_end(struct requests *requests, struct handle *handle,
+                               struct run_outcome outcome)
 {
     struct command command = {
         .type = COMMAND_END_RUN, .token = handle->run.token, .outcome = outcome};
     if (!handle->run.token)
         return;
     command.outcome.begin_seq = handle->run.seq;
-    pending__set_run(requests, handle, 0);
-    if (pending__propose_when(requests, &command, true, false))
+    inflight__set_run(requests, handle, 0);
+    if (inflight__propose_when(requests, &command, true, false))
         step_fail(requests->step, "no room in the log for the end of a run");
 }
 
-void pending__remember_run_ends(struct requests *requests)
+void inflight__remember_run_ends(struct requests *requests)
 {
     struct command command;
     requests->pending->run_ends_count = 0;
@@ -48,12 +48,12 @@ void pending__remember_run_ends(struct requests *requests)
 }
 
 /* There is room for these commands, since they fitted into the outbox of the last session. */
-void pending__repeat_run_ends(struct requests *requests)
+void inflight__repeat_run_ends(struct requests *requests)
 {
     for (uint32_t i = 0; i < requests->pending->run_ends_count; i++) {
         struct command command = {.type = COMMAND_END_RUN,
                                   .token = requests->pending->run_ends[i].token,
                                   .outcome = requests->pending->run_ends[i].outcome};
-        pending__propose(requests, &command, true);
+        inflight__propose(requests, &command, true);
     }
 }

@@ -10,12 +10,12 @@
 #include <assert.h>
 
 #include "fs/base/range_tree.h"
-#include "pending.h"
+#include "inflight.h"
 
-void pending__end_unreported(struct requests *requests, uint64_t token, bool clean)
+void inflight__end_unreported(struct requests *requests, uint64_t token, bool clean)
 {
     struct command command = {.type = COMMAND_LOSE, .token = token, .lose.clean = clean};
-    if (pending__propose(requests, &command, true))
+    if (inflight__propose(requests, &command, true))
         step_fail(requests->step, "no room in the log for a release");
 }
 
@@ -25,26 +25,26 @@ static struct request *request_for(const struct requests *requests, uint32_t ino
                                    const struct claim_view *claim)
 {
     struct request *request = NULL;
-    while ((request = pending__next_of_owner(requests, inode, claim->owner, request)))
-        if (pending__may_become_claim(request) &&
+    while ((request = inflight__next_of_owner(requests, inode, claim->owner, request)))
+        if (inflight__may_become_claim(request) &&
             ranges_overlap(request->range_start, request->range_end, claim->range_start,
                            claim->range_end))
             return request;
     return NULL;
 }
 
-void pending__end_leftovers(struct requests *requests, uint32_t file, uint64_t owner)
+void inflight__end_leftovers(struct requests *requests, uint32_t file, uint64_t owner)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, file);
     struct span name = TREE_NAME(&requests->tree, inode);
     struct claim_view claim = {.token = 0};
-    if (!session_has_begun(requests->session) || !view__may_hide(requests, inode->lock, name))
+    if (!session_has_begun(requests->session) || !local__may_hide(requests, inode->lock, name))
         return;
     const struct claim_selection own = {.node = requests->step->config.id, .fcntl_owner = &owner};
     while (lock_table_prev_selected(requests->table, inode->lock, name, own, claim.token, &claim)) {
-        if (!view__is_hidden(requests, &claim))
+        if (!local__is_hidden(requests, &claim))
             continue;
-        const struct handle *handle = view__handle(requests, claim.handle);
+        const struct handle *handle = local__handle(requests, claim.handle);
         if (!handle_is_open(handle))
             continue;
         struct request *request = request_for(requests, file, &claim);
@@ -53,23 +53,24 @@ void pending__end_leftovers(struct requests *requests, uint32_t file, uint64_t o
             continue;
         }
         if (replica_is_restoring(requests->replica) &&
-            view__knew_replaced(requests, handle, claim.owner, claim.token))
-            continue; /* the owner relies on these bytes; pending__keep_conversions() adopts them */
+            local__knew_replaced(requests, handle, claim.owner, claim.token))
+            continue; /* the owner relies on these bytes; inflight__keep_conversions() adopts them
+                       */
         /* This command must not use the log space reserved for releases, because a release of the
          * same claim may be in flight and have used it already. */
         struct command command = {.type = COMMAND_LOSE, .token = claim.token, .lose.clean = true};
-        pending__propose(requests, &command, false);
+        inflight__propose(requests, &command, false);
     }
 }
 
-void pending__end_converted(struct requests *requests, const struct handle *handle,
-                            const struct request *request)
+void inflight__end_converted(struct requests *requests, const struct handle *handle,
+                             const struct request *request)
 {
     assert(request->state == REQUEST_GRANTED);
     struct claim_view view;
     if (request->origin == GRANT_CONVERTED &&
-        !view__find_fcntl(requests, handle->inode, request->owner, request->token) &&
+        !local__find_fcntl(requests, handle->inode, request->owner, request->token) &&
         lock_table_find_token(requests->table, request->token, &view) &&
         (view.revoked || !handle_is_open(handle) || handle_is_lost(handle)))
-        pending__end_unreported(requests, request->token, view.revoked);
+        inflight__end_unreported(requests, request->token, view.revoked);
 }

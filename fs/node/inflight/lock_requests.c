@@ -7,10 +7,10 @@
 #include <errno.h>
 #include <string.h>
 
-#include "pending.h"
+#include "inflight.h"
 
-void pending__watch_locker(struct requests *requests, const struct handle *handle, uint64_t owner,
-                           const struct process *process)
+void inflight__watch_locker(struct requests *requests, const struct handle *handle, uint64_t owner,
+                            const struct process *process)
 {
     if (handle->create.was_granted || handle->fcntl.flushed_by == owner)
         step_emit(requests->step,
@@ -37,12 +37,12 @@ static struct command command_of(const struct requests *requests, const struct h
     };
 }
 
-bool pending__table_refuses(const struct requests *requests, const struct handle *handle,
-                            const struct lock_request *asked)
+bool inflight__table_refuses(const struct requests *requests, const struct handle *handle,
+                             const struct lock_request *asked)
 {
     /* A request must not overtake earlier commands of its handle. */
     if (asked->wait || asked->how == NODE_FLOCK_UNLOCK || handle->commands ||
-        !view__may_show_table(requests))
+        !local__may_show_table(requests))
         return false;
     const struct span name = TREE_NAME(&requests->tree, tree_at(&requests->tree, handle->inode));
     struct command command = command_of(requests, handle, asked, name);
@@ -50,22 +50,22 @@ bool pending__table_refuses(const struct requests *requests, const struct handle
     command.node = requests->step->config.id;
     command.incarnation = session_incarnation(requests->session);
     return lock_table_would_refuse(requests->table, &command) &&
-           !view__may_give_back(requests, command.lock, command.name) &&
-           !view__may_end_expired(requests, &command);
+           !local__may_give_back(requests, command.lock, command.name) &&
+           !local__may_end_expired(requests, &command);
 }
 
 static int submit(struct requests *requests, const struct node_request *request,
                   struct handle *handle, const struct lock_request *asked, struct command *command,
                   bool is_release)
 {
-    const int error = pending__submit(requests, request, command, handle->number, is_release);
+    const int error = inflight__submit(requests, request, command, handle->number, is_release);
     if (error)
         return error;
-    struct request *submitted = view__request_at(requests, request->slot);
+    struct request *submitted = local__request_at(requests, request->slot);
     submitted->how = asked->how;
     submitted->bypasses_queue = command->claim.bypasses_queue;
     if (asked->kind == CLAIM_FCNTL)
-        pending__set_owner(requests, submitted, asked->owner, asked->start, asked->end);
+        inflight__set_owner(requests, submitted, asked->owner, asked->start, asked->end);
     return 0;
 }
 
@@ -85,22 +85,22 @@ static int prepare_acquire(struct requests *requests, const struct node_request 
     command->process = request->process;
     command->claim.wait = asked->wait;
     if (!asked->allowed) /* the caller's groups are no longer known in a retry */
-        handle->may_write = view__may_write(requests, request, handle);
+        handle->may_write = local__may_write(requests, request, handle);
     command->claim.by_reader = !handle->may_write;
     command->claim.is_standby = handle->options.is_standby;
     command->claim.recreated = handle->recreated;
-    command->claim.label = view__label_of(requests, handle);
+    command->claim.label = local__label_of(requests, handle);
     command->claim.bypasses_queue =
-        asked->bypasses_queue || pending__bypasses_queue(requests, request, command);
-    if (!view__same_process(&handle->opener, &request->process))
+        asked->bypasses_queue || inflight__bypasses_queue(requests, request, command);
+    if (!local__same_process(&handle->opener, &request->process))
         command->claim.opener = handle->opener;
-    view__handle_set_locker(requests, handle, &request->process);
+    local__handle_set_locker(requests, handle, &request->process);
     if (asked->allowed) /* a retry had no linearizable read, so it cannot be refused locally */
         return 0;
-    if (!handle->may_claim && exists && !view__holds_in_table(requests, handle) &&
-        !view__may_claim(&lock, request))
+    if (!handle->may_claim && exists && !local__holds_in_table(requests, handle) &&
+        !local__may_claim(&lock, request))
         return -EACCES;
-    return pending__table_refuses(requests, handle, asked) ? -EWOULDBLOCK : 0;
+    return inflight__table_refuses(requests, handle, asked) ? -EWOULDBLOCK : 0;
 }
 
 /* Call this after proposing a command that is certain to release the handle's flock claim. */
@@ -150,12 +150,12 @@ static int acquire_range(struct requests *requests, const struct node_request *r
 {
     int error = prepare_acquire(requests, request, handle, asked, command);
     if (!error)
-        error = pending__pass_promise_on(requests, handle, command);
+        error = inflight__pass_promise_on(requests, handle, command);
     if (error)
         return error;
     error = submit(requests, request, handle, asked, command, false);
     if (!error)
-        pending__watch_locker(requests, handle, asked->owner, &request->process);
+        inflight__watch_locker(requests, handle, asked->owner, &request->process);
     return error;
 }
 
@@ -170,7 +170,7 @@ static int propose_unlock(struct requests *requests, const struct node_request *
     command->type = COMMAND_UNLOCK;
     if (request->slot != NODE_NO_SLOT)
         return submit(requests, request, handle, asked, command, is_release);
-    const int error = pending__propose(requests, command, is_release);
+    const int error = inflight__propose(requests, command, is_release);
     if (error && is_release)
         step_fail(requests->step, "no room in the log for a release");
     return error;
@@ -195,18 +195,18 @@ static int unlock_range(struct requests *requests, const struct node_request *re
                         struct command *command)
 {
     struct fcntl_record *ended =
-        view__fcntl_within(requests, handle->inode, asked->owner, asked->start, asked->end);
+        local__fcntl_within(requests, handle->inode, asked->owner, asked->start, asked->end);
     const int error = propose_unlock(requests, request, handle, asked, command, ended != NULL);
     if (error)
         return error;
-    view__note_fcntl_unlock(requests, handle->inode, command);
+    local__note_fcntl_unlock(requests, handle->inode, command);
     if (ended)
         ended->unlocking = true;
     return 0;
 }
 
-int pending__lock_file(struct requests *requests, const struct node_request *request,
-                       struct handle *handle, const struct lock_request *asked)
+int inflight__lock_file(struct requests *requests, const struct node_request *request,
+                        struct handle *handle, const struct lock_request *asked)
 {
     assert(handle->type == HANDLE_FILE && asked->kind != CLAIM_CREATE);
     const struct span name = TREE_NAME(&requests->tree, tree_at(&requests->tree, handle->inode));
@@ -220,16 +220,16 @@ int pending__lock_file(struct requests *requests, const struct node_request *req
                                       : acquire_range(requests, request, handle, asked, &command);
 }
 
-void pending__retry(struct requests *requests, struct request *retried)
+void inflight__retry(struct requests *requests, struct request *retried)
 {
     const struct request given_up = *retried;
-    const uint32_t slot = view__slot_of(requests, retried);
-    struct handle *handle = view__handle(requests, given_up.handle);
+    const uint32_t slot = local__slot_of(requests, retried);
+    struct handle *handle = local__handle(requests, given_up.handle);
     assert(given_up.kind == KIND_FLOCK || given_up.kind == KIND_FCNTL);
     requests->step->account = 0; /* the request has already passed its user's quota check */
-    pending__finish(requests, retried);
+    inflight__finish(requests, retried);
     if (!handle_is_open(handle)) { /* nobody would release the claim */
-        view__reply_error(requests, slot, -EBADF);
+        local__reply_error(requests, slot, -EBADF);
         return;
     }
     struct node_request request = {.slot = slot,
@@ -247,7 +247,7 @@ void pending__retry(struct requests *requests, struct request *retried)
                                  .owner = given_up.owner,
                                  .start = given_up.range_start,
                                  .end = given_up.range_end};
-    const int error = pending__lock_file(requests, &request, handle, &asked);
+    const int error = inflight__lock_file(requests, &request, handle, &asked);
     if (error)
-        view__reply_error(requests, slot, error);
+        local__reply_error(requests, slot, error);
 }

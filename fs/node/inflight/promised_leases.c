@@ -11,7 +11,7 @@
  */
 #include <errno.h>
 
-#include "pending.h"
+#include "inflight.h"
 
 static int check_written(const struct requests *requests, const struct handle *handle)
 {
@@ -33,7 +33,7 @@ static void note(struct requests *requests, struct handle *handle, const struct 
         return;
     handle->promise.pid = promised_to;
     const struct node_action action = {.type = NODE_ACTION_PROMISE,
-                                       .promise = {view__handle_slot(requests, handle),
+                                       .promise = {local__handle_slot(requests, handle),
                                                    {handle->number,
                                                     {{is_only_asker ? asker->pid : 0, asker->start},
                                                      {handle->opener.pid, handle->opener.start}}}}};
@@ -45,10 +45,10 @@ static void note(struct requests *requests, struct handle *handle, const struct 
 static void note_for_requests_of(struct requests *requests, struct handle *holder, uint64_t owner)
 {
     const struct request *request = NULL;
-    while ((request = pending__next_of_owner(requests, holder->inode, owner, request))) {
-        if (!pending__may_become_claim(request))
+    while ((request = inflight__next_of_owner(requests, holder->inode, owner, request))) {
+        if (!inflight__may_become_claim(request))
             continue;
-        struct handle *handle = view__handle(requests, request->handle);
+        struct handle *handle = local__handle(requests, request->handle);
         note(requests, handle, &request->process, holder->promise.until_ms);
         if (handle->promise.number > holder->promise.number)
             holder->promise.number = handle->promise.number;
@@ -60,7 +60,7 @@ static void note_for_requests_of(struct requests *requests, struct handle *holde
 static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
 {
     const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-    while ((slot = view__next_fcntl(requests, record->inode, record->owner, slot))) {
+    while ((slot = local__next_fcntl(requests, record->inode, record->owner, slot))) {
         const struct fcntl_record *other = slab_at(&requests->fcntl_records, slot);
         if (other->handle == record->handle)
             return false;
@@ -68,8 +68,8 @@ static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
     return true;
 }
 
-int pending__promise_lease(struct requests *requests, struct handle *handle,
-                           const struct process *asker)
+int inflight__promise_lease(struct requests *requests, struct handle *handle,
+                            const struct process *asker)
 {
     note(requests, handle, asker,
          requests->step->now_ms + session_lease_left_ms(requests->session, handle->ttl_ms));
@@ -84,8 +84,8 @@ int pending__promise_lease(struct requests *requests, struct handle *handle,
     return check_written(requests, handle);
 }
 
-int pending__pass_promise_on(struct requests *requests, struct handle *handle,
-                             const struct command *acquire)
+int inflight__pass_promise_on(struct requests *requests, struct handle *handle,
+                              const struct command *acquire)
 {
     struct claim_view claim;
     uint64_t last;
@@ -93,7 +93,7 @@ int pending__pass_promise_on(struct requests *requests, struct handle *handle,
              requests->table, requests->step->config.id, acquire->claim.owner, acquire->lock,
              acquire->name, start, acquire->claim.range_end, &claim, &last);
          start = last + 1) {
-        const struct handle *holder = view__handle(requests, claim.handle);
+        const struct handle *holder = local__handle(requests, claim.handle);
         if (holder && holder != handle && holder->promise.pid)
             note(requests, handle, &acquire->process, holder->promise.until_ms);
         if (last >= acquire->claim.range_end)
@@ -102,7 +102,7 @@ int pending__pass_promise_on(struct requests *requests, struct handle *handle,
     return check_written(requests, handle);
 }
 
-uint64_t pending__promised_ms(const struct requests *requests, const struct handle *handle)
+uint64_t inflight__promised_ms(const struct requests *requests, const struct handle *handle)
 {
     const uint64_t now_ms = requests->step->now_ms;
     return handle->promise.until_ms > now_ms ? handle->promise.until_ms - now_ms : 0;

@@ -6,7 +6,7 @@
  * whether the command is urgent, that is, flushed to disk at once.
  */
 #include "fs/base/range_tree.h"
-#include "pending.h"
+#include "inflight.h"
 
 /* Whether claims on different files in this file's lock directory compete with each other. They do
  * unless the lock's limit is `unlimited`, which the table stores as 0. */
@@ -16,9 +16,9 @@ static bool shares_resource(const struct requests *requests, const struct kernel
     return lock_table_get_lock(requests->table, file->lock, &lock) && lock.limit;
 }
 
-bool pending__may_bypass_queue(const struct requests *requests, const struct node_request *request)
+bool inflight__may_bypass_queue(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct handle *handle = local__handle(requests, request->handle);
     /* Only a shared or partial request can be compatible with a held claim. F_SETLK never queues,
      * so it needs no bypass. */
     const bool may_fit =
@@ -57,16 +57,16 @@ static bool allows_bypass(const struct requests *requests, const struct command 
     return fits_beside(requests, acquire, handle->flock.token);
 }
 
-bool pending__bypasses_queue(const struct requests *requests, const struct node_request *request,
-                             const struct command *acquire)
+bool inflight__bypasses_queue(const struct requests *requests, const struct node_request *request,
+                              const struct command *acquire)
 {
-    const uint32_t file = view__handle(requests, acquire->handle)->inode;
+    const uint32_t file = local__handle(requests, acquire->handle)->inode;
     const bool is_one_resource = shares_resource(requests, tree_at(&requests->tree, file));
     const struct handle *held = NULL;
     for (size_t i = 0; i < request->ancestors_count; i++)
         for (enum handle_user user = USER_OPENER; user < HANDLE_USERS; user++)
-            while ((held = view__next_handle_of(requests, acquire->lock, &request->ancestors[i],
-                                                user, held)))
+            while ((held = local__next_handle_of(requests, acquire->lock, &request->ancestors[i],
+                                                 user, held)))
                 if ((is_one_resource || held->inode == file) &&
                     allows_bypass(requests, acquire, held))
                     return true;
@@ -84,15 +84,15 @@ static bool has_waiters(const struct requests *requests, const struct kernel_ino
     return lock_table_count_waiters(requests->table, file->lock, TREE_NAME(&requests->tree, file));
 }
 
-bool pending__is_awaited(const struct requests *requests, uint32_t slot)
+bool inflight__is_awaited(const struct requests *requests, uint32_t slot)
 {
     const struct kernel_inode *file = tree_at(&requests->tree, slot);
     return requests->draining || has_waits_proposed(requests, file) || has_waiters(requests, file);
 }
 
-bool pending__will_queue(const struct requests *requests, const struct command *command)
+bool inflight__will_queue(const struct requests *requests, const struct command *command)
 {
-    const struct handle *handle = view__handle(requests, command->handle);
+    const struct handle *handle = local__handle(requests, command->handle);
     const struct kernel_inode *file = tree_at(&requests->tree, handle->inode);
     const struct fcntl_request by = {.node = requests->step->config.id,
                                      .handle = command->handle,
@@ -106,14 +106,14 @@ bool pending__will_queue(const struct requests *requests, const struct command *
          !lock_table_has_obstacle(requests->table, command->lock, command->name, &by)))
         return false;
     /* A caller's own claims do not conflict with its request, and it may be releasing one. */
-    if (handle->commands || view__holds_in_table(requests, handle) ||
+    if (handle->commands || local__holds_in_table(requests, handle) ||
         (command->claim.kind == CLAIM_FCNTL &&
-         view__holds_fcntl(requests, handle->inode, command->claim.owner)))
+         local__holds_fcntl(requests, handle->inode, command->claim.owner)))
         return false;
     /* The conflicting claim may already be closed, with its release still buffered because it was
      * not urgent. If nobody else waits, this request is granted as soon as that release is
      * committed. So the request must be urgent, which flushes the release along with it. */
     return has_waiters(requests, file) ||
-           !view__may_hide(requests, command->lock,
-                           shares_resource(requests, file) ? whole_lock : command->name);
+           !local__may_hide(requests, command->lock,
+                            shares_resource(requests, file) ? whole_lock : command->name);
 }

@@ -6,7 +6,7 @@
 #include <assert.h>
 
 #include "fs/wire/format.h"
-#include "pending.h"
+#include "inflight.h"
 
 /* A claim that is closed within this time after its grant was probably meant to outlast its
  * descriptor, so a warning is logged (rule A3). */
@@ -20,13 +20,13 @@ static bool forget_fcntl_of(struct requests *requests, uint32_t inode, uint64_t 
     uint32_t slot;
     bool held = false;
     *ret_reserved = false;
-    while ((slot = view__next_fcntl(requests, inode, owner, 0))) {
+    while ((slot = local__next_fcntl(requests, inode, owner, 0))) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-        struct handle *handle = view__handle(requests, record->handle);
+        struct handle *handle = local__handle(requests, record->handle);
         held = true;
         *ret_reserved = *ret_reserved || !record->unlocking;
-        view__forget_fcntl(requests, handle, slot);
-        view__handle_changed(requests, handle);
+        local__forget_fcntl(requests, handle, slot);
+        local__handle_changed(requests, handle);
     }
     return held;
 }
@@ -56,7 +56,7 @@ static void unlock_closed(struct requests *requests, const struct node_request *
     bool reserved;
     const bool held = forget_fcntl_of(requests, slot, request->fcntl.owner, &reserved);
     if (!held && !inode->fcntl_requests) {
-        view__reply_done(requests, request->slot);
+        local__reply_done(requests, request->slot);
         return;
     }
     struct command command = {
@@ -70,21 +70,21 @@ static void unlock_closed(struct requests *requests, const struct node_request *
     /* Reported claims have reserved log space for this command, but a request that is still in
      * flight has not. If there is no space to unlock what such a request may get, its claim lasts
      * until its handle is closed. */
-    const bool urgent = pending__is_awaited(requests, slot);
+    const bool urgent = inflight__is_awaited(requests, slot);
     int error = 0;
     switch (flush_reply_of(requests, request, held)) {
     case FLUSH_AFTER_COMMIT:
-        error = pending__submit(requests, request, &command, 0, reserved);
+        error = inflight__submit(requests, request, &command, 0, reserved);
         if (error)
-            view__reply_error(requests, request->slot, error);
+            local__reply_error(requests, request->slot, error);
         break;
     case FLUSH_UNCOMMITTED:
-        error = pending__propose_when(requests, &command, reserved, urgent);
-        view__reply_unlocked(requests, request->slot);
+        error = inflight__propose_when(requests, &command, reserved, urgent);
+        local__reply_unlocked(requests, request->slot);
         break;
     case FLUSH_AT_ONCE:
-        error = pending__propose_when(requests, &command, reserved, urgent);
-        view__reply_done(requests, request->slot);
+        error = inflight__propose_when(requests, &command, reserved, urgent);
+        local__reply_done(requests, request->slot);
         break;
     }
     if (error && reserved)
@@ -100,24 +100,24 @@ static bool has_only_claims_of(const struct requests *requests, const struct han
     return !handle->create.token && !handle->flock.token;
 }
 
-int pending__flush(struct requests *requests, const struct node_request *request)
+int inflight__flush(struct requests *requests, const struct node_request *request)
 {
     uint32_t slot = tree_slot(request->inode);
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
     if (!inode || !inode->parent)
-        return view__reply_done(requests, request->slot);
-    struct handle *closed = view__handle(requests, request->handle);
+        return local__reply_done(requests, request->slot);
+    struct handle *closed = local__handle(requests, request->handle);
     if (closed && closed->withheld_until_ms &&
         has_only_claims_of(requests, closed, request->fcntl.owner))
-        pending__handle_lose(requests, closed, NODE_NOTICE_LEASE_RAN_OUT);
+        inflight__handle_lose(requests, closed, NODE_NOTICE_LEASE_RAN_OUT);
     unlock_closed(requests, request, slot);
     if (request->process.pid)
         fencing_note_closer(requests->fencing, request->handle, request->process.pid);
     if (closed)
         closed->fcntl.flushed_by = request->fcntl.owner;
     if (closed && inode->fcntl_requests &&
-        (closed->commands || view__waits_in_table(requests, closed)))
-        pending__cancel_closed_waits(requests, slot, request->handle, request->fcntl.owner);
+        (closed->commands || local__waits_in_table(requests, closed)))
+        inflight__cancel_closed_waits(requests, slot, request->handle, request->fcntl.owner);
     return 0;
 }
 
@@ -150,49 +150,49 @@ static void notice_short_claim(struct requests *requests, const struct handle *h
         .had_content = lock_table_get_file(requests->table, inode->lock, name, &file) &&
                        file.content_len && file.claims_count == 1};
     if (notice.token || notice.had_content)
-        view__notice(requests, &notice, inode->lock, name);
+        local__notice(requests, &notice, inode->lock, name);
 }
 
 static void propose_release(struct requests *requests, struct handle *handle)
 {
     struct command command = {.type = COMMAND_RELEASE, .handle = handle->number};
-    bool urgent = pending__is_awaited(requests, handle->inode);
-    if (pending__propose_when(requests, &command, true, urgent))
+    bool urgent = inflight__is_awaited(requests, handle->inode);
+    if (inflight__propose_when(requests, &command, true, urgent))
         step_fail(requests->step, "no room in the log for a release");
 }
 
-void pending__handle_close(struct requests *requests, struct handle *handle)
+void inflight__handle_close(struct requests *requests, struct handle *handle)
 {
     assert(handle_is_open(handle));
-    view__leave_fences_of(requests, handle);
-    if (handle->withheld_until_ms || view__is_in_doubt(requests, handle))
-        pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+    local__leave_fences_of(requests, handle);
+    if (handle->withheld_until_ms || local__is_in_doubt(requests, handle))
+        inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     notice_short_claim(requests, handle);
-    view__note_closed_claim(requests, handle);
-    pending__set_run(requests, handle, 0);
-    const bool held = view__handle_holds(handle);
-    view__set_token(requests, handle, &handle->flock.token, 0);
+    local__note_closed_claim(requests, handle);
+    inflight__set_run(requests, handle, 0);
+    const bool held = local__handle_holds(handle);
+    local__set_token(requests, handle, &handle->flock.token, 0);
     while (handle->fcntl.records.head)
-        view__forget_fcntl(requests, handle, handle->fcntl.records.head);
-    view__set_token(requests, handle, &handle->create.token, 0);
+        local__forget_fcntl(requests, handle, handle->fcntl.records.head);
+    local__set_token(requests, handle, &handle->create.token, 0);
     if (handle_is_stale(handle))
-        view__set_claims_state(handle, CLAIMS_INTACT);
-    view__handle_changed(requests, handle);
-    view__handle_abandon(requests, handle);
-    if (held || view__handle_in_use(requests, handle))
+        local__set_claims_state(handle, CLAIMS_INTACT);
+    local__handle_changed(requests, handle);
+    local__handle_abandon(requests, handle);
+    if (held || local__handle_in_use(requests, handle))
         propose_release(requests, handle);
-    view__handle_drop_unused(requests, handle);
+    local__handle_drop_unused(requests, handle);
 }
 
-void pending__flush_all_of(struct requests *requests, const struct process *process)
+void inflight__flush_all_of(struct requests *requests, const struct process *process)
 {
-    for (uint32_t slot = view__next_unflushed_of(requests, process, 0); slot;) {
+    for (uint32_t slot = local__next_unflushed_of(requests, process, 0); slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         const struct node_request flush = {.slot = NODE_NO_SLOT,
                                            .inode = tree_number(record->inode, CONTROL_NONE),
                                            .fcntl = {.owner = record->owner}};
-        slot = view__next_unflushed_of(requests, process, slot);
-        pending__flush(requests, &flush); /* removes all records of this owner on the file */
+        slot = local__next_unflushed_of(requests, process, slot);
+        inflight__flush(requests, &flush); /* removes all records of this owner on the file */
     }
 }
 
@@ -201,27 +201,27 @@ void pending__flush_all_of(struct requests *requests, const struct process *proc
 static void report_loss(struct requests *requests, struct handle *handle, enum node_notice_type why,
                         uint64_t token, const struct process *holder)
 {
-    view__wake_pollers(requests, handle);
+    local__wake_pollers(requests, handle);
     if (!handle_is_lost(handle))
-        view__set_claims_state(handle, CLAIMS_LOST);
+        local__set_claims_state(handle, CLAIMS_LOST);
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     bool by_somebody = why == NODE_NOTICE_UNLINKED || why == NODE_NOTICE_FORCED;
     struct node_notice notice = {.type = why,
                                  .token = token,
                                  .holder = *holder,
-                                 .command = view__label_of(requests, handle).command};
+                                 .command = local__label_of(requests, handle).command};
     if (by_somebody)
         notice.process = requests->pending->ender;
     if (why == NODE_NOTICE_FORCED && requests->pending->ender_node != requests->step->config.id)
         notice.node = requests->pending->ender_node;
-    view__notice(requests, &notice, inode->lock, TREE_NAME(&requests->tree, inode));
+    local__notice(requests, &notice, inode->lock, TREE_NAME(&requests->tree, inode));
     if (handle->on_loss.signal) {
         struct node_action signal = {
             .type = NODE_ACTION_SIGNAL,
             .signal = {.process = handle->on_loss.process,
                        .number = handle->on_loss.signal,
                        .sender = handle->on_loss.sender,
-                       .handle_slot = view__handle_slot(requests, handle)}};
+                       .handle_slot = local__handle_slot(requests, handle)}};
         step_emit(requests->step, &signal);
     }
 }
@@ -232,9 +232,9 @@ static void handle_lost(struct requests *requests, struct handle *handle,
                         const struct effect *effect)
 {
     if (effect->cause == CAUSE_UNLINKED &&
-        view__same_process(&handle->opener, &requests->pending->ender)) {
-        view__set_claims_state(handle, CLAIMS_UNLINKED);
-        view__wake_pollers(requests, handle);
+        local__same_process(&handle->opener, &requests->pending->ender)) {
+        local__set_claims_state(handle, CLAIMS_UNLINKED);
+        local__wake_pollers(requests, handle);
         return;
     }
     enum node_notice_type why = effect->cause == CAUSE_UNLINKED ? NODE_NOTICE_UNLINKED
@@ -256,7 +256,7 @@ static void lose_token(struct requests *requests, uint64_t token)
         return;
     command.lose.by_stop =
         requests->draining && session_lease_covers(requests->session, claim.ttl_ms);
-    if (pending__propose(requests, &command, true))
+    if (inflight__propose(requests, &command, true))
         step_fail(requests->step, "no room in the log for a loss");
 }
 
@@ -265,26 +265,26 @@ static const struct process *holder_of(const struct handle *handle)
     return handle->create.token ? &handle->opener : &handle->locker;
 }
 
-void pending__announce_loss(struct requests *requests, struct handle *handle,
-                            enum node_notice_type why)
+void inflight__announce_loss(struct requests *requests, struct handle *handle,
+                             enum node_notice_type why)
 {
-    assert(view__handle_holds(handle) && !handle->withheld_until_ms);
+    assert(local__handle_holds(handle) && !handle->withheld_until_ms);
     report_loss(requests, handle, why, handle->token, holder_of(handle));
-    view__handle_changed(requests, handle);
-    pending__cancel_all_of(requests, handle);
+    local__handle_changed(requests, handle);
+    inflight__cancel_all_of(requests, handle);
 }
 
-void pending__handle_lose(struct requests *requests, struct handle *handle,
-                          enum node_notice_type why)
+void inflight__handle_lose(struct requests *requests, struct handle *handle,
+                           enum node_notice_type why)
 {
-    assert(view__handle_holds(handle));
+    assert(local__handle_holds(handle));
     uint64_t create_token = handle->create.token;
     uint64_t flock_token = handle->flock.token;
-    view__kill_holders(requests, handle, FENCE_LOCK_LOST);
+    local__kill_holders(requests, handle, FENCE_LOCK_LOST);
     if (!handle->withheld_until_ms)
         report_loss(requests, handle, why, handle->token, holder_of(handle));
-    view__set_token(requests, handle, &handle->create.token, 0);
-    view__set_token(requests, handle, &handle->flock.token, 0);
+    local__set_token(requests, handle, &handle->create.token, 0);
+    local__set_token(requests, handle, &handle->flock.token, 0);
     if (create_token)
         lose_token(requests, create_token);
     if (flock_token)
@@ -293,29 +293,29 @@ void pending__handle_lose(struct requests *requests, struct handle *handle,
         const struct fcntl_record *record =
             slab_at(&requests->fcntl_records, handle->fcntl.records.head);
         uint64_t token = record->token;
-        view__forget_fcntl(requests, handle, handle->fcntl.records.head);
+        local__forget_fcntl(requests, handle, handle->fcntl.records.head);
         lose_token(requests, token);
     }
-    view__handle_changed(requests, handle);
-    assert(handle_is_lost(handle) && !view__handle_holds(handle));
-    pending__cancel_all_of(requests, handle);
-    pending__set_run(requests, handle, 0);
+    local__handle_changed(requests, handle);
+    assert(handle_is_lost(handle) && !local__handle_holds(handle));
+    inflight__cancel_all_of(requests, handle);
+    inflight__set_run(requests, handle, 0);
 }
 
-void pending__lose_all(struct requests *requests)
+void inflight__lose_all(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
-        if (handle->type == HANDLE_FILE && view__handle_holds(handle))
-            pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        struct handle *handle = local__handle_at(requests, slot);
+        if (handle->type == HANDLE_FILE && local__handle_holds(handle))
+            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     }
 }
 
-void pending__forget_commands(struct requests *requests)
+void inflight__forget_commands(struct requests *requests)
 {
     assert(!requests->fcntl_records.used && !requests->pending->granted.head);
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
+        struct handle *handle = local__handle_at(requests, slot);
         if (handle->state == HANDLE_FREE)
             continue;
         /* A handle lives until its last command is applied, so this loop reaches every inode that
@@ -329,11 +329,11 @@ void pending__forget_commands(struct requests *requests)
         handle->unlink_seq = handle->flock.unlock_seq = handle->flock.shared_seq =
             handle->flock.give_back_seq = 0;
         handle->run.token = 0;
-        view__handle_drop_unused(requests, handle);
+        local__handle_drop_unused(requests, handle);
     }
     requests->fcntl_requests = requests->pending->forces = 0;
     requests->pending->last_unlink_seq = 0;
-    view__recount_commands(requests);
+    local__recount_commands(requests);
 }
 
 /* Whether a claim has ended because its own caller asked for that. */
@@ -344,29 +344,29 @@ static bool is_given_back(const struct effect *effect)
            (effect->cause == CAUSE_UNLINKED && effect->kind != CLAIM_CREATE);
 }
 
-void pending__claim_ended(struct requests *requests, struct handle *handle,
-                          const struct effect *effect)
+void inflight__claim_ended(struct requests *requests, struct handle *handle,
+                           const struct effect *effect)
 {
     assert(effect->type == EFFECT_ENDED && effect->token);
     if (handle->run.token == effect->token)
-        pending__set_run(requests, handle, 0);
+        inflight__set_run(requests, handle, 0);
     if (!is_given_back(effect) && effect->cause != CAUSE_UNLINKED &&
-        view__is_reported(requests, handle, effect))
-        view__kill_holders(requests, handle,
-                           effect->cause == CAUSE_FORCED ? FENCE_LOCK_BROKEN : FENCE_LOCK_LOST);
+        local__is_reported(requests, handle, effect))
+        local__kill_holders(requests, handle,
+                            effect->cause == CAUSE_FORCED ? FENCE_LOCK_BROKEN : FENCE_LOCK_LOST);
     const struct fcntl_record *replaced =
         effect->cause == CAUSE_CONVERTED
-            ? view__find_fcntl(requests, handle->inode, effect->owner, effect->token)
+            ? local__find_fcntl(requests, handle->inode, effect->owner, effect->token)
             : NULL;
     if (replaced && replaced->fence)
         requests->replaced_fenced = true;
-    if (!view__forget_claim(requests, handle, effect)) {
-        view__handle_drop_ignoring(requests, handle, effect->token);
+    if (!local__forget_claim(requests, handle, effect)) {
+        local__handle_drop_ignoring(requests, handle, effect->token);
         return;
     }
     if (effect->kind == CLAIM_FCNTL && effect->cause == CAUSE_CONVERTED)
         requests->replaced_known = true;
     if (!is_given_back(effect) && !handle_is_stale(handle))
         handle_lost(requests, handle, effect);
-    view__handle_changed(requests, handle);
+    local__handle_changed(requests, handle);
 }

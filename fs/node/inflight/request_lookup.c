@@ -5,22 +5,22 @@
 
 #include <assert.h>
 
-#include "pending.h"
+#include "inflight.h"
 
-struct request *pending__find_by_seq(const struct requests *requests, uint64_t seq)
+struct request *inflight__find_by_seq(const struct requests *requests, uint64_t seq)
 {
-    return view__linked(requests, index_find(&requests->pending->requests_by_seq,
-                                             offsetof(struct request, seq), seq));
+    return local__linked(requests, index_find(&requests->pending->requests_by_seq,
+                                              offsetof(struct request, seq), seq));
 }
 
-bool pending__may_become_claim(const struct request *request)
+bool inflight__may_become_claim(const struct request *request)
 {
     return request->kind == KIND_CREATE || request->kind == KIND_FLOCK ||
            request->kind == KIND_FCNTL || request->kind == KIND_MKDIR;
 }
 
-void pending__set_owner(struct requests *requests, struct request *request, uint64_t owner,
-                        uint64_t start, uint64_t end)
+void inflight__set_owner(struct requests *requests, struct request *request, uint64_t owner,
+                         uint64_t start, uint64_t end)
 {
     assert(request->state == REQUEST_COMMAND && !request->is_of_owner);
     request->owner = owner;
@@ -28,17 +28,18 @@ void pending__set_owner(struct requests *requests, struct request *request, uint
     request->range_end = end;
     request->is_of_owner = true;
     index_add(&requests->pending->requests_by_owner,
-              view__owner_hash(tree_slot(request->inode), owner), view__link_of(requests, request));
+              local__owner_hash(tree_slot(request->inode), owner),
+              local__link_of(requests, request));
 }
 
-struct request *pending__next_of_owner(const struct requests *requests, uint32_t inode,
-                                       uint64_t owner, const struct request *after)
+struct request *inflight__next_of_owner(const struct requests *requests, uint32_t inode,
+                                        uint64_t owner, const struct request *after)
 {
     const struct index *by_owner = &requests->pending->requests_by_owner;
-    uint32_t at = after ? index_next(by_owner, view__link_of(requests, after))
-                        : index_first(by_owner, view__owner_hash(inode, owner));
+    uint32_t at = after ? index_next(by_owner, local__link_of(requests, after))
+                        : index_first(by_owner, local__owner_hash(inode, owner));
     for (; at; at = index_next(by_owner, at)) {
-        struct request *request = view__linked(requests, at);
+        struct request *request = local__linked(requests, at);
         if (tree_slot(request->inode) == inode && request->owner == owner)
             return request;
     }

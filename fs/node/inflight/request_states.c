@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "pending.h"
+#include "inflight.h"
 
 #define TO(state) (1u << REQUEST_##state)
 
@@ -57,46 +57,46 @@ static void count_state(struct requests *requests, const struct request *request
 {
     if (request->state != REQUEST_WAITING && request->state != REQUEST_GRANTED)
         return;
-    const struct handle *handle = view__handle_at(requests, request->handle_slot);
+    const struct handle *handle = local__handle_at(requests, request->handle_slot);
     assert(request->handle_slot);
     if (request->state == REQUEST_WAITING)
         session_count_requests(requests->session, handle->account, change);
     else
         (change > 0 ? index_add : index_remove)(&requests->pending->granted_by_token,
                                                 hash_number(request->token),
-                                                view__link_of(requests, request));
+                                                local__link_of(requests, request));
     if (request->kind == KIND_FCNTL)
         count_fcntl(requests, handle, change);
 }
 
-void pending__set_state(struct requests *requests, struct request *request,
-                        enum request_state state)
+void inflight__set_state(struct requests *requests, struct request *request,
+                         enum request_state state)
 {
     const size_t in_list = offsetof(struct request, in_list);
     assert(transitions[request->state] & 1u << state);
     assert(state != REQUEST_WAITING || request->blocking);
-    assert(state != REQUEST_GRANTED || pending__may_become_claim(request));
+    assert(state != REQUEST_GRANTED || inflight__may_become_claim(request));
     assert(state != REQUEST_GRANTED || request->token);
     assert(state != REQUEST_FORCING || request->deadline_ms);
     if (has_list(request->state))
         list_remove(&requests->slots, in_list, list_of(requests, request->state),
-                    view__link_of(requests, request));
+                    local__link_of(requests, request));
     count_state(requests, request, -1);
     request->state = state;
     count_state(requests, request, 1);
     if (has_list(state))
         list_append(&requests->slots, in_list, list_of(requests, state),
-                    view__link_of(requests, request));
+                    local__link_of(requests, request));
 }
 
-struct handle *pending__count_command(struct requests *requests, const struct command *command,
-                                      int change)
+struct handle *inflight__count_command(struct requests *requests, const struct command *command,
+                                       int change)
 {
     const enum command_type type = command->type;
     const bool claims = type == COMMAND_ACQUIRE;
     const bool ends = type == COMMAND_RELEASE || type == COMMAND_CANCEL || type == COMMAND_UNLOCK;
     struct handle *handle =
-        (claims || ends) && command->handle ? view__handle(requests, command->handle) : NULL;
+        (claims || ends) && command->handle ? local__handle(requests, command->handle) : NULL;
     /* A CANCEL keeps the reservation, because the cancelled waiter may be granted the lock before
      * the CANCEL is applied. */
     const bool may_claim = claims || (type == COMMAND_CANCEL && handle);
@@ -127,8 +127,8 @@ static void note_unlink(struct requests *requests, const struct command *command
         requests->pending->last_unlink_seq = command->seq;
 }
 
-int pending__propose_when(struct requests *requests, struct command *command, bool is_release,
-                          bool urgent)
+int inflight__propose_when(struct requests *requests, struct command *command, bool is_release,
+                           bool urgent)
 {
     const int error = session_propose(requests->session, command, is_release, urgent);
     if (error == -EDQUOT) {
@@ -141,13 +141,13 @@ int pending__propose_when(struct requests *requests, struct command *command, bo
     if (error)
         return error;
     note_unlink(requests, command);
-    struct handle *handle = pending__count_command(requests, command, 1);
+    struct handle *handle = inflight__count_command(requests, command, 1);
     if (handle)
         handle->commands++;
     return 0;
 }
 
-int pending__propose(struct requests *requests, struct command *command, bool is_release)
+int inflight__propose(struct requests *requests, struct command *command, bool is_release)
 {
-    return pending__propose_when(requests, command, is_release, true);
+    return inflight__propose_when(requests, command, is_release, true);
 }

@@ -6,13 +6,13 @@
 #include <errno.h>
 #include <string.h>
 
-#include "pending.h"
+#include "inflight.h"
 
 static const size_t in_deadlines = offsetof(struct request, in_deadlines);
 
 /* The start time of the process is omitted, so that an UNLINK fits into the log space reserved for
  * a release. */
-void pending__name_caller(const struct node_request *from, struct command *command)
+void inflight__name_caller(const struct node_request *from, struct command *command)
 {
     command->caller = (struct caller){.uid = from->uid, .account = from->account};
     command->process.pid = from->process.pid;
@@ -43,16 +43,16 @@ static int submit(struct requests *requests, const struct node_request *from,
     bool waits = command->type == COMMAND_ACQUIRE && command->claim.wait;
     int error = 0;
     if (command_names_caller(command))
-        pending__name_caller(from, command);
+        inflight__name_caller(from, command);
     if (session_is_stalled(requests->session) && !waits && !is_release)
         error = -ETIMEDOUT;
     else
-        error = pending__propose_when(requests, command, is_release,
-                                      !(waits && pending__will_queue(requests, command)));
+        error = inflight__propose_when(requests, command, is_release,
+                                       !(waits && inflight__will_queue(requests, command)));
     if (error)
         return error;
     assert(from->slot < requests->step->limits.requests);
-    struct request *request = view__request_at(requests, from->slot);
+    struct request *request = local__request_at(requests, from->slot);
     assert(request->state == REQUEST_FREE);
     *request = (struct request){
         .kind = (uint16_t)kind_of(command),
@@ -73,16 +73,16 @@ static int submit(struct requests *requests, const struct node_request *from,
         .process = from->process,
     };
     index_add(&requests->pending->requests_by_seq, hash_number(request->seq),
-              view__link_of(requests, request));
-    const struct handle *of = handle ? view__handle(requests, handle) : NULL;
+              local__link_of(requests, request));
+    const struct handle *of = handle ? local__handle(requests, handle) : NULL;
     if (of) {
-        request->handle_slot = view__handle_slot(requests, of);
+        request->handle_slot = local__handle_slot(requests, of);
         index_add(&requests->pending->requests_by_handle, hash_number(request->handle_slot),
-                  view__link_of(requests, request));
+                  local__link_of(requests, request));
     }
-    pending__set_state(requests, request, REQUEST_COMMAND);
+    inflight__set_state(requests, request, REQUEST_COMMAND);
     if (!waits)
-        pending__start_deadline(requests, request);
+        inflight__start_deadline(requests, request);
     return 0;
 }
 
@@ -94,8 +94,8 @@ static bool needs_name_later(const struct command *command)
            command->type == COMMAND_DECLARE_DEAD;
 }
 
-int pending__submit(struct requests *requests, const struct node_request *from,
-                    struct command *command, uint64_t handle, bool is_release)
+int inflight__submit(struct requests *requests, const struct node_request *from,
+                     struct command *command, uint64_t handle, bool is_release)
 {
     if (!needs_name_later(command))
         return submit(requests, from, command, handle, is_release);
@@ -107,7 +107,7 @@ int pending__submit(struct requests *requests, const struct node_request *from,
         chunks_resize(&requests->tree.chunks, &chunks, command->name.len, 0);
         return error;
     }
-    struct request *request = view__request_at(requests, from->slot);
+    struct request *request = local__request_at(requests, from->slot);
     chunks_write(&requests->tree.chunks, chunks, 0, command->name);
     request->parent = command->lock;
     request->name = chunks;
@@ -115,71 +115,71 @@ int pending__submit(struct requests *requests, const struct node_request *from,
     return 0;
 }
 
-void pending__start_deadline(struct requests *requests, struct request *request)
+void inflight__start_deadline(struct requests *requests, struct request *request)
 {
     assert(request->state != REQUEST_FREE && !request->deadline_ms);
     request->deadline_ms = requests->step->now_ms + requests->step->config.op_timeout_ms;
     list_append(&requests->slots, in_deadlines, &requests->pending->deadlines,
-                view__link_of(requests, request));
+                local__link_of(requests, request));
     step_arm_timer(requests->step, request->deadline_ms);
 }
 
-void pending__stop_deadline(struct requests *requests, struct request *request)
+void inflight__stop_deadline(struct requests *requests, struct request *request)
 {
     if (request->deadline_ms)
         list_remove(&requests->slots, in_deadlines, &requests->pending->deadlines,
-                    view__link_of(requests, request));
+                    local__link_of(requests, request));
     request->deadline_ms = 0;
 }
 
-void pending__finish(struct requests *requests, struct request *request)
+void inflight__finish(struct requests *requests, struct request *request)
 {
     /* Waiting reads are ended by requests__drop_read(). */
     assert(request->state != REQUEST_READING);
     /* Backup reads are in none of the indexes below. */
     assert(request->state != REQUEST_BACKING_UP);
-    pending__set_state(requests, request, REQUEST_FREE);
-    pending__stop_deadline(requests, request);
+    inflight__set_state(requests, request, REQUEST_FREE);
+    inflight__stop_deadline(requests, request);
     index_remove(&requests->pending->requests_by_seq, hash_number(request->seq),
-                 view__link_of(requests, request));
+                 local__link_of(requests, request));
     if (request->handle_slot)
         index_remove(&requests->pending->requests_by_handle, hash_number(request->handle_slot),
-                     view__link_of(requests, request));
+                     local__link_of(requests, request));
     if (request->is_of_owner)
         index_remove(&requests->pending->requests_by_owner,
-                     view__owner_hash(tree_slot(request->inode), request->owner),
-                     view__link_of(requests, request));
+                     local__owner_hash(tree_slot(request->inode), request->owner),
+                     local__link_of(requests, request));
     request->handle_slot = 0;
     request->is_of_owner = false;
     chunks_resize(&requests->tree.chunks, &request->name, request->name_len, 0);
     chunks_resize(&requests->pending->saved_chunks, &request->saved, request->saved_len, 0);
     if (request->keeps_leftover)
-        pending__end_leftovers(requests, tree_slot(request->inode), request->owner);
+        inflight__end_leftovers(requests, tree_slot(request->inode), request->owner);
     request->keeps_leftover = false;
 }
 
-void pending__conclude(struct requests *requests, struct request *request, int error)
+void inflight__conclude(struct requests *requests, struct request *request, int error)
 {
-    pending__finish(requests, request);
+    inflight__finish(requests, request);
     if (error)
-        view__reply_error(requests, view__slot_of(requests, request), error);
+        local__reply_error(requests, local__slot_of(requests, request), error);
     else
-        view__reply_done(requests, view__slot_of(requests, request));
+        local__reply_done(requests, local__slot_of(requests, request));
 }
 
 /* An unlock reports success even though it was not applied, because its claim will end with the
  * command or with the session. After an error, a program would conclude that it still holds the
  * lock (rule C7). */
-void pending__give_up(struct requests *requests, struct request *request, int error)
+void inflight__give_up(struct requests *requests, struct request *request, int error)
 {
     const bool unlocks = request->kind == KIND_UNLOCK;
     struct handle *runner =
-        request->kind == KIND_BEGIN_RUN ? view__handle(requests, request->handle) : NULL;
-    pending__finish(requests, request);
+        request->kind == KIND_BEGIN_RUN ? local__handle(requests, request->handle) : NULL;
+    inflight__finish(requests, request);
     if (runner)
-        pending__propose_run_end(requests, runner, (struct run_outcome){.end = RUN_UNDONE});
+        inflight__propose_run_end(requests, runner, (struct run_outcome){.end = RUN_UNDONE});
     if (unlocks)
-        view__reply_unlocked(requests, view__slot_of(requests, request));
+        local__reply_unlocked(requests, local__slot_of(requests, request));
     else
-        view__reply_error(requests, view__slot_of(requests, request), error);
+        local__reply_error(requests, local__slot_of(requests, request), error);
 }

@@ -3,11 +3,11 @@
  * timeout. The command may have been applied anyway, and would leave behind a lockfile that nobody
  * knows they hold (rule C19).
  */
-#include "pending.h"
+#include "inflight.h"
 
 static const size_t undo_links = offsetof(struct undo, links);
 
-void pending__forget_undo(struct requests *requests, uint32_t slot)
+void inflight__forget_undo(struct requests *requests, uint32_t slot)
 {
     list_remove(&requests->pending->undos, undo_links, &requests->pending->undos_in_order, slot);
     slab_give(&requests->pending->undos, slot);
@@ -20,8 +20,8 @@ static void propose_undo(struct requests *requests, uint32_t slot)
     const struct undo *undo = slab_at(&requests->pending->undos, slot);
     struct command command = {
         .type = COMMAND_FILE_UNDO, .undo.incarnation = undo->incarnation, .undo.seq = undo->seq};
-    if (pending__propose(requests, &command, true))
-        pending__forget_undo(requests, slot);
+    if (inflight__propose(requests, &command, true))
+        inflight__forget_undo(requests, slot);
 }
 
 /* Records that a command must be undone. Returns the record's slot, or 0 if there is no room. */
@@ -37,7 +37,7 @@ static uint32_t remember(struct requests *requests, uint64_t incarnation, uint64
     return slot;
 }
 
-uint32_t pending__remember_undo(struct requests *requests, struct request *request)
+uint32_t inflight__remember_undo(struct requests *requests, struct request *request)
 {
     if (!request->can_be_undone)
         return 0;
@@ -46,7 +46,7 @@ uint32_t pending__remember_undo(struct requests *requests, struct request *reque
                     request->linked);
 }
 
-void pending__undo_restarted(struct requests *requests, const struct restarted_call *call)
+void inflight__undo_restarted(struct requests *requests, const struct restarted_call *call)
 {
     if (call->op != NODE_OP_CREATE || call->state != RESTART_DONE ||
         !session_has_spare_room(requests->session))
@@ -56,25 +56,25 @@ void pending__undo_restarted(struct requests *requests, const struct restarted_c
         propose_undo(requests, undo);
 }
 
-void pending__end_restarts_of(struct requests *requests, const struct process *process)
+void inflight__end_restarts_of(struct requests *requests, const struct process *process)
 {
     struct recent_table *calls = &requests->restarts.calls;
     EACH_IN_LIST (struct restarted_call, call, &calls->items, calls->in_order, recent.in_order) {
-        if (call->state == RESTART_PROPOSED || !view__same_process(&call->process, process))
+        if (call->state == RESTART_PROPOSED || !local__same_process(&call->process, process))
             continue;
-        pending__undo_restarted(requests, call);
+        inflight__undo_restarted(requests, call);
         recent_forget(calls, call->recent.key);
     }
 }
 
-void pending__undo(struct requests *requests, struct request *request)
+void inflight__undo(struct requests *requests, struct request *request)
 {
-    const uint32_t undo = pending__remember_undo(requests, request);
+    const uint32_t undo = inflight__remember_undo(requests, request);
     if (undo)
         propose_undo(requests, undo);
 }
 
-bool pending__undoes_link_to(const struct requests *requests, uint64_t id)
+bool inflight__undoes_link_to(const struct requests *requests, uint64_t id)
 {
     EACH_IN_LIST (struct undo, undo, &requests->pending->undos, requests->pending->undos_in_order,
                   links)
@@ -83,7 +83,7 @@ bool pending__undoes_link_to(const struct requests *requests, uint64_t id)
     return false;
 }
 
-bool pending__undoes(const struct requests *requests, const struct undo_command *made_by)
+bool inflight__undoes(const struct requests *requests, const struct undo_command *made_by)
 {
     EACH_IN_LIST (struct undo, undo, &requests->pending->undos, requests->pending->undos_in_order,
                   links)
@@ -92,7 +92,7 @@ bool pending__undoes(const struct requests *requests, const struct undo_command 
     return false;
 }
 
-void pending__repeat_undos(struct requests *requests)
+void inflight__repeat_undos(struct requests *requests)
 {
     uint32_t next;
     for (uint32_t slot = requests->pending->undos_in_order.head; slot; slot = next) {

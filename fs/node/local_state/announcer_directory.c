@@ -7,7 +7,7 @@
  */
 #include <errno.h>
 
-#include "view.h"
+#include "local.h"
 
 /* The directory's inode number. It cannot collide with another, because no inode has the slot 0. */
 #define DIRECTORY_NUMBER tree_number(0, CONTROL_LOCKFS)
@@ -42,7 +42,7 @@ static int reply_file(struct requests *requests, uint32_t slot, struct watchable
                       enum announcement_kind kind)
 {
     struct node_reply reply = {.slot = slot, .type = NODE_REPLY_ENTRY, .inode = file->number};
-    if (view__attr(requests, file->number, &reply.attr))
+    if (local__attr(requests, file->number, &reply.attr))
         reply.attr = (struct node_attr){.ino = ino_of_id(tree_ordinary_id(file->number)),
                                         .type = file->type,
                                         .size = file->size};
@@ -54,18 +54,18 @@ static int reply_file(struct requests *requests, uint32_t slot, struct watchable
         file->lookups++;
     else
         tree_at(&requests->tree, tree_slot(file->number))->lookups++;
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
 static int look_up(struct requests *requests, const struct node_request *request)
 {
     const enum announcement_kind kind = (enum announcement_kind)request->name.data[0];
-    struct watchable *file = view__find_announced(
+    struct watchable *file = local__find_announced(
         requests, number_in(request->name), kind == ANNOUNCE_DONE ? ANNOUNCE_DIRECTORY : kind);
     if (file && kind != ANNOUNCE_DONE)
         return reply_file(requests, request->slot, file, kind);
     if (file)
-        view__end_announcement(requests, file);
+        local__end_announcement(requests, file);
     return -ENOENT;
 }
 
@@ -75,16 +75,16 @@ static int confirm(struct requests *requests, const struct node_request *request
                    enum announcement_kind kind)
 {
     const uint64_t number = kind == ANNOUNCE_LINKS ? request->link.inode : number_in(request->name);
-    struct watchable *file = view__find_announced(requests, number, kind);
+    struct watchable *file = local__find_announced(requests, number, kind);
     if (!file)
         return -ENOENT;
-    view__end_announcement(requests, file);
+    local__end_announcement(requests, file);
     if (kind == ANNOUNCE_LINKS)
         return reply_file(requests, request->slot, file, kind);
     if (kind == ANNOUNCE_REMOVAL)
         step_emit(requests->step,
                   &(struct node_action){.type = NODE_ACTION_PRUNE, .pruned = number});
-    return view__reply_done(requests, request->slot);
+    return local__reply_done(requests, request->slot);
 }
 
 static int serve_in_directory(struct requests *requests, const struct node_request *request)
@@ -92,7 +92,7 @@ static int serve_in_directory(struct requests *requests, const struct node_reque
     const struct node_reply attr = directory_reply(requests, request->slot, NODE_REPLY_ATTR);
     switch (request->op) {
     case NODE_OP_GETATTR:
-        return view__reply(requests, &attr);
+        return local__reply(requests, &attr);
     case NODE_OP_LOOKUP:
         return look_up(requests, request);
     case NODE_OP_UNLINK:
@@ -107,18 +107,18 @@ static int serve_in_directory(struct requests *requests, const struct node_reque
     }
 }
 
-bool view__serve_announcer(struct requests *requests, const struct node_request *request)
+bool local__serve_announcer(struct requests *requests, const struct node_request *request)
 {
     if (request->op == NODE_OP_LOOKUP && request->inode == tree_number(TREE_ROOT, CONTROL_LOCKFS) &&
         text_equals(request->name, ANNOUNCER_DIRECTORY)) {
         const struct node_reply entry = directory_reply(requests, request->slot, NODE_REPLY_ENTRY);
-        view__reply(requests, &entry);
+        local__reply(requests, &entry);
         return true;
     }
     if (request->inode != DIRECTORY_NUMBER)
         return false;
     const int error = serve_in_directory(requests, request);
     if (error)
-        view__reply_error(requests, request->slot, error);
+        local__reply_error(requests, request->slot, error);
     return true;
 }

@@ -4,7 +4,7 @@
  */
 #include <errno.h>
 
-#include "view.h"
+#include "local.h"
 
 static uint32_t control_mode(enum control control, uint32_t lock_mode)
 {
@@ -15,8 +15,8 @@ static uint32_t control_mode(enum control control, uint32_t lock_mode)
     return readers | (mode == 0666 ? readers >> 1 : mode & 0200);
 }
 
-bool view__has_right(const struct lock_view *lock, const struct node_request *request,
-                     enum node_right right)
+bool local__has_right(const struct lock_view *lock, const struct node_request *request,
+                      enum node_right right)
 {
     if (request->uid == 0)
         return true;
@@ -28,41 +28,41 @@ bool view__has_right(const struct lock_view *lock, const struct node_request *re
     return lock->mode & right << (member ? 3 : 0);
 }
 
-bool view__may_claim(const struct lock_view *lock, const struct node_request *request)
+bool local__may_claim(const struct lock_view *lock, const struct node_request *request)
 {
-    return view__has_right(lock, request, NODE_RIGHT_TO_CLAIM);
+    return local__has_right(lock, request, NODE_RIGHT_TO_CLAIM);
 }
 
-bool view__may_write(const struct requests *requests, const struct node_request *request,
-                     const struct handle *handle)
+bool local__may_write(const struct requests *requests, const struct node_request *request,
+                      const struct handle *handle)
 {
     struct inode_view file;
-    if (handle->may_write || !view__file_of_handle(requests, handle, &file))
+    if (handle->may_write || !local__file_of_handle(requests, handle, &file))
         return true;
     return request->uid == file.uid ||
-           view__may_claim(&(struct lock_view){.uid = file.uid, .gid = file.gid, .mode = file.mode},
-                           request);
+           local__may_claim(
+               &(struct lock_view){.uid = file.uid, .gid = file.gid, .mode = file.mode}, request);
 }
 
-uint32_t view__lock_attr_valid_ms(const struct requests *requests)
+uint32_t local__lock_attr_valid_ms(const struct requests *requests)
 {
     const uint64_t end_ms = requests->seen_ms + NODE_LOCK_ATTR_VALID_MS;
-    if (requests->serves_unaffected || view__is_fresh(requests))
+    if (requests->serves_unaffected || local__is_fresh(requests))
         return NODE_LOCK_ATTR_VALID_MS;
     return session_has_begun(requests->session) && end_ms > requests->step->now_ms
                ? (uint32_t)(end_ms - requests->step->now_ms)
                : 0;
 }
 
-enum node_file_type view__node_type(enum file_type type)
+enum node_file_type local__node_type(enum file_type type)
 {
     return type == FILE_PLAIN ? NODE_FILE : type == FILE_DIRECTORY ? NODE_DIRECTORY : NODE_SYMLINK;
 }
 
-struct handle *view__own_handle(const struct requests *requests, const struct file_view *file)
+struct handle *local__own_handle(const struct requests *requests, const struct file_view *file)
 {
     return file->create_token && file->create_node == requests->step->config.id
-               ? view__handle(requests, file->create_handle)
+               ? local__handle(requests, file->create_handle)
                : NULL;
 }
 
@@ -72,7 +72,7 @@ static int64_t locked_ms(const struct requests *requests, uint64_t lock, struct 
 {
     struct claim_view claim = {.token = 0};
     while (lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim))
-        if (view__visible_claim(requests, &claim))
+        if (local__visible_claim(requests, &claim))
             return claim.stamp_ms;
     return 0;
 }
@@ -90,7 +90,7 @@ static int file_attr(const struct requests *requests, const struct kernel_inode 
     struct file_view file;
     struct span name = TREE_NAME(&requests->tree, inode);
     if (!lock_table_get_lock(requests->table, inode->lock, &lock)) {
-        if (view__error_of_removed(requests, inode) == -ESTALE)
+        if (local__error_of_removed(requests, inode) == -ESTALE)
             return -ESTALE;
         *ret_attr = (struct node_attr){.ino = inode->ino,
                                        .type = NODE_FILE,
@@ -109,14 +109,14 @@ static int file_attr(const struct requests *requests, const struct kernel_inode 
         .mtime_ms = known->stamp_ms,
         .ctime_ms = known->stamp_ms,
     };
-    const bool visible = view__visible_file(requests, inode->lock, name, &file);
+    const bool visible = local__visible_file(requests, inode->lock, name, &file);
     const uint64_t claim = visible ? file.create_token : 0;
     if (known->is_file && claim != known->claim) {
         const bool is_replaced = claim && known->claim;
         if (is_replaced || !visible)
             ret_attr->nlink = 0;
         if (is_replaced) {
-            ret_attr->ino = view__replaced_ino(requests, known);
+            ret_attr->ino = local__replaced_ino(requests, known);
             return 0;
         }
     }
@@ -133,7 +133,7 @@ static int file_attr(const struct requests *requests, const struct kernel_inode 
         ret_attr->mode = file.mode;
         ret_attr->uid = file.uid;
         ret_attr->gid = file.gid;
-        const struct handle *handle = view__own_handle(requests, &file);
+        const struct handle *handle = local__own_handle(requests, &file);
         ret_attr->set_mtime_ns = handle ? handle->create.mtime_ns : 0;
     }
     return 0;
@@ -144,7 +144,7 @@ static int lockfs_attr(const struct requests *requests, enum control control,
 {
     bool directory = control == CONTROL_LOCKFS;
     *ret_attr = (struct node_attr){
-        .ino = view__control_ino(LOCK_TABLE_ROOT, control),
+        .ino = local__control_ino(LOCK_TABLE_ROOT, control),
         .type = directory ? NODE_DIRECTORY : NODE_FILE,
         .mode = names_mode_of_control(control),
         .uid = requests->step->config.uid,
@@ -177,7 +177,7 @@ static bool has_natural_mtime(const struct inode_view *inode)
  * After a change, a lock counts as busy for as long as the leader would refuse a read lease for its
  * key.
  */
-bool view__counts_as_busy(const struct requests *requests, const struct lock_view *lock)
+bool local__counts_as_busy(const struct requests *requests, const struct lock_view *lock)
 {
     const uint64_t busy_ms = (uint64_t)step_election_ms(requests->step) * RAFT_BAR_ELECTIONS;
     const uint64_t now_ms = (uint64_t)requests->step->wall_ms;
@@ -202,10 +202,10 @@ static void show_present(const struct requests *requests, struct node_attr *attr
 
 /* An mtime that a program has set explicitly must stay exact, because the program may be using it
  * as a lock. */
-bool view__may_show_present(const struct requests *requests, uint64_t id)
+bool local__may_show_present(const struct requests *requests, uint64_t id)
 {
     struct inode_view inode;
-    return view__is_busy_directory(requests, ino_of_id(id)) &&
+    return local__is_busy_directory(requests, ino_of_id(id)) &&
            lock_table_get_inode(requests->table, id, &inode) && has_natural_mtime(&inode);
 }
 
@@ -214,7 +214,7 @@ static bool may_miss_entries(const struct requests *requests, const struct lock_
     uint64_t index;
     return session_has_keyed_read_lease(requests->session) &&
            !session_knows_read_index(requests->session, &index) &&
-           view__counts_as_busy(requests, lock);
+           local__counts_as_busy(requests, lock);
 }
 
 /* Gets the attributes of a top-level directory for ordinary files. Every path leads through the
@@ -222,11 +222,11 @@ static bool may_miss_entries(const struct requests *requests, const struct lock_
 static int top_attr(const struct requests *requests, const struct lock_view *lock,
                     struct node_attr *ret_attr)
 {
-    const int error = view__ordinary_attr(requests, lock->id, ret_attr);
+    const int error = local__ordinary_attr(requests, lock->id, ret_attr);
     if (lock->id == LOCK_TABLE_ROOT)
         ret_attr->nlink += lock->locks_count + 1; /* the 1 counts the directory .lockfs */
-    if (view__inode_may_change(requests, lock->id) &&
-        (lock->id == LOCK_TABLE_ROOT || view__may_show_present(requests, lock->id)))
+    if (local__inode_may_change(requests, lock->id) &&
+        (lock->id == LOCK_TABLE_ROOT || local__may_show_present(requests, lock->id)))
         show_present(requests, ret_attr);
     return error;
 }
@@ -234,7 +234,7 @@ static int top_attr(const struct requests *requests, const struct lock_view *loc
 static struct node_attr control_attr(const struct requests *requests, const struct lock_view *lock,
                                      enum control control)
 {
-    return (struct node_attr){.ino = view__control_ino(lock->id, control),
+    return (struct node_attr){.ino = local__control_ino(lock->id, control),
                               .type = NODE_FILE,
                               .mode = control_mode(control, lock->mode),
                               .uid = lock->uid,
@@ -272,7 +272,7 @@ static struct node_attr lock_attr(const struct requests *requests, const struct 
     if (lock->mtime_ns != LOCK_MTIME_IS_STAMP) {
         attr.mtime_ms = lock->mtime_ns / 1000000;
         attr.set_mtime_ns = lock->mtime_ns;
-    } else if (view__lock_may_change(requests, lock)) {
+    } else if (local__lock_may_change(requests, lock)) {
         show_present(requests, &attr);
     }
     return attr;
@@ -299,7 +299,7 @@ static struct node_attr link_attr(const struct requests *requests, const struct 
 {
     struct lock_view parent = {.uid = 0};
     lock_table_get_lock(requests->table, lock->parent, &parent);
-    return (struct node_attr){.ino = view__control_ino(lock->id, CONTROL_NONE),
+    return (struct node_attr){.ino = local__control_ino(lock->id, CONTROL_NONE),
                               .type = NODE_SYMLINK,
                               .mode = 0777,
                               .uid = parent.uid,
@@ -308,13 +308,13 @@ static struct node_attr link_attr(const struct requests *requests, const struct 
                               .size = lock->name_len + sizeof NAMES_LOCK_FILE};
 }
 
-int view__attr(const struct requests *requests, uint64_t number, struct node_attr *ret_attr)
+int local__attr(const struct requests *requests, uint64_t number, struct node_attr *ret_attr)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, number);
     enum control control = tree_control(number);
     struct lock_view lock;
     if (number & TREE_ORDINARY)
-        return view__ordinary_attr(requests, tree_ordinary_id(number), ret_attr);
+        return local__ordinary_attr(requests, tree_ordinary_id(number), ret_attr);
     if (!inode)
         return -ESTALE;
     if (inode->parent)
@@ -323,7 +323,7 @@ int view__attr(const struct requests *requests, uint64_t number, struct node_att
         control != CONTROL_HOLDERS_LINK)
         return lockfs_attr(requests, control, ret_attr);
     if (!lock_table_get_lock(requests->table, inode->lock, &lock))
-        return view__error_of_removed(requests, inode);
+        return local__error_of_removed(requests, inode);
     if (!control && !(number & TREE_LINK))
         return directory_attr(requests, &lock, ret_attr);
     if (control == CONTROL_HOLDERS_LINK)
@@ -333,14 +333,14 @@ int view__attr(const struct requests *requests, uint64_t number, struct node_att
     return 0;
 }
 
-uint32_t view__attributes_of(uint32_t valid)
+uint32_t local__attributes_of(uint32_t valid)
 {
     return (valid & NODE_SET_MODE ? ATTRIBUTE_MODE : 0) |
            (valid & NODE_SET_UID ? ATTRIBUTE_UID : 0) | (valid & NODE_SET_GID ? ATTRIBUTE_GID : 0);
 }
 
-void view__describe_mtime(const struct requests *requests, const struct node_request *request,
-                          struct attribute_change *change)
+void local__describe_mtime(const struct requests *requests, const struct node_request *request,
+                           struct attribute_change *change)
 {
     const uint32_t valid = request->setattr.valid;
     change->attributes |= (valid & (NODE_SET_MTIME | NODE_SET_MTIME_NOW) ? ATTRIBUTE_MTIME : 0) |
@@ -349,13 +349,13 @@ void view__describe_mtime(const struct requests *requests, const struct node_req
         valid & NODE_SET_MTIME ? request->setattr.mtime_ns : requests->step->own_wall_ms * 1000000;
 }
 
-int view__ordinary_attr(const struct requests *requests, uint64_t id, struct node_attr *ret_attr)
+int local__ordinary_attr(const struct requests *requests, uint64_t id, struct node_attr *ret_attr)
 {
     struct inode_view inode;
     if (!lock_table_get_inode(requests->table, id, &inode))
         return -ESTALE;
     *ret_attr = (struct node_attr){.ino = ino_of_id(id),
-                                   .type = view__node_type(inode.type),
+                                   .type = local__node_type(inode.type),
                                    .mode = inode.mode,
                                    .uid = inode.uid,
                                    .gid = inode.gid,

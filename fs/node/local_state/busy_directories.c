@@ -5,7 +5,7 @@
  * that lock. It therefore considers a directory busy when different threads change different
  * lockfiles there in quick succession. Mutual exclusion does not depend on this guess.
  */
-#include "view.h"
+#include "local.h"
 
 static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
 {
@@ -19,22 +19,22 @@ static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
 
 /* A directory stays busy until its restarted unlinks have returned. Otherwise another thread could
  * lock the directory and create the name again, and inotify(7) would report that first. */
-bool view__is_busy_directory(const struct requests *requests, uint64_t ino)
+bool local__is_busy_directory(const struct requests *requests, uint64_t ino)
 {
     const struct directory_use *use = recent_get(&requests->restarts.directories, ino);
     return use &&
            (requests->step->now_ms < use->busy_until_ms || has_unfinished_unlink(requests, ino));
 }
 
-void view__note_directory_unlocked(struct requests *requests, uint64_t id)
+void local__note_directory_unlocked(struct requests *requests, uint64_t id)
 {
     struct directory_use *use = recent_get(&requests->restarts.directories, ino_of_id(id));
     if (use)
         use->last_ms = requests->step->now_ms;
 }
 
-void view__note_directory_use(struct requests *requests, uint32_t thread,
-                              const struct command *command)
+void local__note_directory_use(struct requests *requests, uint32_t thread,
+                               const struct command *command)
 {
     struct directory_use *use =
         recent_put(&requests->restarts.directories, ino_of_id(command->inode));

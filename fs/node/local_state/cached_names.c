@@ -13,10 +13,10 @@
  * ask the daemon. The only visible effect is that access(2), and open(2) without O_CREAT, may find
  * a free name. stat(2) finds it only while somebody has it open, because
  * fs/io/mount/fuse_requests.c invalidates the cached size, which makes the kernel request the
- * attributes. view__must_look_up() ensures that the cached mode does not let a caller open somebody
- * else's claim.
+ * attributes. local__must_look_up() ensures that the cached mode does not let a caller open
+ * somebody else's claim.
  */
-#include "view.h"
+#include "local.h"
 
 /* The table is set-associative. If a set is full, a new directory replaces its first entry and a
  * new name its second, so a full table does not keep a busy name out. The other entries stay as
@@ -69,7 +69,7 @@ static bool count_open_of_name(struct requests *requests, const struct kernel_in
     return opened->opens == NODE_OPENED_OFTEN;
 }
 
-uint32_t view__cache_name(struct requests *requests, const struct handle *handle)
+uint32_t local__cache_name(struct requests *requests, const struct handle *handle)
 {
     const struct kernel_inode *name = tree_at(&requests->tree, handle->inode);
     struct kernel_inode *file = tree_at(&requests->tree, handle->file);
@@ -79,26 +79,26 @@ uint32_t view__cache_name(struct requests *requests, const struct handle *handle
         !lock_table_get_lock(requests->table, name->lock, &lock) || lock.release != RELEASE_CLOSE)
         return 0;
     file->is_cached = true;
-    view__note_found(requests, handle->file, NODE_NAME_CACHED_MS);
+    local__note_found(requests, handle->file, NODE_NAME_CACHED_MS);
     return NODE_NAME_CACHED_MS;
 }
 
-void view__note_cached_open(struct requests *requests, const struct kernel_inode *file)
+void local__note_cached_open(struct requests *requests, const struct kernel_inode *file)
 {
     if (file->is_cached)
         count_open_of_name(requests, tree_at(&requests->tree, file->parent));
 }
 
-bool view__must_look_up(const struct requests *requests, const struct kernel_inode *file,
-                        bool may_claim)
+bool local__must_look_up(const struct requests *requests, const struct kernel_inode *file,
+                         bool may_claim)
 {
     struct file_view view;
 
     return file->is_cached &&
-           (view__find_file(requests, file->parent, &view) ? view.create_token != 0 : !may_claim);
+           (local__find_file(requests, file->parent, &view) ? view.create_token != 0 : !may_claim);
 }
 
-bool view__forget_cached_name(struct requests *requests, const struct node_request *request)
+bool local__forget_cached_name(struct requests *requests, const struct node_request *request)
 {
     const bool is_of_path = request->op == NODE_OP_GETATTR || request->op == NODE_OP_SETATTR ||
                             request->op == NODE_OP_GETXATTR || request->op == NODE_OP_LISTXATTR;
@@ -110,5 +110,5 @@ bool view__forget_cached_name(struct requests *requests, const struct node_reque
     /* Make sure that ESTALE is returned only once. The kernel retries only once, so stat(2) would
      * fail with a second ESTALE. */
     file->is_cached = false;
-    return !view__find_file(requests, file->parent, &view);
+    return !local__find_file(requests, file->parent, &view);
 }

@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "view.h"
+#include "local.h"
 
 /* If `name` looks like the journal of a SQLite database in `directory`, returns the database's
  * inode id. Otherwise returns 0. */
@@ -51,15 +51,15 @@ static void add_changed(const struct lock_table *table, struct changed_files *fi
     file->name_len = inode_lock_name(inode.lock_number, file->name).len;
 }
 
-struct changed_files view__changed_files(const struct requests *requests,
-                                         const struct node_request *request)
+struct changed_files local__changed_files(const struct requests *requests,
+                                          const struct node_request *request)
 {
-    const uint64_t id = view__ordinary_inode(requests, request->inode);
+    const uint64_t id = local__ordinary_inode(requests, request->inode);
     const struct lock_table *table = requests->table;
     const enum node_op op = request->op;
     struct changed_files files = {.count = 0};
     if (op == NODE_OP_RENAME) {
-        const uint64_t to = view__ordinary_inode(requests, request->rename.inode);
+        const uint64_t to = local__ordinary_inode(requests, request->rename.inode);
         add_changed(table, &files, lock_table_look_up(table, to, request->rename.name));
     }
     if (op == NODE_OP_RENAME || op == NODE_OP_UNLINK ||

@@ -3,7 +3,7 @@
  * pauses or kills a holder whose lease runs out (rule C30). A claim has a fence from the moment its
  * grant is reported until the caller asks to release it.
  */
-#include "view.h"
+#include "local.h"
 
 static uint64_t ino_of(const struct requests *requests, const struct handle *handle,
                        struct span name)
@@ -12,8 +12,8 @@ static uint64_t ino_of(const struct requests *requests, const struct handle *han
     return id ? ino_of_id(id) : tree_at(&requests->tree, handle->inode)->ino;
 }
 
-struct fence_open_file view__describe_open_file(const struct requests *requests,
-                                                const struct handle *handle)
+struct fence_open_file local__describe_open_file(const struct requests *requests,
+                                                 const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     return (struct fence_open_file){handle->number,
@@ -21,19 +21,19 @@ struct fence_open_file view__describe_open_file(const struct requests *requests,
                                     process_id_of(&handle->opener), process_id_of(&handle->locker)};
 }
 
-void view__publish_open_file(struct requests *requests, const struct handle *handle)
+void local__publish_open_file(struct requests *requests, const struct handle *handle)
 {
     if (handle->type != HANDLE_FILE || !requests->step->config.has_fencer)
         return;
     struct node_action action = {.type = NODE_ACTION_OPEN_FILE,
                                  .open_file.row = (uint32_t)handle->number};
     if (handle_is_open(handle))
-        action.open_file.file = view__describe_open_file(requests, handle);
+        action.open_file.file = local__describe_open_file(requests, handle);
     step_emit(requests->step, &action);
 }
 
-enum fence_exemption view__fence_exemption(const struct requests *requests,
-                                           const struct handle *handle)
+enum fence_exemption local__fence_exemption(const struct requests *requests,
+                                            const struct handle *handle)
 {
     if (!requests->step->config.has_fencer)
         return EXEMPT_NO_FENCER;
@@ -50,12 +50,12 @@ static uint32_t lease_ms_of(const struct requests *requests, const struct handle
     return (uint32_t)session_lease_ms(requests->session, handle->ttl_ms);
 }
 
-uint32_t view__fence_claim(struct requests *requests, const struct handle *handle, uint64_t token)
+uint32_t local__fence_claim(struct requests *requests, const struct handle *handle, uint64_t token)
 {
     struct claim_view claim;
     struct lock_view lock;
     char shown[LIMIT_PATH_BYTES];
-    if (view__fence_exemption(requests, handle) ||
+    if (local__fence_exemption(requests, handle) ||
         !lock_table_find_token(requests->table, token, &claim) ||
         !lock_table_get_lock(requests->table, claim.lock, &lock))
         return 0;
@@ -80,8 +80,8 @@ uint32_t view__fence_claim(struct requests *requests, const struct handle *handl
     return fencing_use(requests->fencing, &fence);
 }
 
-uint32_t *view__next_fence_of(const struct requests *requests, struct handle *handle,
-                              struct fence_walk *walk)
+uint32_t *local__next_fence_of(const struct requests *requests, struct handle *handle,
+                               struct fence_walk *walk)
 {
     for (;;) {
         uint32_t *row;
@@ -100,37 +100,37 @@ uint32_t *view__next_fence_of(const struct requests *requests, struct handle *ha
     }
 }
 
-void view__shorten_fences_of(struct requests *requests, struct handle *handle)
+void local__shorten_fences_of(struct requests *requests, struct handle *handle)
 {
     const uint32_t lease_ms = lease_ms_of(requests, handle);
     struct fence_walk walk = {0};
-    for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));)
+    for (const uint32_t *row; (row = local__next_fence_of(requests, handle, &walk));)
         fencing_shorten(requests->fencing, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
 }
 
-void view__leave_fences_of(struct requests *requests, struct handle *handle)
+void local__leave_fences_of(struct requests *requests, struct handle *handle)
 {
     struct fence_walk walk = {0};
-    for (uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));)
+    for (uint32_t *row; (row = local__next_fence_of(requests, handle, &walk));)
         fencing_leave(requests->fencing, row);
 }
 
-void view__renew_fences(struct requests *requests, struct handle *handle)
+void local__renew_fences(struct requests *requests, struct handle *handle)
 {
-    view__leave_fences_of(requests, handle);
-    handle->create.fence = view__fence_claim(requests, handle, handle->create.token);
+    local__leave_fences_of(requests, handle);
+    handle->create.fence = local__fence_claim(requests, handle, handle->create.token);
     if (!handle->flock.unlocks_pending)
-        handle->flock.fence = view__fence_claim(requests, handle, handle->flock.token);
+        handle->flock.fence = local__fence_claim(requests, handle, handle->flock.token);
     EACH_FCNTL_RECORD (record, requests, handle)
         if (record->unlock_seq <= session_applied_seq(requests->session))
-            record->fence = view__fence_claim(requests, handle, record->token);
+            record->fence = local__fence_claim(requests, handle, record->token);
 }
 
-bool view__kill_holders(struct requests *requests, struct handle *handle, enum fence_cause cause)
+bool local__kill_holders(struct requests *requests, struct handle *handle, enum fence_cause cause)
 {
     struct fence_walk walk = {0};
     bool is_killing = false;
-    for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));) {
+    for (const uint32_t *row; (row = local__next_fence_of(requests, handle, &walk));) {
         fencing_kill(requests->fencing, *row, cause);
         is_killing |= fencing_at(requests->fencing, *row)->state == HOLDER_KILLING;
     }

@@ -5,12 +5,12 @@
  * A handle is listed both for the process that opened it and for the last one that locked it,
  * because `flock 9` locks a descriptor on behalf of its shell.
  *
- * Code that changes the claims of a handle must call view__handle_changed() afterwards, to keep
+ * Code that changes the claims of a handle must call local__handle_changed() afterwards, to keep
  * these indexes up to date.
  */
 #include <assert.h>
 
-#include "view.h"
+#include "local.h"
 
 static uint64_t lock_of(const struct requests *requests, const struct handle *handle)
 {
@@ -76,8 +76,8 @@ static void reorder(struct requests *requests, struct list *list, enum handle_us
     if (old_token)
         list_remove(&requests->handles, link, list, slot);
     uint32_t before = list->tail;
-    while (token && before && view__handle_at(requests, before)->listed.token > token)
-        before = view__handle_at(requests, before)->in_claimant.as[user].prev;
+    while (token && before && local__handle_at(requests, before)->listed.token > token)
+        before = local__handle_at(requests, before)->in_claimant.as[user].prev;
     if (token)
         list_insert(&requests->handles, link, list, before, slot);
 }
@@ -90,7 +90,7 @@ static void update_claimant(struct requests *requests, const struct handle *hand
 {
     const struct process *process = user == USER_OPENER ? &handle->opener : &handle->locker;
     if (!process->pid || (!before.token && !after.token) ||
-        (user == USER_LOCKER && view__same_process(process, &handle->opener)))
+        (user == USER_LOCKER && local__same_process(process, &handle->opener)))
         return;
     const uint64_t lock = lock_of(requests, handle);
     uint32_t slot = find_claimant(requests, lock, process);
@@ -99,7 +99,7 @@ static void update_claimant(struct requests *requests, const struct handle *hand
         slot = make_claimant(requests, lock, process);
     struct claimant *claimant = claimant_at(requests, slot);
     if (before.token != after.token)
-        reorder(requests, &claimant->handles.as[user], user, view__handle_slot(requests, handle),
+        reorder(requests, &claimant->handles.as[user], user, local__handle_slot(requests, handle),
                 before.token, after.token);
     assert(claimant->holding || !before.holds);
     claimant->holding = claimant->holding + after.holds - before.holds;
@@ -111,32 +111,34 @@ static void update_claimant(struct requests *requests, const struct handle *hand
     slab_give(&requests->claimants, slot);
 }
 
-uint64_t view__token_of(const struct requests *requests, uint64_t lock,
-                        const struct process *process, bool *ret_lost)
+uint64_t local__token_of(const struct requests *requests, uint64_t lock,
+                         const struct process *process, bool *ret_lost)
 {
     const struct claimant *claimant = claimant_at(requests, find_claimant(requests, lock, process));
-    const struct handle *opened = view__handle_at(requests, claimant->handles.as[USER_OPENER].tail);
-    const struct handle *locked = view__handle_at(requests, claimant->handles.as[USER_LOCKER].tail);
+    const struct handle *opened =
+        local__handle_at(requests, claimant->handles.as[USER_OPENER].tail);
+    const struct handle *locked =
+        local__handle_at(requests, claimant->handles.as[USER_LOCKER].tail);
     const struct handle *newest = locked->token > opened->token ? locked : opened;
     *ret_lost = newest->token >= claimant->released && handle_is_stale(newest);
     return newest->token >= claimant->released ? newest->token : claimant->released;
 }
 
-const struct handle *view__next_handle_of(const struct requests *requests, uint64_t lock,
-                                          const struct process *process, enum handle_user user,
-                                          const struct handle *last)
+const struct handle *local__next_handle_of(const struct requests *requests, uint64_t lock,
+                                           const struct process *process, enum handle_user user,
+                                           const struct handle *last)
 {
     const uint32_t slot =
         last ? last->in_claimant.as[user].prev
              : claimant_at(requests, find_claimant(requests, lock, process))->handles.as[user].tail;
-    return slot ? view__handle_at(requests, slot) : NULL;
+    return slot ? local__handle_at(requests, slot) : NULL;
 }
 
-bool view__is_token_of_holder(const struct requests *requests, uint64_t lock, uint64_t token)
+bool local__is_token_of_holder(const struct requests *requests, uint64_t lock, uint64_t token)
 {
     const uint32_t slot =
         index_find(&requests->handles_by_token, offsetof(struct handle, token), token);
-    const struct handle *handle = view__handle_at(requests, slot);
+    const struct handle *handle = local__handle_at(requests, slot);
     if (slot && lock_of(requests, handle) == lock && !handle_is_stale(handle))
         return true;
     return claimant_at(requests, index_find(&requests->claimants_by_released,
@@ -146,22 +148,22 @@ bool view__is_token_of_holder(const struct requests *requests, uint64_t lock, ui
 
 /* Keeping the indexes up to date when a handle changes */
 
-void view__handle_set_locker(struct requests *requests, struct handle *handle,
-                             const struct process *process)
+void local__handle_set_locker(struct requests *requests, struct handle *handle,
+                              const struct process *process)
 {
     const struct handle_role none = {.token = 0};
-    if (view__same_process(&handle->locker, process))
+    if (local__same_process(&handle->locker, process))
         return;
     update_claimant(requests, handle, USER_LOCKER, handle->listed, none, 0);
     handle->locker = *process;
     update_claimant(requests, handle, USER_LOCKER, none, handle->listed, 0);
-    view__publish_open_file(requests, handle);
+    local__publish_open_file(requests, handle);
 }
 
-void view__handle_changed(struct requests *requests, struct handle *handle)
+void local__handle_changed(struct requests *requests, struct handle *handle)
 {
-    const uint32_t slot = view__handle_slot(requests, handle);
-    const bool holds = view__handle_holds(handle);
+    const uint32_t slot = local__handle_slot(requests, handle);
+    const bool holds = local__handle_holds(handle);
     const uint64_t released =
         handle->listed.holds && !holds && !handle_is_stale(handle) ? handle->token : 0;
     if (!holds && !handle_is_stale(handle))
@@ -187,18 +189,18 @@ void view__handle_changed(struct requests *requests, struct handle *handle)
         index_remove(&requests->lost_by_path, handle->by_path.chain.hash, slot);
     }
     if (handle->on_loss.signal)
-        view__emit_on_loss(requests, handle);
+        local__emit_on_loss(requests, handle);
     if (!holds)
         handle->withheld_until_ms = 0;
 }
 
-void view__emit_on_loss(struct requests *requests, const struct handle *handle)
+void local__emit_on_loss(struct requests *requests, const struct handle *handle)
 {
-    const bool may_lose = view__handle_holds(handle) && !handle_is_lost(handle);
+    const bool may_lose = local__handle_holds(handle) && !handle_is_lost(handle);
     const struct node_action action = {
         .type = NODE_ACTION_ON_LOSS,
         .signal = {handle->on_loss.process, may_lose ? handle->on_loss.signal : 0,
-                   view__handle_slot(requests, handle),
+                   local__handle_slot(requests, handle),
                    session_lease_ms(requests->session, handle->ttl_ms), handle->on_loss.sender}};
     step_emit(requests->step, &action);
 }

@@ -7,7 +7,7 @@
  * process or its descendants ends no claim. The same applies after a process has closed a lost
  * claim of any kind.
  */
-#include "view.h"
+#include "local.h"
 
 static uint64_t key_of(uint64_t lock, struct span name, const struct process *process)
 {
@@ -16,7 +16,7 @@ static uint64_t key_of(uint64_t lock, struct span name, const struct process *pr
     return hash_bytes(seed, name.data, name.len);
 }
 
-void view__note_closed_claim(struct requests *requests, const struct handle *handle)
+void local__note_closed_claim(struct requests *requests, const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     if (handle->path || !(handle->create.token || handle_is_lost(handle)) || !handle->opener.pid)
@@ -25,14 +25,15 @@ void view__note_closed_claim(struct requests *requests, const struct handle *han
                key_of(inode->lock, TREE_NAME(&requests->tree, inode), &handle->opener));
 }
 
-bool view__unlinks_closed_claim(const struct requests *requests, const struct node_request *request,
-                                uint64_t lock, const struct file_view *present)
+bool local__unlinks_closed_claim(const struct requests *requests,
+                                 const struct node_request *request, uint64_t lock,
+                                 const struct file_view *present)
 {
     size_t holder = SIZE_MAX;
     if (present && present->create_node == requests->step->config.id)
-        holder = view__generations_to(request, &present->process);
+        holder = local__generations_to(request, &present->process);
     const struct process *ancestor;
-    for (size_t i = 0; i < holder && (ancestor = view__ancestor(request, i)); i++)
+    for (size_t i = 0; i < holder && (ancestor = local__ancestor(request, i)); i++)
         if (recent_has(&requests->closed_claims, key_of(lock, request->name, ancestor)))
             return true;
     return false;

@@ -13,19 +13,19 @@
  */
 #include <errno.h>
 
-#include "view.h"
+#include "local.h"
 
-uint32_t view__make_file_inode(struct requests *requests, uint32_t name)
+uint32_t local__make_file_inode(struct requests *requests, uint32_t name)
 {
     struct file_view file;
-    view__find_file(requests, name, &file);
+    local__find_file(requests, name, &file);
     const uint32_t slot = tree_make_file(&requests->tree, name, file.create_token);
     if (slot && !tree_at(&requests->tree, slot)->stamp_ms)
         tree_at(&requests->tree, slot)->stamp_ms = requests->step->own_wall_ms;
     return slot;
 }
 
-const struct kernel_inode *view__name_inode(const struct requests *requests, uint64_t number)
+const struct kernel_inode *local__name_inode(const struct requests *requests, uint64_t number)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, number);
     return inode && inode->is_file ? tree_at(&requests->tree, inode->parent) : inode;
@@ -35,7 +35,7 @@ const struct kernel_inode *view__name_inode(const struct requests *requests, uin
 static uint64_t claim_of_name(const struct requests *requests, uint32_t name)
 {
     struct file_view file;
-    view__find_file(requests, name, &file);
+    local__find_file(requests, name, &file);
     return file.create_token;
 }
 
@@ -46,9 +46,9 @@ static bool is_replaced(const struct requests *requests, const struct kernel_ino
     return claim && claim != inode->claim;
 }
 
-bool view__handle_is_replaced(const struct requests *requests, const struct handle *handle)
+bool local__handle_is_replaced(const struct requests *requests, const struct handle *handle)
 {
-    return handle->file && !view__handle_holds(handle) &&
+    return handle->file && !local__handle_holds(handle) &&
            is_replaced(requests, tree_at(&requests->tree, handle->file));
 }
 
@@ -92,8 +92,8 @@ static bool keep_name(struct requests *requests, struct kernel_inode *inode)
 
 /* The kernel may cache the name of a lock only after this node has known the lock for a while. A
  * lock that is constantly removed and recreated is thus looked up each time, which allows
- * view__error_of_removed() to return ENOENT for it instead of ESTALE. */
-uint32_t view__cache_lock_name(struct requests *requests, uint32_t slot)
+ * local__error_of_removed() to return ENOENT for it instead of ESTALE. */
+uint32_t local__cache_lock_name(struct requests *requests, uint32_t slot)
 {
     struct kernel_inode *lock = tree_at(&requests->tree, slot);
     if (!lock->known_ms)
@@ -108,7 +108,7 @@ uint32_t view__cache_lock_name(struct requests *requests, uint32_t slot)
 /* If the kernel may have cached the name of the removed lock, a new lock may have that name now.
  * ESTALE makes the kernel look the name up again. The new lock is too young to be cached, so the
  * caller does not get a second ESTALE. */
-int view__error_of_removed(const struct requests *requests, const struct kernel_inode *inode)
+int local__error_of_removed(const struct requests *requests, const struct kernel_inode *inode)
 {
     const struct kernel_inode *lock =
         inode && inode->parent ? tree_at(&requests->tree, inode->parent) : inode;
@@ -137,7 +137,7 @@ static bool may_lead_anywhere(const struct requests *requests, const struct kern
     }
     *ret_lock = lock_table_find(requests->table, lock, name);
     return *ret_lock || names_control(NAMES_LOCK, name) ||
-           view__visible_file(requests, lock, name, &file) ||
+           local__visible_file(requests, lock, name, &file) ||
            lock_table_look_up(requests->table, lock, name);
 }
 
@@ -145,8 +145,8 @@ static bool may_lead_anywhere(const struct requests *requests, const struct kern
  * fails the call. If it gets ENOENT, the kernel sends the MKDIR, LINK or SYMLINK, and an ESTALE for
  * that request makes it walk the path again. So a LOOKUP gets ENOENT whenever the name really does
  * not exist. */
-int view__error_of_lookup_in_removed(const struct requests *requests,
-                                     const struct kernel_inode *lock, struct span name)
+int local__error_of_lookup_in_removed(const struct requests *requests,
+                                      const struct kernel_inode *lock, struct span name)
 {
     uint64_t found;
     if (name.len > LIMIT_NAME_BYTES)
@@ -175,14 +175,14 @@ static bool has_fcntl_owner(enum node_op op)
     return op == NODE_OP_SETLK || op == NODE_OP_GETLK || op == NODE_OP_FLUSH;
 }
 
-uint64_t view__fcntl_owner(const struct node_request *request, const struct handle *handle)
+uint64_t local__fcntl_owner(const struct node_request *request, const struct handle *handle)
 {
     return request->fcntl.owner ^ inode_owner_mask(handle->recreated);
 }
 
 /* If the handle cannot be moved to the inherited lock, the lock table later fails its request with
  * ESTALE. */
-void view__follow_lock(struct requests *requests, const struct node_request *request)
+void local__follow_lock(struct requests *requests, const struct node_request *request)
 {
     char buffer[INODE_LOCK_NAME_BYTES];
     struct inode_view file;
@@ -191,10 +191,10 @@ void view__follow_lock(struct requests *requests, const struct node_request *req
         !lock_table_get_inode(requests->table, tree_ordinary_id(request->inode), &file) ||
         file.lock_number == file.id)
         return;
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     if (!handle || handle->type != HANDLE_FILE || !handle_is_open(handle) ||
-        handle_is_stale(handle) || view__handle_holds(handle) ||
-        view__handle_in_use(requests, handle))
+        handle_is_stale(handle) || local__handle_holds(handle) ||
+        local__handle_in_use(requests, handle))
         return;
     const uint32_t before = handle->inode;
     const uint32_t name = tree_make_name(&requests->tree, tree_at(&requests->tree, before)->parent,
@@ -207,10 +207,10 @@ void view__follow_lock(struct requests *requests, const struct node_request *req
     tree_unpin(&requests->tree, before);
 }
 
-int view__find_names(const struct requests *requests, const struct node_request *request,
-                     struct node_request *ret_request)
+int local__find_names(const struct requests *requests, const struct node_request *request,
+                      struct node_request *ret_request)
 {
-    const struct handle *handle = request->handle ? view__handle(requests, request->handle) : NULL;
+    const struct handle *handle = request->handle ? local__handle(requests, request->handle) : NULL;
     bool found = true;
     *ret_request = *request;
     switch (request->op) {
@@ -227,7 +227,7 @@ int view__find_names(const struct requests *requests, const struct node_request 
         /* An open file may lock its name even if another file has that name now. */
         ret_request->inode = tree_number(handle->inode, CONTROL_NONE);
         if (has_fcntl_owner(request->op))
-            ret_request->fcntl.owner = view__fcntl_owner(request, handle);
+            ret_request->fcntl.owner = local__fcntl_owner(request, handle);
     } else if (!find_name(requests, request->op, &ret_request->inode)) {
         found = false;
     }
@@ -237,15 +237,15 @@ int view__find_names(const struct requests *requests, const struct node_request 
     return found ? 0 : error_of_replaced(request->op);
 }
 
-bool view__handle_attach_file(struct requests *requests, struct handle *handle)
+bool local__handle_attach_file(struct requests *requests, struct handle *handle)
 {
-    const uint32_t file = view__make_file_inode(requests, handle->inode);
+    const uint32_t file = local__make_file_inode(requests, handle->inode);
     if (file)
-        view__handle_set_file(requests, handle, file);
+        local__handle_set_file(requests, handle, file);
     return file != 0;
 }
 
-uint64_t view__ordinary_inode(const struct requests *requests, uint64_t number)
+uint64_t local__ordinary_inode(const struct requests *requests, uint64_t number)
 {
     const struct kernel_inode *known = tree_inode(&requests->tree, number);
     struct inode_view top;
@@ -256,24 +256,24 @@ uint64_t view__ordinary_inode(const struct requests *requests, uint64_t number)
     return lock_table_get_inode(requests->table, known->lock, &top) ? top.id : 0;
 }
 
-enum names_place view__place(uint64_t number)
+enum names_place local__place(uint64_t number)
 {
     if (tree_control(number) == CONTROL_LOCKFS)
         return NAMES_LOCKFS;
     return tree_slot(number) == TREE_ROOT ? NAMES_ROOT : NAMES_LOCK;
 }
 
-bool view__is_control_name(const struct requests *requests, uint64_t directory, struct span name)
+bool local__is_control_name(const struct requests *requests, uint64_t directory, struct span name)
 {
     const struct kernel_inode *known = tree_inode(&requests->tree, directory);
-    return known && !known->parent && names_control(view__place(directory), name);
+    return known && !known->parent && names_control(local__place(directory), name);
 }
 
-int view__check_name(const struct requests *requests, const struct node_request *request,
-                     bool refuse_hidden)
+int local__check_name(const struct requests *requests, const struct node_request *request,
+                      bool refuse_hidden)
 {
-    const enum names_place place = view__place(request->inode);
-    if (place != NAMES_LOCKFS && view__is_control_name(requests, request->inode, request->name))
+    const enum names_place place = local__place(request->inode);
+    if (place != NAMES_LOCKFS && local__is_control_name(requests, request->inode, request->name))
         return -EEXIST;
     return names_check(place, refuse_hidden, request->name);
 }

@@ -2,16 +2,16 @@
  * Computes the st_ino of control files, and of files whose name now belongs to another claim.
  * fs/base/inode_numbers.h assigns a range of numbers to each.
  */
-#include "view.h"
+#include "local.h"
 
-uint64_t view__replaced_ino(const struct requests *requests, const struct kernel_inode *file)
+uint64_t local__replaced_ino(const struct requests *requests, const struct kernel_inode *file)
 {
     return INO_REPLACED + tree_find_file(&requests->tree, file->parent, file->claim);
 }
 
 /* Control files cannot be locked, so it does no harm that their numbers repeat after some millions
  * of ids. */
-uint64_t view__control_ino(uint64_t lock, enum control control)
+uint64_t local__control_ino(uint64_t lock, enum control control)
 {
     return ino_within(INO_CONTROLS, INO_REPLACED, lock * CONTROL_COUNT + control);
 }

@@ -15,12 +15,12 @@
  */
 #include <assert.h>
 
-#include "view.h"
+#include "local.h"
 
 static const size_t in_list = offsetof(struct watchable, in_list);
 
-void view__announcements_layout(struct announcements *all, struct arena *arena,
-                                const struct node_limits *limits)
+void local__announcements_layout(struct announcements *all, struct arena *arena,
+                                 const struct node_limits *limits)
 {
     slab_layout(&all->files, arena, sizeof(struct watchable),
                 limits->inodes < LIMIT_WATCHABLE_FILES ? limits->inodes : LIMIT_WATCHABLE_FILES);
@@ -88,7 +88,7 @@ static struct watchable *note_found(struct requests *requests, uint64_t number)
     return slot ? file_at(requests, slot) : NULL;
 }
 
-void view__note_found(struct requests *requests, uint32_t inode, uint32_t cached_ms)
+void local__note_found(struct requests *requests, uint32_t inode, uint32_t cached_ms)
 {
     struct watchable *file = note_found(requests, tree_number(inode, CONTROL_NONE));
     if (!file)
@@ -97,8 +97,8 @@ void view__note_found(struct requests *requests, uint32_t inode, uint32_t cached
     file->cached_until_ms = requests->step->now_ms + cached_ms;
 }
 
-void view__note_found_ordinary(struct requests *requests, const struct node_request *request,
-                               const struct node_reply *reply)
+void local__note_found_ordinary(struct requests *requests, const struct node_request *request,
+                                const struct node_reply *reply)
 {
     struct watchable *file = note_found(requests, reply->inode);
     if (!file)
@@ -107,10 +107,10 @@ void view__note_found_ordinary(struct requests *requests, const struct node_requ
     file->size = (uint32_t)reply->attr.size;
     file->lookups++;
     file->name_id = lock_table_name_id(
-        requests->table, view__ordinary_inode(requests, request->inode), request->name);
+        requests->table, local__ordinary_inode(requests, request->inode), request->name);
 }
 
-void view__note_forgotten(struct requests *requests, uint64_t number, uint64_t count)
+void local__note_forgotten(struct requests *requests, uint64_t number, uint64_t count)
 {
     struct announcements *all = &requests->announcements;
     if (tree_is_control(number))
@@ -150,7 +150,7 @@ static void note_change_in_tree(struct requests *requests, uint32_t inode)
         note_change(requests, find(requests, tree_number(inode, CONTROL_NONE)), ANNOUNCE_NOTHING);
 }
 
-void view__note_claim_gone(struct requests *requests, const struct effect *effect)
+void local__note_claim_gone(struct requests *requests, const struct effect *effect)
 {
     const uint32_t name = requests->announcements.files.used
                               ? tree_find_name(&requests->tree, effect->lock, effect->name)
@@ -161,8 +161,8 @@ void view__note_claim_gone(struct requests *requests, const struct effect *effec
     note_change_in_tree(requests, tree_find_file(&requests->tree, name, 0));
 }
 
-void view__note_name_gone(struct requests *requests, enum name_change change, uint64_t id,
-                          bool kernel_knows)
+void local__note_name_gone(struct requests *requests, enum name_change change, uint64_t id,
+                           bool kernel_knows)
 {
     if (change == NAME_OF_LOCK_REMOVED) {
         note_change_in_tree(requests, tree_find_lock(&requests->tree, id));
@@ -180,14 +180,14 @@ void view__note_name_gone(struct requests *requests, enum name_change change, ui
 
 /* Repeats the announcement after a close, because some kernels hold IN_DELETE_SELF back while the
  * file is open under its old name. */
-void view__note_closed(struct requests *requests, uint64_t number)
+void local__note_closed(struct requests *requests, uint64_t number)
 {
     const uint32_t slot = find(requests, number);
     if (slot && file_at(requests, slot)->state == WATCHABLE_ANNOUNCED)
         set_state(requests, slot, WATCHABLE_DUE);
 }
 
-void view__check_all_watchable(struct requests *requests)
+void local__check_all_watchable(struct requests *requests)
 {
     requests->announcements.unchecked = requests->announcements.files.touched;
 }
@@ -220,7 +220,7 @@ static bool is_removed(const struct requests *requests, uint64_t number)
         return false; /* the lookup that created this record has failed */
     if (!inode->is_file)
         return !lock_table_get_lock(requests->table, inode->lock, &lock);
-    return !view__find_file(requests, inode->parent, &file) ||
+    return !local__find_file(requests, inode->parent, &file) ||
            (inode->claim && inode->claim != file.create_token);
 }
 
@@ -261,7 +261,7 @@ static uint64_t next_announcement_ms(const struct requests *requests)
     return all->sent_count < LIMIT_ANNOUNCEMENTS ? first_due_ms(requests, &all->due) : UINT64_MAX;
 }
 
-void view__announcements_tick(struct requests *requests)
+void local__announcements_tick(struct requests *requests)
 {
     struct announcements *all = &requests->announcements;
     const uint64_t now_ms = requests->step->now_ms;
@@ -287,8 +287,8 @@ void view__announcements_tick(struct requests *requests)
 
 /* If the file has changed again since its announcement was sent, that announcement is rescheduled,
  * which frees its place for others. */
-struct watchable *view__find_announced(struct requests *requests, uint64_t number,
-                                       enum announcement_kind kind)
+struct watchable *local__find_announced(struct requests *requests, uint64_t number,
+                                        enum announcement_kind kind)
 {
     const uint32_t slot = find(requests, number);
     if (!slot || file_at(requests, slot)->state != WATCHABLE_SENT)
@@ -299,7 +299,7 @@ struct watchable *view__find_announced(struct requests *requests, uint64_t numbe
     return NULL;
 }
 
-void view__end_announcement(struct requests *requests, const struct watchable *file)
+void local__end_announcement(struct requests *requests, const struct watchable *file)
 {
     set_state(requests, find(requests, file->number),
               is_removed(requests, file->number) ? WATCHABLE_ANNOUNCED : WATCHABLE_IDLE);

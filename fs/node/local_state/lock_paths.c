@@ -1,7 +1,7 @@
 /* Hashes the path of an ordinary file, so that a lost lock can be found by that path later. */
-#include "view.h"
+#include "local.h"
 
-uint64_t view__path_hash(const struct requests *requests, uint64_t lock, struct span name)
+uint64_t local__path_hash(const struct requests *requests, uint64_t lock, struct span name)
 {
     char buffer[LIMIT_PATH_BYTES];
     if (!inode_of_lock_name(name))

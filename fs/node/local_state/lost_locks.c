@@ -13,14 +13,14 @@
  */
 #include <errno.h>
 
-#include "view.h"
+#include "local.h"
 
 /* How many generations lie between the caller and a process that has opened or locked the handle;
  * SIZE_MAX if none of them is the caller or its ancestor. */
 static size_t generations_to_user(const struct node_request *request, const struct handle *handle)
 {
-    const size_t to_opener = view__generations_to(request, &handle->opener);
-    const size_t to_locker = view__generations_to(request, &handle->locker);
+    const size_t to_opener = local__generations_to(request, &handle->opener);
+    const size_t to_locker = local__generations_to(request, &handle->locker);
     return to_opener < to_locker ? to_opener : to_locker;
 }
 
@@ -62,7 +62,7 @@ static uint32_t next_lost_on(const struct requests *requests, uint32_t name, uin
 {
     slot = slot ? index_next(&requests->lost_handles, slot)
                 : index_first(&requests->lost_handles, hash_number(name));
-    while (slot && view__handle_at(requests, slot)->inode != name)
+    while (slot && local__handle_at(requests, slot)->inode != name)
         slot = index_next(&requests->lost_handles, slot);
     return slot;
 }
@@ -78,14 +78,14 @@ static size_t nearest_loser(const struct requests *requests, const struct node_r
         return nearest;
     const uint32_t inode = tree_find_name(&requests->tree, lock, name);
     for (uint32_t slot = 0; inode && (slot = next_lost_on(requests, inode, slot));) {
-        const struct handle *handle = view__handle_at(requests, slot);
-        if (!handle->create.was_granted) /* view__acts_on_lost_claim() deals with O_EXCL claims */
+        const struct handle *handle = local__handle_at(requests, slot);
+        if (!handle->create.was_granted) /* local__acts_on_lost_claim() deals with O_EXCL claims */
             consider(&nearest, request, handle, needs);
     }
-    const uint64_t path = view__path_hash(requests, lock, name);
+    const uint64_t path = local__path_hash(requests, lock, name);
     for (uint32_t slot = path ? index_first(&requests->lost_by_path, path) : 0; slot;
          slot = index_next(&requests->lost_by_path, slot)) {
-        const struct handle *handle = view__handle_at(requests, slot);
+        const struct handle *handle = local__handle_at(requests, slot);
         if (handle->path == path)
             consider(&nearest, request, handle, needs);
     }
@@ -105,7 +105,7 @@ static const struct handle *nearest_holder(const struct requests *requests,
     while (generations &&
            lock_table_prev_selected(requests->table, lock, name, own, claim.token, &claim)) {
         const struct handle *handle =
-            view__has_claim(requests, &claim) ? view__handle(requests, claim.handle) : NULL;
+            local__has_claim(requests, &claim) ? local__handle(requests, claim.handle) : NULL;
         if (handle && generations_to_user(request, handle) < generations) {
             nearest = handle;
             generations = generations_to_user(request, handle);
@@ -114,8 +114,8 @@ static const struct handle *nearest_holder(const struct requests *requests,
     return nearest;
 }
 
-bool view__has_lost_lock(const struct requests *requests, const struct node_request *request,
-                         uint64_t lock, struct span name)
+bool local__has_lost_lock(const struct requests *requests, const struct node_request *request,
+                          uint64_t lock, struct span name)
 {
     const size_t loser = nearest_loser(requests, request, lock, name, NULL);
     if (loser == SIZE_MAX || (loser == maybe_inherited && !request->opener_ended))
@@ -124,37 +124,37 @@ bool view__has_lost_lock(const struct requests *requests, const struct node_requ
     return !holder || loser <= generations_to_user(request, holder);
 }
 
-bool view__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
-                            const struct handle *handle)
+bool local__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
+                             const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     if (!requests->lost_handles.count || handle->type != HANDLE_FILE)
         return false;
-    return view__has_lost_lock(requests, request, inode->lock, TREE_NAME(&requests->tree, inode));
+    return local__has_lost_lock(requests, request, inode->lock, TREE_NAME(&requests->tree, inode));
 }
 
-bool view__shares_loss(const struct requests *requests, const struct handle *handle)
+bool local__shares_loss(const struct requests *requests, const struct handle *handle)
 {
-    return !view__handle_holds(handle) &&
-           view__has_lost_lock_of(requests, &(struct node_request){.process = handle->opener},
-                                  handle);
+    return !local__handle_holds(handle) &&
+           local__has_lost_lock_of(requests, &(struct node_request){.process = handle->opener},
+                                   handle);
 }
 
-bool view__acts_on_lost_claim(const struct requests *requests, const struct node_request *request,
-                              uint64_t lock, const struct file_view *file)
+bool local__acts_on_lost_claim(const struct requests *requests, const struct node_request *request,
+                               uint64_t lock, const struct file_view *file)
 {
     const uint32_t inode =
         tree_find_name(&requests->tree, lock, (struct span){file->name, file->name_len});
-    const size_t holder = view__generations_to(request, &file->process);
+    const size_t holder = local__generations_to(request, &file->process);
     for (uint32_t slot = 0; file->create_token && (slot = next_lost_on(requests, inode, slot));)
-        if (view__generations_to(request, &view__handle_at(requests, slot)->opener) < holder)
+        if (local__generations_to(request, &local__handle_at(requests, slot)->opener) < holder)
             return true;
     return false;
 }
 
-uint64_t view__holder_of_moved(const struct requests *requests, const struct node_request *request)
+uint64_t local__holder_of_moved(const struct requests *requests, const struct node_request *request)
 {
-    const struct changed_files changed = view__changed_files(requests, request);
+    const struct changed_files changed = local__changed_files(requests, request);
     const struct handle *holder = NULL;
     for (const struct changed_file *file = changed.files;
          !holder && file < changed.files + changed.count; file++)
@@ -177,7 +177,7 @@ static bool may_have_inherited(const struct requests *requests, const struct nod
         return false;
     for (uint32_t slot = index_first(&requests->lost_by_path, hash_number(lock)); slot;
          slot = index_next(&requests->lost_by_path, slot)) {
-        const struct handle *handle = view__handle_at(requests, slot);
+        const struct handle *handle = local__handle_at(requests, slot);
         if (tree_at(&requests->tree, handle->inode)->lock != lock ||
             handle->account != request->account)
             continue;
@@ -188,20 +188,20 @@ static bool may_have_inherited(const struct requests *requests, const struct nod
     return may;
 }
 
-int view__own_token(const struct requests *requests, const struct kernel_inode *lock,
-                    const struct node_request *request, uint64_t *ret_token)
+int local__own_token(const struct requests *requests, const struct kernel_inode *lock,
+                     const struct node_request *request, uint64_t *ret_token)
 {
     for (size_t i = 0; i < request->ancestors_count; i++) {
         bool is_lost;
-        *ret_token = view__token_of(requests, lock->lock, &request->ancestors[i], &is_lost);
+        *ret_token = local__token_of(requests, lock->lock, &request->ancestors[i], &is_lost);
         if (*ret_token)
             return is_lost ? -ESTALE : 1;
     }
     return may_have_inherited(requests, request, lock->lock, NULL) ? -ESTALE : 0;
 }
 
-void view__list_openers(const struct requests *requests, const struct node_request *request,
-                        struct node_needs *needs)
+void local__list_openers(const struct requests *requests, const struct node_request *request,
+                         struct node_needs *needs)
 {
     if (request->op == NODE_OP_READ) {
         const uint64_t lock = tree_inode(&requests->tree, request->inode)->lock;
@@ -211,11 +211,11 @@ void view__list_openers(const struct requests *requests, const struct node_reque
          * read is answered. */
         if (!needs->openers_count && lock_table_prev_claim(requests->table, lock, 0, &claim) &&
             claim.node == requests->step->config.id)
-            add_opener(needs, view__handle(requests, claim.handle));
+            add_opener(needs, local__handle(requests, claim.handle));
     }
     if (request->op != NODE_OP_UNLINK && request->op != NODE_OP_RENAME)
         return;
-    const struct changed_files changed = view__changed_files(requests, request);
+    const struct changed_files changed = local__changed_files(requests, request);
     for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
          file++)
         nearest_loser(requests, request, file->lock, (struct span){file->name, file->name_len},

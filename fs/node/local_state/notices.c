@@ -1,10 +1,10 @@
 /* Emits log messages (notices) about a file for the operator, adding the file's path to them. */
 #include <errno.h>
 
-#include "view.h"
+#include "local.h"
 
-void view__notice(struct requests *requests, const struct node_notice *notice, uint64_t lock,
-                  struct span name)
+void local__notice(struct requests *requests, const struct node_notice *notice, uint64_t lock,
+                   struct span name)
 {
     struct text path = {.data = requests->data, .size = NODE_DATA_BYTES};
     char shown[LIMIT_PATH_BYTES];
@@ -17,29 +17,29 @@ void view__notice(struct requests *requests, const struct node_notice *notice, u
     step_emit(requests->step, &action);
 }
 
-int view__refuse_directory_lock(struct requests *requests, const struct node_request *request,
-                                uint64_t lock, struct span name)
+int local__refuse_directory_lock(struct requests *requests, const struct node_request *request,
+                                 uint64_t lock, struct span name)
 {
     const struct node_notice notice = {.type = NODE_NOTICE_DIRECTORY_LOCK,
                                        .process = request->process};
-    view__notice(requests, &notice, lock, name);
+    local__notice(requests, &notice, lock, name);
     return -EOPNOTSUPP;
 }
 
-int view__refuse_write(struct requests *requests, const struct kernel_inode *name,
-                       const struct process *process)
+int local__refuse_write(struct requests *requests, const struct kernel_inode *name,
+                        const struct process *process)
 {
     const struct node_notice notice = {.type = NODE_NOTICE_WRITE_REFUSED, .process = *process};
-    view__notice(requests, &notice, name->lock, TREE_NAME(&requests->tree, name));
+    local__notice(requests, &notice, name->lock, TREE_NAME(&requests->tree, name));
     return -EPERM;
 }
 
-void view__notice_refused_name(struct requests *requests, const struct node_request *request,
-                               uint64_t directory, struct span name)
+void local__notice_refused_name(struct requests *requests, const struct node_request *request,
+                                uint64_t directory, struct span name)
 {
     const struct node_notice notice = {.type = NODE_NOTICE_NAME_REFUSED,
                                        .process = request->process};
     const struct kernel_inode *inode = tree_inode(&requests->tree, directory);
-    if (inode && !tree_control(directory) && !view__ordinary_inode(requests, directory))
-        view__notice(requests, &notice, inode->lock, name);
+    if (inode && !tree_control(directory) && !local__ordinary_inode(requests, directory))
+        local__notice(requests, &notice, inode->lock, name);
 }

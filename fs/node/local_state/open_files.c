@@ -4,7 +4,7 @@
  */
 #include <assert.h>
 
-#include "view.h"
+#include "local.h"
 
 static const unsigned handle_transitions[] = {
     [HANDLE_FREE] = 1u << HANDLE_OPEN,
@@ -24,28 +24,28 @@ static void set_handle_state(struct handle *handle, enum handle_state state)
 {
     assert(handle_transitions[handle->state] & 1u << state);
     /* Only an open handle holds claims, or remembers a loss. */
-    assert(!view__handle_holds(handle) && !handle_is_stale(handle));
+    assert(!local__handle_holds(handle) && !handle_is_stale(handle));
     handle->state = state;
 }
 
-void view__set_claims_state(struct handle *handle, enum claims_state state)
+void local__set_claims_state(struct handle *handle, enum claims_state state)
 {
     assert(handle_is_open(handle));
     assert(claims_transitions[handle->claims] & 1u << state);
     handle->claims = state;
 }
 
-struct handle *view__handle(const struct requests *requests, uint64_t number)
+struct handle *local__handle(const struct requests *requests, uint64_t number)
 {
     uint32_t slot = (uint32_t)number;
     if (!slot || slot > requests->handles.touched)
         return NULL;
-    struct handle *handle = view__handle_at(requests, slot);
+    struct handle *handle = local__handle_at(requests, slot);
     return handle->state != HANDLE_FREE && handle->number == number ? handle : NULL;
 }
 
-struct handle *view__handle_make(struct requests *requests, enum handle_type type, uint32_t inode,
-                                 const struct process *opener)
+struct handle *local__handle_make(struct requests *requests, enum handle_type type, uint32_t inode,
+                                  const struct process *opener)
 {
     uint32_t reader = 0;
     if (type == HANDLE_CONTROL && !(reader = slab_take(&requests->readers)))
@@ -56,7 +56,7 @@ struct handle *view__handle_make(struct requests *requests, enum handle_type typ
             slab_give(&requests->readers, reader);
         return NULL;
     }
-    struct handle *handle = view__handle_at(requests, slot);
+    struct handle *handle = local__handle_at(requests, slot);
     requests->generation = (requests->generation + 1) & NODE_GENERATIONS;
     handle->number = (uint64_t)requests->generation << 32 | slot;
     set_handle_state(handle, HANDLE_OPEN);
@@ -72,28 +72,28 @@ struct handle *view__handle_make(struct requests *requests, enum handle_type typ
     return handle;
 }
 
-struct handle *view__handle_open(struct requests *requests, enum handle_type type, uint32_t inode,
-                                 const struct process *opener)
+struct handle *local__handle_open(struct requests *requests, enum handle_type type, uint32_t inode,
+                                  const struct process *opener)
 {
     /* Control files have a separate quota, so that a user who has reached the limit of open files
      * can still find out what is wrong. */
     const bool allowed = type == HANDLE_CONTROL
                              ? requests->open_files.used < requests->step->limits.handles &&
-                                   view__admit(requests, NODE_CONTROL_FILES, 1)
-                             : view__admit(requests, NODE_OPEN_FILES, 1);
+                                   local__admit(requests, NODE_CONTROL_FILES, 1)
+                             : local__admit(requests, NODE_OPEN_FILES, 1);
     if (!allowed)
         return NULL;
-    return view__handle_make(requests, type, inode, opener);
+    return local__handle_make(requests, type, inode, opener);
 }
 
-uint32_t view__handle_slot(const struct requests *requests, const struct handle *handle)
+uint32_t local__handle_slot(const struct requests *requests, const struct handle *handle)
 {
     size_t offset = (size_t)((const char *)handle - requests->handles.items);
     return (uint32_t)(offset / requests->handles.item_bytes);
 }
 
-bool view__file_of_handle(const struct requests *requests, const struct handle *handle,
-                          struct inode_view *ret_file)
+bool local__file_of_handle(const struct requests *requests, const struct handle *handle,
+                           struct inode_view *ret_file)
 {
     const struct span name = TREE_NAME(&requests->tree, tree_at(&requests->tree, handle->inode));
     return lock_table_get_inode(requests->table,
@@ -102,13 +102,13 @@ bool view__file_of_handle(const struct requests *requests, const struct handle *
            lock_table_current_inode(requests->table, name, ret_file);
 }
 
-void view__wake_pollers(struct requests *requests, const struct handle *handle)
+void local__wake_pollers(struct requests *requests, const struct handle *handle)
 {
     const struct node_action wake = {.type = NODE_ACTION_LOST, .lost = {handle->number}};
     step_emit(requests->step, &wake);
 }
 
-bool view__handle_holds(const struct handle *handle)
+bool local__handle_holds(const struct handle *handle)
 {
     return handle->create.token || handle->flock.token || handle->fcntl.records.head;
 }
@@ -120,12 +120,12 @@ static bool holds_other_than(const struct requests *requests, const struct handl
                                    session_incarnation(requests->session), handle->number, token);
 }
 
-bool view__holds_in_table(const struct requests *requests, const struct handle *handle)
+bool local__holds_in_table(const struct requests *requests, const struct handle *handle)
 {
     return holds_other_than(requests, handle, 0);
 }
 
-bool view__waits_in_table(const struct requests *requests, const struct handle *handle)
+bool local__waits_in_table(const struct requests *requests, const struct handle *handle)
 {
     return lock_table_handle_waits(requests->table, requests->step->config.id,
                                    session_incarnation(requests->session), handle->number);
@@ -135,21 +135,21 @@ static bool is_in_use_but_for(const struct requests *requests, const struct hand
                               uint64_t except)
 {
     return handle->commands ||
-           (handle->type == HANDLE_FILE &&
-            (holds_other_than(requests, handle, except) || view__waits_in_table(requests, handle)));
+           (handle->type == HANDLE_FILE && (holds_other_than(requests, handle, except) ||
+                                            local__waits_in_table(requests, handle)));
 }
 
-bool view__handle_in_use(const struct requests *requests, const struct handle *handle)
+bool local__handle_in_use(const struct requests *requests, const struct handle *handle)
 {
     return is_in_use_but_for(requests, handle, 0);
 }
 
-void view__handle_drop_unused(struct requests *requests, struct handle *handle)
+void local__handle_drop_unused(struct requests *requests, struct handle *handle)
 {
-    view__handle_drop_ignoring(requests, handle, 0);
+    local__handle_drop_ignoring(requests, handle, 0);
 }
 
-void view__handle_drop_ignoring(struct requests *requests, struct handle *handle, uint64_t token)
+void local__handle_drop_ignoring(struct requests *requests, struct handle *handle, uint64_t token)
 {
     assert(handle->state != HANDLE_FREE);
     if (handle_is_open(handle) || is_in_use_but_for(requests, handle, token))
@@ -165,13 +165,13 @@ void view__handle_drop_ignoring(struct requests *requests, struct handle *handle
     uint32_t file = handle->file;
     set_handle_state(handle, HANDLE_FREE);
     handle->type = 0;
-    slab_give(&requests->handles, view__handle_slot(requests, handle));
+    slab_give(&requests->handles, local__handle_slot(requests, handle));
     if (file)
         tree_unpin(&requests->tree, file);
     tree_unpin(&requests->tree, inode);
 }
 
-void view__handle_set_file(struct requests *requests, struct handle *handle, uint32_t file)
+void local__handle_set_file(struct requests *requests, struct handle *handle, uint32_t file)
 {
     assert(handle_is_open(handle) && !handle->file && file);
     assert(tree_at(&requests->tree, file)->parent == handle->inode);
@@ -180,10 +180,10 @@ void view__handle_set_file(struct requests *requests, struct handle *handle, uin
     tree_at(&requests->tree, file)->opens++;
 }
 
-void view__handle_abandon(struct requests *requests, struct handle *handle)
+void local__handle_abandon(struct requests *requests, struct handle *handle)
 {
     set_handle_state(handle, HANDLE_CLOSED);
-    view__publish_open_file(requests, handle);
+    local__publish_open_file(requests, handle);
     quota_give(&requests->open_files, handle->account, 1);
     tree_at(&requests->tree, handle->inode)->opens -= handle->type == HANDLE_DIRECTORY;
     if (handle->file) {

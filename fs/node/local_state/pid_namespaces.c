@@ -7,7 +7,7 @@
  * name, but cannot remove or change it. The protection ends when the claim's namespace no longer
  * exists.
  */
-#include "view.h"
+#include "local.h"
 
 /* Whether an O_EXCL claim was created in a PID namespace that is not the caller's, and that still
  * exists. */
@@ -18,8 +18,8 @@ static bool is_of_other_namespace(const struct node_request *request, const stru
     return !has_ended && !is_same_namespace(creators, &request->pid_namespace);
 }
 
-bool view__is_foreign_claim(const struct requests *requests, const struct node_request *request,
-                            const struct file_view *file)
+bool local__is_foreign_claim(const struct requests *requests, const struct node_request *request,
+                             const struct file_view *file)
 {
     return file->create_node != requests->step->config.id || is_of_other_namespace(request, file);
 }

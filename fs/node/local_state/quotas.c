@@ -7,12 +7,12 @@
  * it.
  */
 
-#include "view.h"
+#include "local.h"
 
 enum { TRIM_EVERY_MS = 1000 };
 
-void view__quota_layout(struct requests *requests, struct arena *arena,
-                        const struct node_limits *limits)
+void local__quota_layout(struct requests *requests, struct arena *arena,
+                         const struct node_limits *limits)
 {
     quota_layout(&requests->open_files, arena, limits->handles);
     quota_layout(&requests->control_files, arena, LIMIT_CONTROL_READERS);
@@ -26,7 +26,7 @@ static const struct quota *quota_of(const struct requests *requests, enum node_r
                                         : &requests->tree.quota;
 }
 
-const char *view__resource_label(enum node_resource what)
+const char *local__resource_label(enum node_resource what)
 {
     static const char *const labels[NODE_TABLE_POOL] = {
         [NODE_OPEN_FILES] = "open_handles", [NODE_CONTROL_FILES] = "control_readers",
@@ -45,7 +45,7 @@ static void add_use(struct text *lines, uint32_t account, enum node_resource wha
         return;
     text_number(lines, account);
     text_string(lines, what < NODE_TABLE_POOL ? " node " : " cluster ");
-    text_string(lines, view__resource_label(what));
+    text_string(lines, local__resource_label(what));
     text_string(lines, " ");
     text_number(lines, used);
     text_string(lines, "\n");
@@ -53,7 +53,7 @@ static void add_use(struct text *lines, uint32_t account, enum node_resource wha
 
 /* The upper half of the key is the resource, and the lower half is a cursor over the users of that
  * resource. */
-bool view__next_user(const struct requests *requests, uint64_t *key, struct text *lines)
+bool local__next_user(const struct requests *requests, uint64_t *key, struct text *lines)
 {
     uint32_t what = (uint32_t)(*key >> 32);
     uint32_t cursor = (uint32_t)*key;
@@ -103,15 +103,15 @@ void requests_refused(struct requests *requests, enum node_resource what, uint32
         log_refusal(requests);
 }
 
-void view__note_table_refusal(struct requests *requests, const struct command *command,
-                              enum table_pool pool)
+void local__note_table_refusal(struct requests *requests, const struct command *command,
+                               enum table_pool pool)
 {
     requests_refused(requests, NODE_TABLE_POOL + (int)pool, command->account,
                      lock_table_used_by(requests->table, command->account, pool),
                      &command->process);
 }
 
-void view__quota_tick(struct requests *requests)
+void local__quota_tick(struct requests *requests)
 {
     if (!requests->refused.refusals)
         return;
@@ -121,7 +121,7 @@ void view__quota_tick(struct requests *requests)
         log_refusal(requests);
 }
 
-bool view__admit(struct requests *requests, enum node_resource what, uint32_t count)
+bool local__admit(struct requests *requests, enum node_resource what, uint32_t count)
 {
     const struct quota *quota = quota_of(requests, what);
     if (quota_allows(quota, requests->step->account, count))
@@ -133,7 +133,7 @@ bool view__admit(struct requests *requests, enum node_resource what, uint32_t co
 
 /* The quota of commands */
 
-void view__recount_commands(struct requests *requests)
+void local__recount_commands(struct requests *requests)
 {
     session_clear_room(requests->session);
     EACH_REQUEST (request, requests, requests->reading, in_list)
@@ -142,7 +142,7 @@ void view__recount_commands(struct requests *requests)
 
 /* Limiting the number of inodes */
 
-void view__trim_inodes(struct requests *requests)
+void local__trim_inodes(struct requests *requests)
 {
     const uint64_t used = requests->tree.inodes.used;
     const bool refused = requests->tree.refused;

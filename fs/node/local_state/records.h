@@ -194,7 +194,7 @@ struct handle {
     /* The opener had permission to acquire the lock. Any process that inherits the descriptor
      * inherits that permission. */
     bool may_claim;
-    /* The opener, or a later caller, had permission to change the file, as view__may_write()
+    /* The opener, or a later caller, had permission to change the file, as local__may_write()
      * determines it. */
     bool may_write;
     /* The id of the open ordinary file if it was recreated, and shares the lock of an unlinked file
@@ -210,7 +210,7 @@ struct handle {
     /* If this is not 0, the caller has been notified of a loss, but the claims are withheld from
      * other holders until this time at the latest, because the old holder may still be running. */
     uint64_t withheld_until_ms;
-    struct handle_role listed; /* how the last view__handle_changed() indexed the handle */
+    struct handle_role listed; /* how the last local__handle_changed() indexed the handle */
     struct {
         struct link as[HANDLE_USERS];
     } in_claimant;
@@ -289,7 +289,7 @@ struct directory_use {
     uint32_t thread;
 };
 
-/* The progress of a struct restarted_call. view__set_restart_state() asserts the transitions. */
+/* The progress of a struct restarted_call. local__set_restart_state() asserts the transitions. */
 enum restart_state {
     RESTART_NEW = 0,
     RESTART_PREPARED, /* the first attempt got ESTALE, and nothing has been changed yet */
@@ -429,7 +429,7 @@ enum request_kind {
     KIND_BEGIN_RUN,
 };
 
-/* A FUSE request that cannot be answered at once. pending__set_state() asserts the transitions of
+/* A FUSE request that cannot be answered at once. inflight__set_state() asserts the transitions of
  * its state. */
 struct request {
     enum request_state state;
@@ -479,7 +479,7 @@ struct request {
     uint32_t handle_slot; /* 0 if the request has no handle */
     bool is_of_owner;     /* the request is listed in requests_by_owner */
     /* An unreported fcntl claim of a cancelled request is being kept because this request asks for
-     * some of its bytes. pending__end_leftovers() must run again when this request finishes. */
+     * some of its bytes. inflight__end_leftovers() must run again when this request finishes. */
     bool keeps_leftover;
     struct chain by_seq;
     struct shared_chain by_handle;
@@ -649,34 +649,34 @@ struct requests {
 
 /* Returns how many records have been visited so far, locally and in the lock table. This measure is
  * used to bound the work of one step (rule C28). */
-static inline uint64_t view__work(const struct requests *requests)
+static inline uint64_t local__work(const struct requests *requests)
 {
     return lock_table_work(requests->table) + requests->visits;
 }
 
 /* Whether a long read has used up its budget of work and must yield. `before` is the result of
- * view__work() when it began. */
-static inline bool view__must_pause(const struct requests *requests, uint64_t before)
+ * local__work() when it began. */
+static inline bool local__must_pause(const struct requests *requests, uint64_t before)
 {
-    return view__work(requests) - before >= LIMIT_READ_WORK;
+    return local__work(requests) - before >= LIMIT_READ_WORK;
 }
 
 /* Returns how long a request may wait for a lock, which is half the kernel's request timeout, or 0
  * for no limit. */
-static inline uint32_t view__wait_max_ms(const struct requests *requests)
+static inline uint32_t local__wait_max_ms(const struct requests *requests)
 {
     return requests->request_timeout_s * 1000 / 2;
 }
 
-static inline struct handle *view__handle_at(const struct requests *requests, uint32_t slot)
+static inline struct handle *local__handle_at(const struct requests *requests, uint32_t slot)
 {
     return slab_at(&requests->handles, slot);
 }
 
 /* Returns the command and reason that LOCKFS_IOC_LABEL has set on the handle. The texts are valid
  * until the end of this step. */
-static inline struct label view__label_of(const struct requests *requests,
-                                          const struct handle *handle)
+static inline struct label local__label_of(const struct requests *requests,
+                                           const struct handle *handle)
 {
     if (!handle->options.label)
         return (struct label){{NULL, 0}, {NULL, 0}};
@@ -685,18 +685,19 @@ static inline struct label view__label_of(const struct requests *requests,
                           {label->reason, strlen(label->reason)}};
 }
 
-static inline struct request *view__request_at(const struct requests *requests, uint32_t slot)
+static inline struct request *local__request_at(const struct requests *requests, uint32_t slot)
 {
     return slab_at(&requests->slots, slot + 1);
 }
 
 /* Returns the request for a link in a list or index. Links begin at 1, and 0 gives NULL. */
-static inline struct request *view__linked(const struct requests *requests, uint32_t link)
+static inline struct request *local__linked(const struct requests *requests, uint32_t link)
 {
     return link ? slab_at(&requests->slots, link) : NULL;
 }
 
-static inline uint32_t view__link_of(const struct requests *requests, const struct request *request)
+static inline uint32_t local__link_of(const struct requests *requests,
+                                      const struct request *request)
 {
     return (uint32_t)((size_t)((const char *)request - requests->slots.items) / sizeof *request);
 }
@@ -717,14 +718,15 @@ static inline uint32_t view__link_of(const struct requests *requests, const stru
                   in_handle)
 
 /* Returns the slot by which the I/O layer knows the request. Replies must use this number. */
-static inline uint32_t view__slot_of(const struct requests *requests, const struct request *request)
+static inline uint32_t local__slot_of(const struct requests *requests,
+                                      const struct request *request)
 {
-    return view__link_of(requests, request) - 1;
+    return local__link_of(requests, request) - 1;
 }
 
 /* Whether a request reads `.lockfs/jobs` or `.lockfs/history`. These files show each user only the
  * records that the user may see. */
-static inline bool view__reads_records(const struct node_request *request)
+static inline bool local__reads_records(const struct node_request *request)
 {
     return request->op == NODE_OP_READ && tree_is_control(request->inode) &&
            (tree_control(request->inode) == CONTROL_JOBS ||
@@ -733,7 +735,7 @@ static inline bool view__reads_records(const struct node_request *request)
 
 /* Whether a request reads the list of the holders of all locks, whose content depends on the
  * caller's permissions. */
-static inline bool view__reads_all_holders(const struct node_request *request)
+static inline bool local__reads_all_holders(const struct node_request *request)
 {
     return (request->op == NODE_OP_READ || request->op == NODE_OP_GETATTR ||
             request->op == NODE_OP_OPEN) &&
@@ -742,15 +744,15 @@ static inline bool view__reads_all_holders(const struct node_request *request)
 
 /* Whether the reply covers every lock that the caller may see, so that all of the caller's groups
  * are needed. */
-static inline bool view__reads_many_locks(const struct node_request *request)
+static inline bool local__reads_many_locks(const struct node_request *request)
 {
-    return view__reads_records(request) || view__reads_all_holders(request) ||
+    return local__reads_records(request) || local__reads_all_holders(request) ||
            (request->op == NODE_OP_READ && tree_is_control(request->inode) &&
             tree_control(request->inode) == CONTROL_LOCKS);
 }
 
 /* Whether both processes are known, and are the same. */
-static inline bool view__same_process(const struct process *a, const struct process *b)
+static inline bool local__same_process(const struct process *a, const struct process *b)
 {
     return a->pid && a->pid == b->pid && a->start == b->start;
 }

@@ -11,7 +11,7 @@
  * nothing else for the thread between the two lookups of a rename, so any other request ends the
  * sequence.
  */
-#include "view.h"
+#include "local.h"
 
 /* Returns the key for a thread's sequence of lookups. Threads outside the daemon's PID namespace
  * cannot be distinguished, so they share one sequence per file, which only a rename of that file on
@@ -21,11 +21,11 @@ static uint64_t key_of(const struct node_request *request, uint64_t id)
     return request->thread ? request->thread : id | TREE_ORDINARY;
 }
 
-uint64_t view__note_lookup(struct requests *requests, const struct node_request *request,
-                           uint64_t id)
+uint64_t local__note_lookup(struct requests *requests, const struct node_request *request,
+                            uint64_t id)
 {
     struct lookup_sequence *row = recent_put(&requests->lookup_sequences, key_of(request, id));
-    const uint64_t name = hash_bytes(view__ordinary_inode(requests, request->inode),
+    const uint64_t name = hash_bytes(local__ordinary_inode(requests, request->inode),
                                      request->name.data, request->name.len);
     /* The kernel looks a name up twice if the first answer contradicts its cache. */
     if (name != row->last_name)
@@ -36,7 +36,7 @@ uint64_t view__note_lookup(struct requests *requests, const struct node_request 
     return row->last_number;
 }
 
-uint64_t view__last_looked_up(struct requests *requests, const struct node_request *request)
+uint64_t local__last_looked_up(struct requests *requests, const struct node_request *request)
 {
     if (!recent_has(&requests->lookup_sequences, request->thread))
         return 0;
@@ -44,13 +44,13 @@ uint64_t view__last_looked_up(struct requests *requests, const struct node_reque
     return tree_ordinary_id(row->last_number);
 }
 
-void view__end_lookup_sequence(struct requests *requests, const struct node_request *request)
+void local__end_lookup_sequence(struct requests *requests, const struct node_request *request)
 {
     uint64_t renamed = 0;
     if (request->op == NODE_OP_LOOKUP)
         return;
     if (request->op == NODE_OP_RENAME && !request->thread)
-        renamed = lock_table_look_up(requests->table,
-                                     view__ordinary_inode(requests, request->inode), request->name);
+        renamed = lock_table_look_up(
+            requests->table, local__ordinary_inode(requests, request->inode), request->name);
     recent_forget(&requests->lookup_sequences, key_of(request, renamed));
 }

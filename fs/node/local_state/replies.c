@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "view.h"
+#include "local.h"
 
 static const size_t in_waits = offsetof(struct request, in_waits);
 
@@ -26,39 +26,39 @@ static uint32_t attr_valid_ms(const struct requests *requests, uint64_t number)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, number);
     bool is_lock = inode && !inode->parent && !tree_control(number);
-    return is_lock ? view__lock_attr_valid_ms(requests) : 0;
+    return is_lock ? local__lock_attr_valid_ms(requests) : 0;
 }
 
-int view__reply_entry(struct requests *requests, uint32_t slot, uint64_t number, uint32_t valid_ms)
+int local__reply_entry(struct requests *requests, uint32_t slot, uint64_t number, uint32_t valid_ms)
 {
     struct node_reply reply = {.slot = slot,
                                .type = NODE_REPLY_ENTRY,
                                .inode = number,
                                .entry_valid_ms = valid_ms,
                                .attr_valid_ms = attr_valid_ms(requests, number)};
-    /* Count the kernel's new reference first, because view__attr() finds only inodes that have a
+    /* Count the kernel's new reference first, because local__attr() finds only inodes that have a
      * reference. */
     tree_at(&requests->tree, tree_slot(number))->lookups++;
-    int error = view__attr(requests, number, &reply.attr);
+    int error = local__attr(requests, number, &reply.attr);
     if (error) {
         tree_forget(&requests->tree, number, 1);
-        view__reply_error(requests, slot, error);
+        local__reply_error(requests, slot, error);
         return 0;
     }
     if (!tree_is_control(number))
-        view__note_found(requests, tree_slot(number), 0);
-    return view__reply(requests, &reply);
+        local__note_found(requests, tree_slot(number), 0);
+    return local__reply(requests, &reply);
 }
 
-int view__reply_attr(struct requests *requests, uint32_t slot, uint64_t number)
+int local__reply_attr(struct requests *requests, uint32_t slot, uint64_t number)
 {
     struct node_reply reply = {
         .slot = slot, .type = NODE_REPLY_ATTR, .attr_valid_ms = attr_valid_ms(requests, number)};
-    int error = view__attr(requests, number, &reply.attr);
+    int error = local__attr(requests, number, &reply.attr);
     if (error)
-        view__reply_error(requests, slot, error);
+        local__reply_error(requests, slot, error);
     else
-        view__reply(requests, &reply);
+        local__reply(requests, &reply);
     return 0;
 }
 
@@ -72,12 +72,12 @@ static int open_handle(struct requests *requests, const struct node_request *req
     const struct span text = inode_lock_name(inode.lock_number, buffer);
     const bool is_directory = request->op == NODE_OP_OPENDIR;
     if (is_directory && request->open.opener == OPENER_LOCKER)
-        return view__refuse_directory_lock(requests, request, inode.lock, text);
+        return local__refuse_directory_lock(requests, request, inode.lock, text);
     const uint32_t lock = tree_make_lock(&requests->tree, inode.lock);
     const uint32_t name = lock ? tree_make_name(&requests->tree, lock, text) : 0;
     struct handle *handle =
-        name ? view__handle_open(requests, is_directory ? HANDLE_DIRECTORY : HANDLE_FILE, name,
-                                 &request->process)
+        name ? local__handle_open(requests, is_directory ? HANDLE_DIRECTORY : HANDLE_FILE, name,
+                                  &request->process)
              : NULL;
     if (!handle) {
         if (lock)
@@ -85,14 +85,15 @@ static int open_handle(struct requests *requests, const struct node_request *req
         return -ENOLCK;
     }
     handle->recreated = inode.lock_number == id ? 0 : id;
-    view__publish_open_file(requests, handle);
+    local__publish_open_file(requests, handle);
     handle->may_claim = true; /* whoever can open a file can lock it */
     handle->may_write = request->open.write || !request->uid || request->uid == inode.uid;
     *ret_handle = handle->number;
     return 0;
 }
 
-int view__reply_ordinary(struct requests *requests, const struct node_request *request, uint64_t id)
+int local__reply_ordinary(struct requests *requests, const struct node_request *request,
+                          uint64_t id)
 {
     const bool opens = request->op == NODE_OP_OPEN || request->op == NODE_OP_OPENDIR;
     const bool creates = request->op == NODE_OP_CREATE;
@@ -102,8 +103,8 @@ int view__reply_ordinary(struct requests *requests, const struct node_request *r
                                                  : NODE_REPLY_ENTRY,
                                .inode = id | TREE_ORDINARY};
     if (request->op == NODE_OP_LOOKUP)
-        reply.inode = view__note_lookup(requests, request, id);
-    int error = opens ? 0 : view__ordinary_attr(requests, id, &reply.attr);
+        reply.inode = local__note_lookup(requests, request, id);
+    int error = opens ? 0 : local__ordinary_attr(requests, id, &reply.attr);
     /* The kernel requests the attributes again before open(2) returns. No other node can change a
      * file that was created without a name, so let the kernel cache them and save a round trip. */
     if (creates && !reply.attr.nlink)
@@ -114,77 +115,78 @@ int view__reply_ordinary(struct requests *requests, const struct node_request *r
     if (!error && (opens || creates))
         error = open_handle(requests, request, id, &reply.handle);
     if (!error && !opens)
-        view__note_found_ordinary(requests, request, &reply);
+        local__note_found_ordinary(requests, request, &reply);
     if (!error)
-        view__reply(requests, &reply);
+        local__reply(requests, &reply);
     return error;
 }
 
-void view__begin_wait(struct requests *requests, uint32_t slot)
+void local__begin_wait(struct requests *requests, uint32_t slot)
 {
-    struct request *request = view__request_at(requests, slot);
+    struct request *request = local__request_at(requests, slot);
     assert(request->state == REQUEST_FREE && !request->blocking);
     request->asked_ms = requests->step->now_ms;
     request->blocking = true;
-    list_append(&requests->slots, in_waits, &requests->waits, view__link_of(requests, request));
+    list_append(&requests->slots, in_waits, &requests->waits, local__link_of(requests, request));
     if (requests->request_timeout_s)
-        step_arm_timer(requests->step, requests->step->now_ms + view__wait_max_ms(requests));
+        step_arm_timer(requests->step, requests->step->now_ms + local__wait_max_ms(requests));
 }
 
 static void end_wait(struct requests *requests, uint32_t slot)
 {
-    struct request *request = view__request_at(requests, slot);
+    struct request *request = local__request_at(requests, slot);
     assert(request->state == REQUEST_FREE); /* the I/O layer may reuse the slot after the reply */
     if (request->blocking)
-        list_remove(&requests->slots, in_waits, &requests->waits, view__link_of(requests, request));
+        list_remove(&requests->slots, in_waits, &requests->waits,
+                    local__link_of(requests, request));
     request->blocking = false;
 }
 
-int view__reply(struct requests *requests, const struct node_reply *reply)
+int local__reply(struct requests *requests, const struct node_reply *reply)
 {
     if (reply->slot == NODE_NO_SLOT)
         return 0;
     end_wait(requests, reply->slot);
     struct node_action action = {.type = NODE_ACTION_REPLY, .reply = *reply};
-    view__adapt_reply(requests, &action.reply);
+    local__adapt_reply(requests, &action.reply);
     step_emit(requests->step, &action);
     return 0;
 }
 
-void view__reply_error(struct requests *requests, uint32_t slot, int error)
+void local__reply_error(struct requests *requests, uint32_t slot, int error)
 {
-    if (slot != NODE_NO_SLOT && view__request_at(requests, slot)->acquires)
+    if (slot != NODE_NO_SLOT && local__request_at(requests, slot)->acquires)
         count_refusal(requests, error);
     struct node_reply reply = {.slot = slot, .type = NODE_REPLY_ERROR, .error = error};
-    view__reply(requests, &reply);
+    local__reply(requests, &reply);
 }
 
-int view__reply_done(struct requests *requests, uint32_t slot)
+int local__reply_done(struct requests *requests, uint32_t slot)
 {
     struct node_reply reply = {.slot = slot, .type = NODE_REPLY_DONE};
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
-int view__reply_unlocked(struct requests *requests, uint32_t slot)
+int local__reply_unlocked(struct requests *requests, uint32_t slot)
 {
     struct node_reply reply = {.slot = slot, .type = NODE_REPLY_DONE, .uncommitted = true};
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
-int view__reply_data(struct requests *requests, uint32_t slot, struct span data)
+int local__reply_data(struct requests *requests, uint32_t slot, struct span data)
 {
     const struct node_reply reply = {.slot = slot, .type = NODE_REPLY_DATA, .data = data};
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
-int view__reply_number(struct requests *requests, uint32_t slot, uint64_t number)
+int local__reply_number(struct requests *requests, uint32_t slot, uint64_t number)
 {
     const struct node_reply reply = {.slot = slot, .type = NODE_REPLY_NUMBER, .number = number};
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
-int view__reply_written(struct requests *requests, uint32_t slot, uint64_t bytes)
+int local__reply_written(struct requests *requests, uint32_t slot, uint64_t bytes)
 {
     const struct node_reply reply = {.slot = slot, .type = NODE_REPLY_WRITTEN, .number = bytes};
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }

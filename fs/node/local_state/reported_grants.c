@@ -6,12 +6,12 @@
 #include <assert.h>
 
 #include "fs/base/range_tree.h"
-#include "view.h"
+#include "local.h"
 
 static const size_t in_handle = offsetof(struct fcntl_record, in_handle);
 
-void view__set_token(struct requests *requests, struct handle *handle, uint64_t *member,
-                     uint64_t token)
+void local__set_token(struct requests *requests, struct handle *handle, uint64_t *member,
+                      uint64_t token)
 {
     assert(member == &handle->create.token || member == &handle->flock.token);
     assert(!token || handle_is_open(handle));
@@ -22,15 +22,15 @@ void view__set_token(struct requests *requests, struct handle *handle, uint64_t 
         member == &handle->create.token ? &handle->create.fence : &handle->flock.fence;
     fencing_leave(requests->fencing, fence);
     if (token)
-        *fence = view__fence_claim(requests, handle, token);
+        *fence = local__fence_claim(requests, handle, token);
 }
 
-bool view__is_in_doubt(const struct requests *requests, const struct handle *handle)
+bool local__is_in_doubt(const struct requests *requests, const struct handle *handle)
 {
-    return view__handle_holds(handle) && session_lease_ran_out(requests->session, handle->ttl_ms);
+    return local__handle_holds(handle) && session_lease_ran_out(requests->session, handle->ttl_ms);
 }
 
-uint64_t view__owner_hash(uint32_t inode, uint64_t owner)
+uint64_t local__owner_hash(uint32_t inode, uint64_t owner)
 {
     return hash_number(owner ^ (uint64_t)inode << 32);
 }
@@ -40,11 +40,11 @@ static uint64_t process_hash(uint32_t pid, uint64_t start)
     return hash_number(start ^ (uint64_t)pid << 32);
 }
 
-uint32_t view__next_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner,
-                          uint32_t slot)
+uint32_t local__next_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner,
+                           uint32_t slot)
 {
     slot = slot ? index_next(&requests->fcntl_by_owner, slot)
-                : index_first(&requests->fcntl_by_owner, view__owner_hash(inode, owner));
+                : index_first(&requests->fcntl_by_owner, local__owner_hash(inode, owner));
     for (; slot; slot = index_next(&requests->fcntl_by_owner, slot)) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (record->inode == inode && record->owner == owner)
@@ -65,15 +65,15 @@ static uint32_t fcntl_slot(const struct requests *requests, uint32_t inode, uint
     return 0;
 }
 
-struct fcntl_record *view__find_fcntl(const struct requests *requests, uint32_t inode,
-                                      uint64_t owner, uint64_t token)
+struct fcntl_record *local__find_fcntl(const struct requests *requests, uint32_t inode,
+                                       uint64_t owner, uint64_t token)
 {
     uint32_t slot = fcntl_slot(requests, inode, owner, token);
     return slot ? slab_at(&requests->fcntl_records, slot) : NULL;
 }
 
-bool view__is_reported(const struct requests *requests, const struct handle *handle,
-                       const struct effect *claim)
+bool local__is_reported(const struct requests *requests, const struct handle *handle,
+                        const struct effect *claim)
 {
     if (claim->kind == CLAIM_CREATE)
         return handle->create.token == claim->token;
@@ -82,9 +82,9 @@ bool view__is_reported(const struct requests *requests, const struct handle *han
     return fcntl_slot(requests, handle->inode, claim->owner, claim->token) != 0;
 }
 
-bool view__holds_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner)
+bool local__holds_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner)
 {
-    return view__next_fcntl(requests, inode, owner, 0) != 0;
+    return local__next_fcntl(requests, inode, owner, 0) != 0;
 }
 
 /* A cursor over the bytes that an fcntl owner has locked within a range, according to the lock
@@ -108,15 +108,15 @@ static struct fcntl_record *next_held(const struct requests *requests, uint32_t 
     while (!record && !walk->over &&
            lock_table_next_held(requests->table, requests->step->config.id, owner, inode->lock,
                                 name, walk->next, walk->end, &walk->claim, &last)) {
-        record = view__find_fcntl(requests, slot, owner, walk->claim.token);
+        record = local__find_fcntl(requests, slot, owner, walk->claim.token);
         walk->over = last >= walk->end;
         walk->next = last + 1;
     }
     return record;
 }
 
-struct fcntl_record *view__fcntl_within(const struct requests *requests, uint32_t inode,
-                                        uint64_t owner, uint64_t start, uint64_t end)
+struct fcntl_record *local__fcntl_within(const struct requests *requests, uint32_t inode,
+                                         uint64_t owner, uint64_t start, uint64_t end)
 {
     struct held_walk walk = {.next = start, .end = end};
     struct fcntl_record *record;
@@ -126,7 +126,7 @@ struct fcntl_record *view__fcntl_within(const struct requests *requests, uint32_
     return NULL;
 }
 
-bool view__holds_all_bytes(const struct requests *requests, const struct fcntl_record *record)
+bool local__holds_all_bytes(const struct requests *requests, const struct fcntl_record *record)
 {
     struct held_walk walk = {.next = record->start, .end = record->end};
     for (uint64_t byte = walk.next; !walk.over; byte = walk.next) {
@@ -138,8 +138,8 @@ bool view__holds_all_bytes(const struct requests *requests, const struct fcntl_r
     return true;
 }
 
-void view__note_fcntl_unlock(struct requests *requests, uint32_t inode,
-                             const struct command *unlock)
+void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
+                              const struct command *unlock)
 {
     assert(unlock->type == COMMAND_UNLOCK && unlock->seq); /* the command has been proposed */
     struct held_walk walk = {.next = unlock->claim.range_start, .end = unlock->claim.range_end};
@@ -159,20 +159,20 @@ void view__note_fcntl_unlock(struct requests *requests, uint32_t inode,
     }
 }
 
-void view__note_unlock_refused(struct requests *requests, const struct command *unlock)
+void local__note_unlock_refused(struct requests *requests, const struct command *unlock)
 {
-    const struct handle *handle = unlock->handle ? view__handle(requests, unlock->handle) : NULL;
+    const struct handle *handle = unlock->handle ? local__handle(requests, unlock->handle) : NULL;
     struct held_walk walk = {.next = unlock->claim.range_start, .end = unlock->claim.range_end};
     struct fcntl_record *record;
     while (handle && (record = next_held(requests, handle->inode, unlock->claim.owner, &walk))) {
         record->unlocking = false;
         if (!record->fence)
-            record->fence =
-                view__fence_claim(requests, view__handle(requests, record->handle), record->token);
+            record->fence = local__fence_claim(requests, local__handle(requests, record->handle),
+                                               record->token);
     }
 }
 
-void view__forget_fcntl(struct requests *requests, struct handle *handle, uint32_t slot)
+void local__forget_fcntl(struct requests *requests, struct handle *handle, uint32_t slot)
 {
     struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
     assert(record->handle == handle->number);
@@ -181,13 +181,13 @@ void view__forget_fcntl(struct requests *requests, struct handle *handle, uint32
     index_remove(&requests->fcntl_by_token, hash_number(record->token), slot);
     index_remove(&requests->fcntl_by_process, process_hash(record->pid, record->process_start),
                  slot);
-    index_remove(&requests->fcntl_by_owner, view__owner_hash(record->inode, record->owner), slot);
+    index_remove(&requests->fcntl_by_owner, local__owner_hash(record->inode, record->owner), slot);
     list_remove(&requests->fcntl_records, in_handle, &handle->fcntl.records, slot);
     slab_give(&requests->fcntl_records, slot);
     session_count_claims(requests->session, handle->account, -1);
 }
 
-bool view__has_room_for_fcntl(const struct requests *requests)
+bool local__has_room_for_fcntl(const struct requests *requests)
 {
     return requests->fcntl_records.used + requests->fcntl_requests <
            requests->fcntl_records.capacity;
@@ -204,7 +204,7 @@ static void remember_fcntl(struct requests *requests, struct handle *handle,
     record->owner = claim->owner;
     record->handle = handle->number;
     record->inode = handle->inode;
-    record->fence = view__fence_claim(requests, handle, claim->token);
+    record->fence = local__fence_claim(requests, handle, claim->token);
     record->start = 0;
     record->end = UINT64_MAX;
     if (lock_table_find_token(requests->table, claim->token, &view)) {
@@ -215,7 +215,7 @@ static void remember_fcntl(struct requests *requests, struct handle *handle,
     }
     index_add(&requests->fcntl_by_token, hash_number(record->token), slot);
     index_add(&requests->fcntl_by_process, process_hash(record->pid, record->process_start), slot);
-    index_add(&requests->fcntl_by_owner, view__owner_hash(record->inode, record->owner), slot);
+    index_add(&requests->fcntl_by_owner, local__owner_hash(record->inode, record->owner), slot);
     list_append(&requests->fcntl_records, in_handle, &handle->fcntl.records, slot);
     session_count_claims(requests->session, handle->account, 1);
 }
@@ -229,8 +229,8 @@ static bool may_lack_flush(const struct handle *handle)
     return handle->type == HANDLE_FILE && (handle->create.was_granted || handle->fcntl.flushed_by);
 }
 
-uint32_t view__next_unflushed_of(const struct requests *requests, const struct process *process,
-                                 uint32_t after)
+uint32_t local__next_unflushed_of(const struct requests *requests, const struct process *process,
+                                  uint32_t after)
 {
     const struct fcntl_record *last = after ? slab_at(&requests->fcntl_records, after) : NULL;
     uint32_t slot = after ? after
@@ -241,7 +241,7 @@ uint32_t view__next_unflushed_of(const struct requests *requests, const struct p
         if (last && record->inode == last->inode && record->owner == last->owner)
             continue;
         if (record->pid == process->pid && record->process_start == process->start &&
-            may_lack_flush(view__handle(requests, record->handle)))
+            may_lack_flush(local__handle(requests, record->handle)))
             return slot;
     }
     return 0;
@@ -252,25 +252,25 @@ static void note_path(const struct requests *requests, struct handle *handle)
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     if (handle_is_lost(handle)) /* a lost handle's path is a key in an index, and must not change */
         return;
-    handle->path = view__path_hash(requests, inode->lock, TREE_NAME(&requests->tree, inode));
+    handle->path = local__path_hash(requests, inode->lock, TREE_NAME(&requests->tree, inode));
 }
 
-void view__note_reported(struct requests *requests, struct handle *handle,
-                         const struct effect *claim)
+void local__note_reported(struct requests *requests, struct handle *handle,
+                          const struct effect *claim)
 {
     assert(handle_is_open(handle)); /* nobody would release the claim of a closed handle */
     assert(handle->type == HANDLE_FILE);
     assert(claim->token && (claim->kind != CLAIM_CREATE || !handle->create.was_granted));
-    if (!view__handle_holds(handle) || claim->ttl_ms < handle->ttl_ms) {
+    if (!local__handle_holds(handle) || claim->ttl_ms < handle->ttl_ms) {
         handle->ttl_ms = claim->ttl_ms;
-        view__shorten_fences_of(requests, handle);
+        local__shorten_fences_of(requests, handle);
     }
     if (claim->kind == CLAIM_FCNTL)
         remember_fcntl(requests, handle, claim);
     else
-        view__set_token(requests, handle,
-                        claim->kind == CLAIM_CREATE ? &handle->create.token : &handle->flock.token,
-                        claim->token);
+        local__set_token(requests, handle,
+                         claim->kind == CLAIM_CREATE ? &handle->create.token : &handle->flock.token,
+                         claim->token);
     handle->token = claim->token;
     note_path(requests, handle);
     session_note_reported(requests->session, claim->token);
@@ -279,17 +279,17 @@ void view__note_reported(struct requests *requests, struct handle *handle,
         handle->create.granted_ms = requests->step->now_ms;
     }
     session_note_held(requests->session, handle->ttl_ms);
-    assert(view__handle_holds(handle));
-    view__handle_changed(requests, handle);
+    assert(local__handle_holds(handle));
+    local__handle_changed(requests, handle);
 }
 
-bool view__knew_replaced(const struct requests *requests, const struct handle *handle,
-                         uint64_t owner, uint64_t token)
+bool local__knew_replaced(const struct requests *requests, const struct handle *handle,
+                          uint64_t owner, uint64_t token)
 {
     struct claim_view view;
     if (requests->replaced_known || !lock_table_find_token(requests->table, token, &view))
         return requests->replaced_known;
-    for (uint32_t slot = 0; (slot = view__next_fcntl(requests, handle->inode, owner, slot));) {
+    for (uint32_t slot = 0; (slot = local__next_fcntl(requests, handle->inode, owner, slot));) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (ranges_overlap(record->start, record->end, view.range_start, view.range_end))
             return true;
@@ -297,19 +297,19 @@ bool view__knew_replaced(const struct requests *requests, const struct handle *h
     return false;
 }
 
-bool view__forget_claim(struct requests *requests, struct handle *handle,
-                        const struct effect *effect)
+bool local__forget_claim(struct requests *requests, struct handle *handle,
+                         const struct effect *effect)
 {
     if (effect->kind == CLAIM_FCNTL) {
         uint32_t slot = fcntl_slot(requests, handle->inode, effect->owner, effect->token);
         if (slot)
-            view__forget_fcntl(requests, handle, slot);
+            local__forget_fcntl(requests, handle, slot);
         return slot != 0;
     }
     uint64_t *token = effect->kind == CLAIM_CREATE ? &handle->create.token : &handle->flock.token;
     if (*token != effect->token)
         return false;
-    view__set_token(requests, handle, token, 0);
+    local__set_token(requests, handle, token, 0);
     return true;
 }
 
@@ -322,7 +322,7 @@ static void check_claim(const struct requests *requests, uint64_t token, struct 
         losses->revoked = true;
 }
 
-struct losses view__losses_of(const struct requests *requests, const struct handle *handle)
+struct losses local__losses_of(const struct requests *requests, const struct handle *handle)
 {
     struct losses losses = {false, false};
     if (handle->type == HANDLE_FILE && handle_is_open(handle)) {
@@ -334,26 +334,26 @@ struct losses view__losses_of(const struct requests *requests, const struct hand
     return losses;
 }
 
-bool view__has_unreported_loss(const struct requests *requests, const struct handle *handle)
+bool local__has_unreported_loss(const struct requests *requests, const struct handle *handle)
 {
-    const struct losses losses = view__losses_of(requests, handle);
+    const struct losses losses = local__losses_of(requests, handle);
     return losses.ended || losses.revoked;
 }
 
-struct handle *view__holding_handle(const struct requests *requests, const struct handle *handle)
+struct handle *local__holding_handle(const struct requests *requests, const struct handle *handle)
 {
     const uint32_t slot =
-        handle->fcntl.shares_with && !view__handle_holds(handle)
-            ? view__next_fcntl(requests, handle->inode, handle->fcntl.shares_with, 0)
+        handle->fcntl.shares_with && !local__handle_holds(handle)
+            ? local__next_fcntl(requests, handle->inode, handle->fcntl.shares_with, 0)
             : 0;
     const struct fcntl_record *record = slot ? slab_at(&requests->fcntl_records, slot) : NULL;
-    return view__handle(requests, record ? record->handle : handle->number);
+    return local__handle(requests, record ? record->handle : handle->number);
 }
 
-uint64_t view__write_holder(const struct requests *requests, const struct handle *handle)
+uint64_t local__write_holder(const struct requests *requests, const struct handle *handle)
 {
     if (handle->type != HANDLE_FILE)
         return 0;
-    const struct handle *holder = view__holding_handle(requests, handle);
-    return view__handle_holds(holder) ? holder->number : 0;
+    const struct handle *holder = local__holding_handle(requests, handle);
+    return local__handle_holds(holder) ? holder->number : 0;
 }

@@ -8,12 +8,12 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "view.h"
+#include "local.h"
 
 #define TO(state) (1u << RESTART_##state)
 
-void view__set_restart_state(struct requests *requests, struct restarted_call *call,
-                             enum restart_state state)
+void local__set_restart_state(struct requests *requests, struct restarted_call *call,
+                              enum restart_state state)
 {
     static const unsigned transitions[] = {
         [RESTART_NEW] = TO(PREPARED),
@@ -52,15 +52,15 @@ static bool can_restart(const struct requests *requests, const struct node_reque
            session_knows_read_index(requests->session, &index);
 }
 
-struct command *view__prepared_command(const struct requests *requests,
-                                       const struct restarted_call *call)
+struct command *local__prepared_command(const struct requests *requests,
+                                        const struct restarted_call *call)
 {
     const struct restarted_call *first = (const void *)requests->restarts.calls.items.items;
     return &requests->restarts.commands[call - first];
 }
 
-bool view__restart_if_busy(struct requests *requests, const struct node_request *request,
-                           const struct command *command)
+bool local__restart_if_busy(struct requests *requests, const struct node_request *request,
+                            const struct command *command)
 {
     if (!request->thread || !request->process.pid || !changes_lockfile(request, command))
         return false;
@@ -68,8 +68,8 @@ bool view__restart_if_busy(struct requests *requests, const struct node_request 
      * there waits for the commits in flight, and a restart would gain nothing. */
     if (request->inode & TREE_ORDINARY)
         return false;
-    view__note_directory_use(requests, request->thread, command);
-    if (!view__is_busy_directory(requests, ino_of_id(command->inode)) ||
+    local__note_directory_use(requests, request->thread, command);
+    if (!local__is_busy_directory(requests, ino_of_id(command->inode)) ||
         !can_restart(requests, request))
         return false;
     struct restarted_call *call = recent_put(&requests->restarts.calls, request->thread);
@@ -79,23 +79,23 @@ bool view__restart_if_busy(struct requests *requests, const struct node_request 
     call->directory = command->inode;
     call->uid = request->uid;
     call->mode = request->mode;
-    view__attr(requests, request->inode, &call->directory_attr);
+    local__attr(requests, request->inode, &call->directory_attr);
     call->name.len = command->name.len;
     memcpy(call->name.bytes, command->name.data, command->name.len);
     if (request->op == NODE_OP_UNLINK) {
         call->file = command->file.expected_inode;
-        view__ordinary_attr(requests, call->file, &call->file_attr);
+        local__ordinary_attr(requests, call->file, &call->file_attr);
     }
-    *view__prepared_command(requests, call) = *command;
-    view__prepared_command(requests, call)->name = span_of_name(&call->name);
-    view__set_restart_state(requests, call, RESTART_PREPARED);
+    *local__prepared_command(requests, call) = *command;
+    local__prepared_command(requests, call)->name = span_of_name(&call->name);
+    local__set_restart_state(requests, call, RESTART_PREPARED);
     return true;
 }
 
 /* The kernel checks the caller's permissions again, so it gets the directory's attributes from the
  * first attempt. A chmod can then fail a committed call only if the kernel learns the new mode from
  * another thread at that very moment. */
-struct node_reply view__directory_for_call(const struct restarted_call *call, uint32_t slot)
+struct node_reply local__directory_for_call(const struct restarted_call *call, uint32_t slot)
 {
     return (struct node_reply){.slot = slot, .type = NODE_REPLY_ATTR, .attr = call->directory_attr};
 }
@@ -109,8 +109,8 @@ static void follow_call(struct requests *requests, struct restarted_call *call,
     const bool fails = reply->type == NODE_REPLY_ERROR;
     if (is_outcome && !fails) {
         call->is_uncommitted = reply->uncommitted;
-        view__set_restart_state(requests, call, RESTART_DONE);
-        *reply = view__directory_for_call(call, reply->slot);
+        local__set_restart_state(requests, call, RESTART_DONE);
+        *reply = local__directory_for_call(call, reply->slot);
     } else if (is_outcome) {
         recent_forget(&requests->restarts.calls, call->recent.key);
     } else if (fails && node_op_walks_path(request->op)) {
@@ -118,10 +118,10 @@ static void follow_call(struct requests *requests, struct restarted_call *call,
     }
 }
 
-void view__adapt_reply(struct requests *requests, struct node_reply *reply)
+void local__adapt_reply(struct requests *requests, struct node_reply *reply)
 {
     struct restarts *restarts = &requests->restarts;
-    struct request *request = view__request_at(requests, reply->slot);
+    struct request *request = local__request_at(requests, reply->slot);
     struct restarted_call *call = recent_get(&restarts->calls, request->thread);
     if (call)
         follow_call(requests, call, request, reply);
@@ -132,6 +132,6 @@ void view__adapt_reply(struct requests *requests, struct node_reply *reply)
     request->thread = 0;
     /* Keep the kernel from caching a busy directory's attributes, or a second attempt would send no
      * GETATTR. */
-    if (reply->attr_valid_ms && view__is_busy_directory(requests, reply->attr.ino))
+    if (reply->attr_valid_ms && local__is_busy_directory(requests, reply->attr.ino))
         reply->attr_valid_ms = 0;
 }

@@ -7,7 +7,7 @@
  * collision only makes a read wait needlessly. A command that this file does not know is assumed to
  * change everything.
  */
-#include "view.h"
+#include "local.h"
 
 enum subject { SUBJECT_LOCK, SUBJECT_NAME, SUBJECT_HANDLE, SUBJECT_INODE, SUBJECT_LISTING };
 
@@ -119,7 +119,7 @@ static bool mark(struct requests *requests, const struct command *command, uint6
     }
 }
 
-bool view__mark_up_to(struct requests *requests, uint64_t index)
+bool local__mark_up_to(struct requests *requests, uint64_t index)
 {
     struct in_flight *in_flight = &requests->in_flight;
     const uint64_t term = raft_get_term(replica_raft(requests->replica));
@@ -138,7 +138,7 @@ bool view__mark_up_to(struct requests *requests, uint64_t index)
 
 /* Queries */
 
-bool view__lock_may_change(const struct requests *requests, const struct lock_view *lock)
+bool local__lock_may_change(const struct requests *requests, const struct lock_view *lock)
 {
     /* A lock with waiters may be changed by any entry, because deadlock handling can let one of
      * them go first when another lock is requested (fs/state/locks/deadlock.c). */
@@ -146,19 +146,19 @@ bool view__lock_may_change(const struct requests *requests, const struct lock_vi
            (lock->waiters_count && is_unapplied(requests, requests->in_flight.marked));
 }
 
-bool view__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
+bool local__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
 {
     /* The release of another name in the lock may grant this name to a waiter. */
     return is_marked(requests, place_of(SUBJECT_NAME, lock, name)) ||
            lock_table_is_waited_for(requests->table, lock, name);
 }
 
-bool view__files_may_change(const struct requests *requests)
+bool local__files_may_change(const struct requests *requests)
 {
     return is_unapplied(requests, requests->in_flight.files);
 }
 
-bool view__inode_itself_may_change(const struct requests *requests, uint64_t id)
+bool local__inode_itself_may_change(const struct requests *requests, uint64_t id)
 {
     return is_unapplied(requests, requests->in_flight.names) ||
            is_marked(requests, place_of_inode(id)) ||
@@ -168,9 +168,9 @@ bool view__inode_itself_may_change(const struct requests *requests, uint64_t id)
 
 /* Creating a file anywhere may change the root, because it can evict idle flock files from
  * there. */
-bool view__inode_may_change(const struct requests *requests, uint64_t id)
+bool local__inode_may_change(const struct requests *requests, uint64_t id)
 {
-    return view__inode_itself_may_change(requests, id) ||
+    return local__inode_itself_may_change(requests, id) ||
            is_marked(requests, place_of_listing(id)) ||
            (id == LOCK_TABLE_ROOT && is_unapplied(requests, requests->in_flight.creates));
 }

@@ -5,16 +5,16 @@
  * release is committed.
  */
 #include "fs/state/locks/resumable_claims.h"
-#include "view.h"
+#include "local.h"
 
 /* may_find() examines at most this many claims. If there are more, it assumes a match. */
 enum { SEARCHED_CLAIMS = 32 };
 
-bool view__is_hidden(const struct requests *requests, const struct claim_view *claim)
+bool local__is_hidden(const struct requests *requests, const struct claim_view *claim)
 {
     return claim->node == requests->step->config.id &&
            claim->incarnation == session_incarnation(requests->session) &&
-           !view__has_claim(requests, claim);
+           !local__has_claim(requests, claim);
 }
 
 /* Whether a claim on the name, or anywhere in the lock if `name` is empty, may satisfy the
@@ -33,29 +33,29 @@ static bool may_find(const struct requests *requests, uint64_t lock, struct span
     return true;
 }
 
-bool view__may_hide(const struct requests *requests, uint64_t lock, struct span name)
+bool local__may_hide(const struct requests *requests, uint64_t lock, struct span name)
 {
     /* Shortcut: nothing is hidden if the session has as many claims in the table as it has reported
      * to callers. That does not hold while a snapshot is being restored, when callers may have
      * claims that the table lacks. */
     if (!session_claims_hidden(requests->session) && !replica_is_restoring(requests->replica))
         return false;
-    return may_find(requests, lock, name, view__is_hidden);
+    return may_find(requests, lock, name, local__is_hidden);
 }
 
 /* Whether a claim of this session is hidden, or a command in flight may release or downgrade it.
  * The caller of such a command may already have received its reply (rules C7 and C8). */
 static bool is_changing(const struct requests *requests, const struct claim_view *claim)
 {
-    if (!view__has_claim(requests, claim))
-        return view__is_hidden(requests, claim);
-    const struct handle *handle = view__handle(requests, claim->handle);
+    if (!local__has_claim(requests, claim))
+        return local__is_hidden(requests, claim);
+    const struct handle *handle = local__handle(requests, claim->handle);
     const struct fcntl_record *record =
-        view__find_fcntl(requests, handle->inode, claim->owner, claim->token);
+        local__find_fcntl(requests, handle->inode, claim->owner, claim->token);
     return handle->commands || (record && record->cut_seq > session_applied_seq(requests->session));
 }
 
-bool view__may_give_back(const struct requests *requests, uint64_t lock, struct span name)
+bool local__may_give_back(const struct requests *requests, uint64_t lock, struct span name)
 {
     struct lock_view view;
     if (!session_claims_held(requests->session) ||
@@ -66,93 +66,93 @@ bool view__may_give_back(const struct requests *requests, uint64_t lock, struct 
     return may_find(requests, lock, view.limit ? whole_lock : name, is_changing);
 }
 
-bool view__is_taken(const struct requests *requests, uint64_t lock, struct span name,
-                    enum claim_mode mode)
+bool local__is_taken(const struct requests *requests, uint64_t lock, struct span name,
+                     enum claim_mode mode)
 {
     /* The local lock table is not conclusive if it may be out of date, or may still contain claims
      * that this node's callers have released. In those cases a command must go through the log. */
-    return view__is_fresh(requests) && lock_table_is_taken(requests->table, lock, name, mode) &&
-           !view__may_hide(requests, lock, (struct span){0});
+    return local__is_fresh(requests) && lock_table_is_taken(requests->table, lock, name, mode) &&
+           !local__may_hide(requests, lock, (struct span){0});
 }
 
-bool view__may_end_expired(const struct requests *requests, const struct command *command)
+bool local__may_end_expired(const struct requests *requests, const struct command *command)
 {
     uint64_t tokens[LIMIT_RESUMABLE_CLAIMS];
     return lock_table_find_wanted(requests->table, command, tokens) != 0;
 }
 
-bool view__refuses_claims(const struct requests *requests)
+bool local__refuses_claims(const struct requests *requests)
 {
     return requests->draining || requests->leaving;
 }
 
-bool view__may_show_table(const struct requests *requests)
+bool local__may_show_table(const struct requests *requests)
 {
     return session_has_begun(requests->session) && !session_state_is_wrong(requests->session);
 }
 
-bool view__is_fresh(const struct requests *requests)
+bool local__is_fresh(const struct requests *requests)
 {
     uint64_t index;
-    return view__may_show_table(requests) && session_knows_read_index(requests->session, &index) &&
+    return local__may_show_table(requests) && session_knows_read_index(requests->session, &index) &&
            replica_applied(requests->replica) >= index;
 }
 
-bool view__has_claim(const struct requests *requests, const struct claim_view *view)
+bool local__has_claim(const struct requests *requests, const struct claim_view *view)
 {
     if (view->node != requests->step->config.id)
         return false;
-    const struct handle *handle = view__handle(requests, view->handle);
+    const struct handle *handle = local__handle(requests, view->handle);
     if (!handle)
         return false;
     if (view->kind == CLAIM_FCNTL)
-        return view__find_fcntl(requests, handle->inode, view->owner, view->token) != NULL;
+        return local__find_fcntl(requests, handle->inode, view->owner, view->token) != NULL;
     return handle->create.token == view->token || handle->flock.token == view->token;
 }
 
-bool view__visible_claim(const struct requests *requests, const struct claim_view *view)
+bool local__visible_claim(const struct requests *requests, const struct claim_view *view)
 {
     /* A claim of an earlier daemon of this node stays visible until its lease has run out. */
     bool ours = view->node == requests->step->config.id &&
                 (view->incarnation == session_incarnation(requests->session) ||
                  view->incarnation == session_previous_incarnation(requests->session));
-    return !ours || view__has_claim(requests, view);
+    return !ours || local__has_claim(requests, view);
 }
 
-bool view__may_be_held(const struct requests *requests, uint64_t lock)
+bool local__may_be_held(const struct requests *requests, uint64_t lock)
 {
-    return may_find(requests, lock, (struct span){NULL, 0}, view__visible_claim);
+    return may_find(requests, lock, (struct span){NULL, 0}, local__visible_claim);
 }
 
 static bool is_shown(const void *requests, const struct claim_view *claim)
 {
-    return !view__is_hidden(requests, claim);
+    return !local__is_hidden(requests, claim);
 }
 
-bool view__visible_file(const struct requests *requests, uint64_t lock, struct span name,
-                        struct file_view *ret_view)
+bool local__visible_file(const struct requests *requests, uint64_t lock, struct span name,
+                         struct file_view *ret_view)
 {
     if (!lock_table_get_file_if(requests->table, lock, name, requests->step->config.id, is_shown,
                                 requests, ret_view))
         return false;
     if (ret_view->create_token && ret_view->create_node == requests->step->config.id) {
-        const struct handle *handle = view__handle(requests, ret_view->create_handle);
+        const struct handle *handle = local__handle(requests, ret_view->create_handle);
         if (!handle || handle->create.token != ret_view->create_token)
             ret_view->create_token = 0;
     }
     return true;
 }
 
-bool view__find_file(const struct requests *requests, uint32_t name, struct file_view *ret_file)
+bool local__find_file(const struct requests *requests, uint32_t name, struct file_view *ret_file)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, name);
-    if (view__visible_file(requests, inode->lock, TREE_NAME(&requests->tree, inode), ret_file))
+    if (local__visible_file(requests, inode->lock, TREE_NAME(&requests->tree, inode), ret_file))
         return true;
     ret_file->create_token = 0;
     return false;
 }
 
-bool view__may_be_releasing(const struct requests *requests, const struct handle *handle)
+bool local__may_be_releasing(const struct requests *requests, const struct handle *handle)
 {
     const uint64_t applied = session_applied_seq(requests->session);
     if (handle->unlink_seq > applied)
@@ -162,5 +162,5 @@ bool view__may_be_releasing(const struct requests *requests, const struct handle
     EACH_FCNTL_RECORD (record, requests, handle)
         if (record->unlock_seq <= applied)
             return false;
-    return view__handle_holds(handle);
+    return local__handle_holds(handle);
 }

@@ -153,7 +153,7 @@ static void propose(struct requests *requests, uint32_t slot)
                               .file.expected_inode = what->inode,
                               .file.name_id = what->name_id,
                               .file.content_hash = what->content_hash};
-    if (pending__propose(requests, &command, false))
+    if (inflight__propose(requests, &command, false))
         retry_later(requests);
     else
         removal_at(requests, slot)->seq = command.seq;

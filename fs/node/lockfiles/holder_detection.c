@@ -15,7 +15,7 @@ static uint64_t destination_of(const struct requests *requests, const struct nod
 {
     const bool renames = request->op == NODE_OP_RENAME;
     *ret_name = renames ? request->rename.name : request->name;
-    return view__ordinary_inode(requests, renames ? request->rename.inode : request->inode);
+    return local__ordinary_inode(requests, renames ? request->rename.inode : request->inode);
 }
 
 static bool makes_lockfile(const struct requests *requests, const struct node_request *request)
@@ -28,7 +28,7 @@ static bool makes_lockfile(const struct requests *requests, const struct node_re
                !(request->op == NODE_OP_MKDIR && request->inode == NODE_ROOT_INODE);
     return request->op != NODE_OP_MKDIR &&
            !lock_table_get_lockfile_creator(requests->table,
-                                            view__ordinary_inode(requests, request->inode),
+                                            local__ordinary_inode(requests, request->inode),
                                             requests->step->config.id, &creators);
 }
 
@@ -37,11 +37,11 @@ static bool makes_lockfile(const struct requests *requests, const struct node_re
 static uint32_t number_after(const struct requests *requests, const struct node_request *request)
 {
     char text[LIMIT_PID_TEXT_BYTES] = {0};
-    uint64_t id = view__ordinary_inode(requests, request->inode);
+    uint64_t id = local__ordinary_inode(requests, request->inode);
     if (request->op == NODE_OP_SYMLINK)
         return lockfile_parse_pid(request->symlink.target);
     if (request->op == NODE_OP_LINK)
-        id = view__ordinary_inode(requests, request->link.inode);
+        id = local__ordinary_inode(requests, request->link.inode);
     if (request->op == NODE_OP_RENAME)
         id = lock_table_look_up(requests->table, id, request->name);
     const size_t len = lock_table_read_inode(requests->table, id, 0, text, sizeof text);
@@ -100,7 +100,7 @@ static bool is_holder_pid(const struct lineage *lineage, const struct process_id
         return true;
     for (size_t i = 0; lineage->number != 1 && i < lineage->count; i++) {
         const struct process *ancestor = &lineage->ancestors[i].process;
-        if (view__same_process(ancestor, &named->process) ||
+        if (local__same_process(ancestor, &named->process) ||
             (ancestor->pid == named->parent && process_is_among(ancestor, presumed)))
             return true;
     }
@@ -145,8 +145,8 @@ static bool shows_copy(const struct requests *requests, const struct node_reques
         request->op == NODE_OP_SETATTR && request->setattr.valid & NODE_SET_MTIME;
     struct holder_view holder;
     return (adds_name || sets_mtime) &&
-           lock_table_get_holder_of(requests->table, view__ordinary_inode(requests, request->inode),
-                                    &holder) &&
+           lock_table_get_holder_of(requests->table,
+                                    local__ordinary_inode(requests, request->inode), &holder) &&
            holder.fence_key && !holder.number && holder.processes[1].pid &&
            holder.processes[0].pid == request->process.pid &&
            holder.processes[0].start == request->process.start;
@@ -193,6 +193,6 @@ unsigned lockfiles_find_loss(const struct requests *requests, const struct node_
     if (op != NODE_OP_RENAME)
         return losses;
     return losses | lock_table_find_loss(requests->table, &caller,
-                                         view__ordinary_inode(requests, request->inode),
+                                         local__ordinary_inode(requests, request->inode),
                                          request->name);
 }

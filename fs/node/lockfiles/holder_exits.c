@@ -182,7 +182,7 @@ static void report_ends(struct requests *requests)
                                  .holder_end = {holder.id, ending_of(requests, &holder)}};
         if (may_report(requests, &holder, report.holder_end.how) &&
             !lock_table_is_end_early(requests->table, &report.holder_end) &&
-            !pending__propose(requests, &report, false))
+            !inflight__propose(requests, &report, false))
             watches->report_seq = report.seq;
     }
 }
@@ -195,7 +195,7 @@ bool lockfiles_is_reporting_holders(const struct requests *requests)
 void lockfiles_holders_tick(struct requests *requests)
 {
     const struct holder_watches *watches = &requests->lockfiles->watches;
-    if (!view__may_show_table(requests))
+    if (!local__may_show_table(requests))
         return;
     continue_due_watches(requests);
     watch_new_holders(requests);

@@ -13,7 +13,7 @@ static bool is_given_up(const struct requests *requests, const struct fenced_hol
 {
     return recent_has(&requests->lockfiles->given_up, holder->fence.key) ||
            lockfiles_is_removed(requests, holder->name_id) ||
-           pending__undoes(requests, &holder->made_by);
+           inflight__undoes(requests, &holder->made_by);
 }
 
 static struct fence fence_of(const struct requests *requests, const struct fenced_holder *holder)

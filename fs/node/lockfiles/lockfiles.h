@@ -93,8 +93,8 @@ void lockfiles_pin_unlink(struct requests *requests, struct command *command);
  * space, and returns true. Returns false for other commands and errors, if the lock table would
  * refuse the removal, or if too many are already deferred. */
 bool lockfiles_defer_removal(struct requests *requests, const struct command *command, int error);
-/* Call this before pending__give_up(). If the request removes one of this node's lockfiles and that
- * removal can be deferred, the caller will see success. Any other change to such a lockfile is
+/* Call this before inflight__give_up(). If the request removes one of this node's lockfiles and
+ * that removal can be deferred, the caller will see success. Any other change to such a lockfile is
  * recorded as having an unknown outcome. */
 void lockfiles_abandon_change(struct requests *requests, struct request *request);
 /* Whether a name must be hidden because its removal has been reported to the caller but is not

@@ -2,7 +2,7 @@
 #ifndef FS_NODE_LOCKFILES_LOCKFILES_INTERNAL_H
 #define FS_NODE_LOCKFILES_LOCKFILES_INTERNAL_H
 
-#include "fs/node/inflight/pending.h"
+#include "fs/node/inflight/inflight.h"
 #include "lockfiles.h"
 
 /* A deferred removal: the unlink of a lockfile that has succeeded for its caller, but is not

@@ -19,7 +19,7 @@ static uint64_t subject_of(const struct requests *requests, const struct node_re
     const struct kernel_inode *known = tree_inode(&requests->tree, request->inode);
     const uint64_t id = known && !known->parent && !tree_control(request->inode)
                             ? known->lock
-                            : view__ordinary_inode(requests, request->inode);
+                            : local__ordinary_inode(requests, request->inode);
     if (request->op != NODE_OP_LOOKUP)
         return id;
     if (request->name.len > LIMIT_NAME_BYTES ||
@@ -32,7 +32,7 @@ static uint64_t subject_of(const struct requests *requests, const struct node_re
 static enum shown shown_of(const struct requests *requests, const struct own_lockfile *lockfile,
                            uint64_t id)
 {
-    if (pending__undoes(requests, &lockfile->made_by))
+    if (inflight__undoes(requests, &lockfile->made_by))
         return SHOWN_NOTHING;
     return lockfile->is_protected && !lockfiles_is_removed(requests, lockfile->name_id) &&
                    !lockfiles__may_have_changed(requests, id) &&
@@ -57,13 +57,13 @@ static void reply_masked(struct requests *requests, const struct node_request *r
 {
     struct node_reply reply = {.slot = request->slot, .type = NODE_REPLY_ATTR};
     struct node_attr *attr = &reply.attr;
-    view__ordinary_attr(requests, id, attr);
+    local__ordinary_attr(requests, id, attr);
     attr->ino = ino_within(INO_MASKED, INO_END,
                            attr->type == NODE_DIRECTORY ? id : ++requests->lockfiles->masked);
     attr->nlink = 1;
     attr->set_mtime_ns = 0;
     attr->mtime_ms = attr->ctime_ms = requests->step->own_wall_ms;
-    view__reply(requests, &reply);
+    local__reply(requests, &reply);
 }
 
 static bool outlasts_timeout(const struct requests *requests, uint32_t lifetime_ms)
@@ -100,7 +100,7 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
         is_served = (op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id);
     }
     if (!is_served)
-        view__reply_error(requests, request->slot, -ETIMEDOUT);
+        local__reply_error(requests, request->slot, -ETIMEDOUT);
     return is_served;
 }
 
@@ -109,7 +109,7 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
 static bool has_links(const struct requests *requests, uint64_t id)
 {
     struct node_attr attr = {.nlink = 0};
-    view__ordinary_attr(requests, id, &attr);
+    local__ordinary_attr(requests, id, &attr);
     return attr.type != NODE_DIRECTORY && attr.nlink > 1;
 }
 
@@ -133,7 +133,7 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     } else {
         /* If the thread has just looked up one of this node's lockfiles, this lookup may be for the
          * new name in a rename of it. */
-        waits = lockfiles_get_own(requests, view__last_looked_up(requests, request), &lockfile) &&
+        waits = lockfiles_get_own(requests, local__last_looked_up(requests, request), &lockfile) &&
                 !is_on_path(requests, id);
     }
     if (!waits || lockfiles_is_removed(requests, lockfile.name_id))
@@ -163,7 +163,7 @@ bool lockfiles_keep_waiting(struct requests *requests, const struct node_request
                             uint64_t waited_ms)
 {
     const uint64_t total_ms = waited_ms + requests->step->config.op_timeout_ms;
-    const uint32_t kernel_ms = view__wait_max_ms(requests);
+    const uint32_t kernel_ms = local__wait_max_ms(requests);
     if (kernel_ms && total_ms > kernel_ms)
         return false;
     return touches_paused_lockfile(requests, request) ||

@@ -88,15 +88,15 @@ int operations__open_to_flock(struct requests *requests, const struct node_reque
     const bool has_failed = find_redirect(requests, request->thread, REDIRECT_LINK) != NULL;
     recent_forget(&requests->operations->redirects, request->thread);
     if (has_failed || !can_redirect(requests, lock))
-        return view__refuse_directory_lock(requests, request, lock->id, (struct span){NULL, 0});
-    if (!view__may_claim(lock, request))
+        return local__refuse_directory_lock(requests, request, lock->id, (struct span){NULL, 0});
+    if (!local__may_claim(lock, request))
         return -EACCES;
     if (!request->open.submounts.data)
         return -ERESTART;
     if (has_submount(requests, lock->id, request->open.submounts)) {
         const struct node_notice notice = {.type = NODE_NOTICE_SUBMOUNT,
                                            .process = request->process};
-        view__notice(requests, &notice, lock->id, (struct span){NULL, 0});
+        local__notice(requests, &notice, lock->id, (struct span){NULL, 0});
         return -EBUSY;
     }
     struct redirect *redirect = recent_put(&requests->operations->redirects, request->thread);
@@ -131,7 +131,7 @@ int operations__readlink_redirect(struct requests *requests, const struct node_r
     }
     text_add(&target, (struct span){lock.name, lock.name_len});
     text_string(&target, "/" NAMES_LOCK_FILE);
-    return view__reply_data(requests, request->slot, (struct span){target.data, target.len});
+    return local__reply_data(requests, request->slot, (struct span){target.data, target.len});
 }
 
 bool operations__shows_lock_file(struct requests *requests, const struct node_request *request,
@@ -167,7 +167,7 @@ static void give_up(struct requests *requests, const struct redirect *redirect)
     struct lock_view lock;
     if (redirect->state == REDIRECT_FOUND &&
         lock_table_get_lock(requests->table, redirect->lock, &lock))
-        view__notice(requests, &notice, lock.id, (struct span){NULL, 0});
+        local__notice(requests, &notice, lock.id, (struct span){NULL, 0});
     recent_forget(&requests->operations->redirects, redirect->recent.key);
 }
 

@@ -37,7 +37,7 @@ uint64_t operations__list_position(const struct requests *requests,
                                    const struct node_request *request, uint64_t directory)
 {
     const uint64_t offset = request->readdir.offset;
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct handle *handle = local__handle(requests, request->handle);
     if (offset > INT32_MAX)
         return offset;
     const uint64_t era =
@@ -70,9 +70,9 @@ int operations__reply_dirents(struct requests *requests, const struct node_reque
                               size_t count)
 {
     struct node_dirent *dirents = requests->operations->dirents;
-    count = shorten(dirents, count, view__handle(requests, request->handle));
-    return view__reply(requests, &(struct node_reply){.slot = request->slot,
-                                                      .type = NODE_REPLY_DIRENTS,
-                                                      .dirents = dirents,
-                                                      .dirents_count = count});
+    count = shorten(dirents, count, local__handle(requests, request->handle));
+    return local__reply(requests, &(struct node_reply){.slot = request->slot,
+                                                       .type = NODE_REPLY_DIRENTS,
+                                                       .dirents = dirents,
+                                                       .dirents_count = count});
 }

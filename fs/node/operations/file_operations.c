@@ -22,11 +22,11 @@ static int reply_created(struct requests *requests, uint32_t slot, const struct 
     uint64_t number = tree_number(handle->file, CONTROL_NONE);
     struct node_reply reply = {
         .slot = slot, .type = NODE_REPLY_CREATED, .inode = number, .handle = handle->number};
-    int error = view__attr(requests, number, &reply.attr);
+    int error = local__attr(requests, number, &reply.attr);
     assert(!error); /* the handle's inode was found in this same step */
-    reply.entry_valid_ms = reply.attr_valid_ms = view__cache_name(requests, handle);
+    reply.entry_valid_ms = reply.attr_valid_ms = local__cache_name(requests, handle);
     tree_at(&requests->tree, handle->file)->lookups++;
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
 /* Checks whether the name can be opened or claimed at all, and returns 0 or a negative errno. The
@@ -35,18 +35,18 @@ static int check_create(const struct requests *requests, const struct node_reque
                         const struct kernel_inode *parent, struct lock_view *ret_lock)
 {
     if (!parent || !lock_table_get_lock(requests->table, parent->lock, ret_lock))
-        return view__error_of_removed(requests, parent);
+        return local__error_of_removed(requests, parent);
     int error =
-        view__check_name(requests, request, ret_lock->limit != 0 && request->open.exclusive);
+        local__check_name(requests, request, ret_lock->limit != 0 && request->open.exclusive);
     if (error)
         return error;
     if (lock_table_find(requests->table, ret_lock->id, request->name))
         return -EEXIST;
     if (!request->open.exclusive)
         return 0;
-    if (view__refuses_claims(requests))
+    if (local__refuses_claims(requests))
         return -ENOLCK;
-    return view__is_taken(requests, ret_lock->id, request->name, CLAIM_EXCLUSIVE) ? -EEXIST : 0;
+    return local__is_taken(requests, ret_lock->id, request->name, CLAIM_EXCLUSIVE) ? -EEXIST : 0;
 }
 
 /* Logs a notice if the caller already holds a lock with the limit 1, and tries to create a second
@@ -59,17 +59,17 @@ static void notice_second_name(struct requests *requests, const struct node_requ
     struct claim_view claim;
     if (lock->limit == 1 && lock_table_next_claim(requests->table, lock->id, 0, &claim) &&
         claim.node == requests->step->config.id &&
-        view__same_process(&claim.process, &request->process) &&
-        view__visible_claim(requests, &claim))
-        view__notice(requests, &notice, lock->id, request->name);
+        local__same_process(&claim.process, &request->process) &&
+        local__visible_claim(requests, &claim))
+        local__notice(requests, &notice, lock->id, request->name);
 }
 
 /* Frees a new handle whose open has failed. Returns `error`. */
 static int discard(struct requests *requests, struct handle *handle, int error)
 {
     assert(!handle->commands); /* with no commands, the handle is freed at once */
-    view__handle_abandon(requests, handle);
-    view__handle_drop_unused(requests, handle);
+    local__handle_abandon(requests, handle);
+    local__handle_drop_unused(requests, handle);
     return error;
 }
 
@@ -81,23 +81,23 @@ int operations__create(struct requests *requests, const struct node_request *req
     /* Refuse mv(1) from another filesystem. It removes its source after copying, and the copy would
      * vanish when it is closed. */
     if (!error && request->open.opener == OPENER_MV) {
-        view__notice_refused_name(requests, request, request->inode, request->name);
+        local__notice_refused_name(requests, request, request->inode, request->name);
         return -EPERM;
     }
     if (request->open.exclusive && (!error || error == -EEXIST))
         notice_second_name(requests, request, &lock);
     uint32_t inode = error ? 0 : make_file(requests, lock.id, request->name);
     struct handle *handle =
-        inode ? view__handle_open(requests, HANDLE_FILE, inode, &request->process) : NULL;
+        inode ? local__handle_open(requests, HANDLE_FILE, inode, &request->process) : NULL;
     if (!handle) {
         if (inode)
             tree_drop_unused(&requests->tree, inode);
         return error ? error : -ENOLCK;
     }
     handle->may_claim = true;
-    view__publish_open_file(requests, handle);
+    local__publish_open_file(requests, handle);
     if (!request->open.exclusive)
-        return view__handle_attach_file(requests, handle)
+        return local__handle_attach_file(requests, handle)
                    ? reply_created(requests, request->slot, handle)
                    : discard(requests, handle, -ENOLCK);
 
@@ -115,7 +115,7 @@ int operations__create(struct requests *requests, const struct node_request *req
         .uid = request->uid,
         .gid = request->gid,
     };
-    error = pending__submit(requests, request, &command, handle->number, false);
+    error = inflight__submit(requests, request, &command, handle->number, false);
     return error ? discard(requests, handle, error) : 0;
 }
 
@@ -134,19 +134,19 @@ static bool is_stream(struct requests *requests, const struct node_request *open
 int operations__open(struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *file = tree_inode(&requests->tree, request->inode);
-    const struct kernel_inode *inode = view__name_inode(requests, request->inode);
+    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
     enum control control = tree_control(request->inode);
     bool directory = request->op == NODE_OP_OPENDIR;
     struct lock_view lock;
     if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock))
-        return view__error_of_removed(requests, inode);
-    if (view__must_look_up(requests, file, view__may_claim(&lock, request)))
+        return local__error_of_removed(requests, inode);
+    if (local__must_look_up(requests, file, local__may_claim(&lock, request)))
         return -ESTALE;
     if (directory && !control && request->open.opener != OPENER_OTHER &&
         lock.release != RELEASE_NEVER)
         return operations__open_to_flock(requests, request, &lock);
     if (directory && request->open.opener == OPENER_LOCKER)
-        return view__refuse_directory_lock(requests, request, inode->lock, (struct span){NULL, 0});
+        return local__refuse_directory_lock(requests, request, inode->lock, (struct span){NULL, 0});
     /* The kernel checks only the mode. Only root and the user who runs the daemon may write to
      * `settings` and `members`. */
     if (names_is_of_lockfs(control) && names_mode_of_control(control) == 0644 &&
@@ -154,39 +154,39 @@ int operations__open(struct requests *requests, const struct node_request *reque
         return -EACCES;
     enum handle_type type = directory ? HANDLE_DIRECTORY : control ? HANDLE_CONTROL : HANDLE_FILE;
     struct handle *handle =
-        view__handle_open(requests, type, file->is_file ? file->parent : tree_slot(request->inode),
-                          &request->process);
+        local__handle_open(requests, type, file->is_file ? file->parent : tree_slot(request->inode),
+                           &request->process);
     if (!handle)
         return -ENOLCK;
-    view__note_cached_open(requests, file);
+    local__note_cached_open(requests, file);
     if (file->is_file) {
-        view__handle_set_file(requests, handle, tree_slot(request->inode));
+        local__handle_set_file(requests, handle, tree_slot(request->inode));
     }
-    view__publish_open_file(requests, handle);
+    local__publish_open_file(requests, handle);
     handle->control.file = control;
-    handle->may_claim = type == HANDLE_FILE && view__may_claim(&lock, request);
-    return view__reply(requests,
-                       &(struct node_reply){.slot = request->slot,
-                                            .type = NODE_REPLY_OPENED,
-                                            .no_seek = control && is_stream(requests, request),
-                                            .handle = handle->number});
+    handle->may_claim = type == HANDLE_FILE && local__may_claim(&lock, request);
+    return local__reply(requests,
+                        &(struct node_reply){.slot = request->slot,
+                                             .type = NODE_REPLY_OPENED,
+                                             .no_seek = control && is_stream(requests, request),
+                                             .handle = handle->number});
 }
 
 /* Whether the handle has locked bytes that its process already held through another handle, and
  * that other handle has lost its claim. */
 static bool shares_lost_lock(const struct requests *requests, const struct handle *handle)
 {
-    return handle->fcntl.shares_with && view__shares_loss(requests, handle);
+    return handle->fcntl.shares_with && local__shares_loss(requests, handle);
 }
 
 /* The open file of a request. Returns NULL if it is closed or has lost its claim. */
 static struct handle *live_handle(const struct requests *requests,
                                   const struct node_request *request)
 {
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     struct lock_view lock;
     bool stale = !handle || !handle_is_open(handle) || handle_is_stale(handle);
-    if (!stale && handle->type == HANDLE_FILE && !view__handle_holds(handle))
+    if (!stale && handle->type == HANDLE_FILE && !local__handle_holds(handle))
         stale = !lock_table_get_lock(requests->table, tree_at(&requests->tree, handle->inode)->lock,
                                      &lock);
     return stale || shares_lost_lock(requests, handle) ? NULL : handle;
@@ -197,7 +197,7 @@ static struct handle *live_handle(const struct requests *requests,
  * kept, because a paused holder may still resume. */
 static int confirm_claims(const struct requests *requests, const struct handle *handle)
 {
-    return view__is_in_doubt(requests, handle) ? -ETIMEDOUT : 0;
+    return local__is_in_doubt(requests, handle) ? -ETIMEDOUT : 0;
 }
 
 int operations__read(struct requests *requests, const struct node_request *request)
@@ -217,11 +217,11 @@ int operations__read(struct requests *requests, const struct node_request *reque
     struct file_view view;
     size_t len = 0;
     uint32_t size = request->read.size < NODE_DATA_BYTES ? request->read.size : NODE_DATA_BYTES;
-    if (!view__handle_is_replaced(requests, handle) &&
-        view__visible_file(requests, inode->lock, name, &view))
+    if (!local__handle_is_replaced(requests, handle) &&
+        local__visible_file(requests, inode->lock, name, &view))
         len = lock_table_read(requests->table, inode->lock, name, request->read.offset,
                               requests->data, size);
-    return view__reply_data(requests, request->slot, (struct span){requests->data, len});
+    return local__reply_data(requests, request->slot, (struct span){requests->data, len});
 }
 
 int operations__write(struct requests *requests, const struct node_request *request)
@@ -231,10 +231,10 @@ int operations__write(struct requests *requests, const struct node_request *requ
         return -ESTALE;
     if (handle->type == HANDLE_CONTROL)
         return control__write(requests, request, handle);
-    uint64_t holder = view__write_holder(requests, handle);
+    uint64_t holder = local__write_holder(requests, handle);
     if (!holder)
-        return view__refuse_write(requests, tree_at(&requests->tree, handle->inode),
-                                  &handle->opener);
+        return local__refuse_write(requests, tree_at(&requests->tree, handle->inode),
+                                   &handle->opener);
     if (request->write.data.len > LIMIT_CONTENT_BYTES)
         return -EFBIG;
     struct command command = {
@@ -244,25 +244,25 @@ int operations__write(struct requests *requests, const struct node_request *requ
         .write.append = request->write.append,
         .write.data = request->write.data,
     };
-    return pending__submit(requests, request, &command, handle->number, false);
+    return inflight__submit(requests, request, &command, handle->number, false);
 }
 
 /* fsync has nothing to do, because writes are durable before they are answered. */
 int operations__fsync(struct requests *requests, const struct node_request *request)
 {
-    return view__reply_done(requests, request->slot);
+    return local__reply_done(requests, request->slot);
 }
 
 int operations__release(struct requests *requests, const struct node_request *request)
 {
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     if (handle && handle->control.file == CONTROL_BACKUP)
         control__close_backup(requests, handle);
     if (request->op == NODE_OP_RELEASE)
-        view__note_closed(requests, request->inode);
+        local__note_closed(requests, request->inode);
     if (handle && handle_is_open(handle))
-        pending__handle_close(requests, handle);
-    return view__reply_done(requests, request->slot);
+        inflight__handle_close(requests, handle);
+    return local__reply_done(requests, request->slot);
 }
 
 /* The open file of a request to lock or unlock. An unlock is also served if the file has lost its
@@ -270,10 +270,10 @@ int operations__release(struct requests *requests, const struct node_request *re
 static struct handle *locking_handle(const struct requests *requests,
                                      const struct node_request *request, bool unlock)
 {
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     if (unlock && handle && handle_is_open(handle))
         return handle;
-    if (handle && view__has_lost_lock_of(requests, request, handle))
+    if (handle && local__has_lost_lock_of(requests, request, handle))
         return NULL;
     return live_handle(requests, request);
 }
@@ -297,8 +297,8 @@ bool operations__is_futile_try(const struct requests *requests, const struct nod
 {
     const struct lock_request asked = lock_request_of(request);
     const struct handle *handle = locking_handle(requests, request, false);
-    return handle && handle->type == HANDLE_FILE && !view__refuses_claims(requests) &&
-           pending__table_refuses(requests, handle, &asked);
+    return handle && handle->type == HANDLE_FILE && !local__refuses_claims(requests) &&
+           inflight__table_refuses(requests, handle, &asked);
 }
 
 int operations__flock(struct requests *requests, const struct node_request *request)
@@ -312,16 +312,16 @@ int operations__flock(struct requests *requests, const struct node_request *requ
         return -EOPNOTSUPP;
     if (unlock && handle->withheld_until_ms && !handle->create.token &&
         !handle->fcntl.records.head) {
-        view__leave_fences_of(requests, handle);
-        pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        local__leave_fences_of(requests, handle);
+        inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     }
     if (unlock && handle_is_stale(handle) && !handle->flock.token)
-        return view__reply_unlocked(requests, request->slot);
+        return local__reply_unlocked(requests, request->slot);
     if (unlock && !handle->flock.token && !handle->commands)
-        return view__reply_done(requests, request->slot);
-    if (!unlock && view__refuses_claims(requests))
+        return local__reply_done(requests, request->slot);
+    if (!unlock && local__refuses_claims(requests))
         return -ENOLCK;
-    return pending__lock_file(requests, request, handle, &asked);
+    return inflight__lock_file(requests, request, handle, &asked);
 }
 
 int operations__setlk(struct requests *requests, const struct node_request *request)
@@ -330,24 +330,24 @@ int operations__setlk(struct requests *requests, const struct node_request *requ
     struct handle *handle = locking_handle(requests, request, unlock);
     if (!handle)
         return -ESTALE;
-    bool holds = view__holds_fcntl(requests, handle->inode, request->fcntl.owner) ||
+    bool holds = local__holds_fcntl(requests, handle->inode, request->fcntl.owner) ||
                  tree_at(&requests->tree, handle->inode)->fcntl_requests;
     const struct lock_request asked = lock_request_of(request);
     if (handle->type != HANDLE_FILE)
         return -EOPNOTSUPP;
     if (unlock && handle_is_stale(handle) &&
-        !view__holds_fcntl(requests, handle->inode, request->fcntl.owner))
-        return view__reply_unlocked(requests, request->slot);
+        !local__holds_fcntl(requests, handle->inode, request->fcntl.owner))
+        return local__reply_unlocked(requests, request->slot);
     if (unlock && !holds)
-        return view__reply_done(requests, request->slot);
-    if (!unlock && (view__refuses_claims(requests) || !view__has_room_for_fcntl(requests)))
+        return local__reply_done(requests, request->slot);
+    if (!unlock && (local__refuses_claims(requests) || !local__has_room_for_fcntl(requests)))
         return -ENOLCK;
-    return pending__lock_file(requests, request, handle, &asked);
+    return inflight__lock_file(requests, request, handle, &asked);
 }
 
 static bool is_visible(const void *context, const struct claim_view *claim)
 {
-    return view__visible_claim(context, claim);
+    return local__visible_claim(context, claim);
 }
 
 /* Whether a lock for several holders (a semaphore) has a free place that the lock table does not
@@ -357,7 +357,7 @@ static bool has_place_by_release(const struct requests *requests, uint64_t lock,
 {
     struct lock_view view;
     return lock_table_get_lock(requests->table, lock, &view) && view.limit > 1 &&
-           view__may_hide(requests, lock, (struct span){0}) &&
+           local__may_hide(requests, lock, (struct span){0}) &&
            lock_table_fits_beside(requests->table, lock, name, by, is_visible, requests);
 }
 
@@ -386,7 +386,7 @@ static bool find_obstacle(struct requests *requests, uint64_t lock, struct span 
     for (int skipped = 0; has_few && skipped <= LIMIT_GETLK_SKIPPED; skipped++) {
         if (!lock_table_get_obstacle(requests->table, lock, name, by, ret_claim, ret_claim))
             return false;
-        if (view__visible_claim(requests, ret_claim))
+        if (local__visible_claim(requests, ret_claim))
             return true;
     }
     return lock_table_find_obstacle(requests->table, lock, name, by, is_visible, requests,
@@ -405,7 +405,7 @@ int operations__answer_test(struct requests *requests, uint32_t slot, const stru
     struct claim_view claim;
     if (find_obstacle(requests, test->lock, test->name, &by, &claim))
         describe_obstacle(requests, &claim, &reply);
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
 /* F_OFD_GETLK with F_UNLCK asks which of these bytes the open file has locked itself. */
@@ -421,7 +421,7 @@ static int answer_own_range(struct requests *requests, const struct node_request
     struct claim_view claim;
     if (lock_table_get_own_range(requests->table, lock, name, &by, is_visible, requests, &claim))
         describe_obstacle(requests, &claim, &reply);
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
 int operations__getlk(struct requests *requests, const struct node_request *request)
@@ -449,8 +449,8 @@ int operations__getlk(struct requests *requests, const struct node_request *requ
                            .claim.owner = request->fcntl.owner,
                            .claim.range_start = request->fcntl.start,
                            .claim.range_end = request->fcntl.end};
-    if (view__may_end_expired(requests, &test) &&
-        !pending__submit(requests, request, &test, handle->number, false))
+    if (local__may_end_expired(requests, &test) &&
+        !inflight__submit(requests, request, &test, handle->number, false))
         return 0;
     return operations__answer_test(requests, request->slot, &test);
 }
@@ -463,11 +463,11 @@ static bool is_there_to_force(const struct requests *requests, const struct hand
     struct file_view file;
     struct claim_view claim;
     if (!token)
-        return !view__handle_is_replaced(requests, handle) &&
-               view__visible_file(requests, lock, name, &file);
+        return !local__handle_is_replaced(requests, handle) &&
+               local__visible_file(requests, lock, name, &file);
     return lock_table_get_claim(requests->table, lock, token, &claim) &&
            claim.name_len == name.len && memcmp(claim.name, name.data, name.len) == 0 &&
-           view__visible_claim(requests, &claim);
+           local__visible_claim(requests, &claim);
 }
 
 /* Finds the name whose claim FORCE must end. That is the name of the open file or, if the control
@@ -557,10 +557,10 @@ static int force(struct requests *requests, const struct node_request *request,
     };
     /* Only one FORCE at a time may use the log space reserved for releases, so that the space for
      * one claim is not used twice. */
-    const int error = pending__submit(requests, request, &command, 0,
-                                      request->uid == 0 && !requests->pending->forces);
+    const int error = inflight__submit(requests, request, &command, 0,
+                                       request->uid == 0 && !requests->pending->forces);
     if (!error)
-        view__request_at(requests, request->slot)->target_token = request->force.token;
+        local__request_at(requests, request->slot)->target_token = request->force.token;
     return error;
 }
 
@@ -600,7 +600,7 @@ static int find_holder(struct requests *requests, const struct node_request *req
     const struct handle *handle = live_handle(requests, request);
     if (!handle)
         return -ESTALE;
-    *ret_holder = view__holding_handle(requests, handle);
+    *ret_holder = local__holding_handle(requests, handle);
     return (*ret_holder)->withheld_until_ms ? -ESTALE : confirm_claims(requests, *ret_holder);
 }
 
@@ -608,7 +608,7 @@ int operations__choose_signal(struct requests *requests, const struct node_reque
 {
     const bool guards = request->signal.number > LOCKFS_ON_LOSS_PAUSE;
     const int32_t signal = request->signal.number - (guards ? LOCKFS_ON_LOSS_PAUSE : 0);
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     if (guards && handle && handle->withheld_until_ms && handle->promise.pid)
         return -EBUSY;
     const int error = find_holder(requests, request, &handle);
@@ -620,7 +620,7 @@ int operations__choose_signal(struct requests *requests, const struct node_reque
      * signal. */
     if (signal && !request->process.pid)
         return -EOPNOTSUPP;
-    const enum fence_exemption exemption = view__fence_exemption(requests, handle);
+    const enum fence_exemption exemption = local__fence_exemption(requests, handle);
     if (guards &&
         (requests->step->config.fencer_only_kills || (exemption && exemption != EXEMPT_ON_LOSS)))
         return -EOPNOTSUPP;
@@ -628,9 +628,9 @@ int operations__choose_signal(struct requests *requests, const struct node_reque
     handle->on_loss.signal = signal;
     handle->on_loss.process = request->process;
     handle->on_loss.sender = request->signal.sender;
-    view__emit_on_loss(requests, handle);
-    view__renew_fences(requests, handle);
-    return view__reply_done(requests, request->slot);
+    local__emit_on_loss(requests, handle);
+    local__renew_fences(requests, handle);
+    return local__reply_done(requests, request->slot);
 }
 
 int operations__get_token(struct requests *requests, const struct node_request *request)
@@ -639,7 +639,7 @@ int operations__get_token(struct requests *requests, const struct node_request *
     const int error = find_holder(requests, request, &handle);
     if (error)
         return error;
-    return handle->token ? view__reply_number(requests, request->slot, handle->token) : -ENODATA;
+    return handle->token ? local__reply_number(requests, request->slot, handle->token) : -ENODATA;
 }
 
 int operations__get_slot(struct requests *requests, const struct node_request *request)
@@ -654,8 +654,8 @@ int operations__get_slot(struct requests *requests, const struct node_request *r
     if (!lock_table_find_token(requests->table, handle->flock.token, &claim))
         return -ESTALE;
     memcpy(requests->data, &claim.slot_number, sizeof claim.slot_number);
-    return view__reply_data(requests, request->slot,
-                            (struct span){requests->data, sizeof claim.slot_number});
+    return local__reply_data(requests, request->slot,
+                             (struct span){requests->data, sizeof claim.slot_number});
 }
 
 int operations__get_lease(struct requests *requests, const struct node_request *request)
@@ -666,11 +666,11 @@ int operations__get_lease(struct requests *requests, const struct node_request *
         return error;
     if (!handle->token)
         return -ENODATA;
-    const int unwritten = pending__promise_lease(requests, handle, &request->process);
+    const int unwritten = inflight__promise_lease(requests, handle, &request->process);
     if (unwritten)
         return unwritten;
-    return view__reply_number(requests, request->slot,
-                              session_lease_left_ms(requests->session, handle->ttl_ms));
+    return local__reply_number(requests, request->slot,
+                               session_lease_left_ms(requests->session, handle->ttl_ms));
 }
 
 int operations__take_structure(struct requests *requests, const struct node_request *request,
@@ -704,10 +704,10 @@ int operations__choose_ttl(struct requests *requests, const struct node_request 
     /* Read permission is not enough to choose a TTL. A long TTL would block the file long after the
      * caller's machine has died, and a short one could cause losses that trigger the lock's
      * delay. */
-    if (ttl_ms && !lock.ttl_ms && !view__may_write(requests, request, handle))
+    if (ttl_ms && !lock.ttl_ms && !local__may_write(requests, request, handle))
         return -EACCES;
     handle->options.ttl_ms = ttl_ms;
-    return view__reply_done(requests, request->slot);
+    return local__reply_done(requests, request->slot);
 }
 
 int operations__label(struct requests *requests, const struct node_request *request)
@@ -725,7 +725,7 @@ int operations__label(struct requests *requests, const struct node_request *requ
         handle->options.label = slab_take(&requests->labels);
     assert(handle->options.label); /* the slab has a label for every handle */
     *(struct lockfs_label *)slab_at(&requests->labels, handle->options.label) = asked;
-    return view__reply_done(requests, request->slot);
+    return local__reply_done(requests, request->slot);
 }
 
 int operations__stand_by(struct requests *requests, const struct node_request *request)
@@ -738,12 +738,12 @@ int operations__stand_by(struct requests *requests, const struct node_request *r
     if (value > 1)
         return -EINVAL;
     handle->options.is_standby = value == 1;
-    return view__reply_done(requests, request->slot);
+    return local__reply_done(requests, request->slot);
 }
 
 int operations__poll(struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct handle *handle = local__handle(requests, request->handle);
     uint64_t lost = !handle || handle_is_stale(handle) || shares_lost_lock(requests, handle);
-    return view__reply_number(requests, request->slot, lost);
+    return local__reply_number(requests, request->slot, lost);
 }

@@ -52,18 +52,18 @@ int operations__begin_run(struct requests *requests, const struct node_request *
     if (!read_begin(&asked.run, &command.begin) ||
         (has_schedule && !read_schedule(&asked, &command.begin)))
         return -EINVAL;
-    if (!view__handle_holds(handle))
+    if (!local__handle_holds(handle))
         return -ENODATA;
     if (handle->run.token == handle->token)
         return -EBUSY;
     if (!session_date_allows(requests->session, &command.begin))
         return -ETIME;
-    if (view__may_write(requests, request, handle))
+    if (local__may_write(requests, request, handle))
         command.begin.flags |= RUN_MAY_WRITE;
-    error = pending__submit(requests, request, &command, handle->number, false);
+    error = inflight__submit(requests, request, &command, handle->number, false);
     if (error)
         return error;
-    pending__set_run(requests, handle, command.token);
+    inflight__set_run(requests, handle, command.token);
     handle->run.seq = command.seq;
     return 0;
 }
@@ -84,6 +84,6 @@ int operations__end_run(struct requests *requests, const struct node_request *re
         outcome.code = (uint8_t)how;
         outcome.is_overtime = how & LOCKFS_END_OVERTIME;
     }
-    pending__propose_run_end(requests, handle, outcome);
-    return view__reply_done(requests, request->slot);
+    inflight__propose_run_end(requests, handle, outcome);
+    return local__reply_done(requests, request->slot);
 }

@@ -19,9 +19,9 @@ static bool may_keep(const struct requests *requests, const struct node_request 
                      const struct handle *handle, const struct lock_view *lock)
 {
     struct inode_view file;
-    return view__may_write(requests, request, handle) ||
-           (view__file_of_handle(requests, handle, &file) && file.is_for_manual_claim &&
-            view__may_claim(lock, request));
+    return local__may_write(requests, request, handle) ||
+           (local__file_of_handle(requests, handle, &file) && file.is_for_manual_claim &&
+            local__may_claim(lock, request));
 }
 
 static int check(const struct requests *requests, const struct node_request *request,
@@ -40,7 +40,7 @@ static int check(const struct requests *requests, const struct node_request *req
         return -EOPNOTSUPP;
     if (request->op == NODE_OP_IOC_KEEP && !may_keep(requests, request, handle, &lock))
         return -EACCES;
-    return handle->may_claim || view__may_claim(&lock, request) ? 0 : -EACCES;
+    return handle->may_claim || local__may_claim(&lock, request) ? 0 : -EACCES;
 }
 
 /* Takes the flock claim away from a handle when the KEEP command that turns it into a manual claim
@@ -56,9 +56,9 @@ static void give_up_flock(struct requests *requests, const struct node_request *
                                  .kind = CLAIM_FLOCK,
                                  .token = handle->flock.token};
     unlock.slot = NODE_NO_SLOT;
-    pending__claim_ended(requests, handle, &ended);
+    inflight__claim_ended(requests, handle, &ended);
     assert(!handle->flock.token && !handle->flock.fence);
-    pending__lock_file(
+    inflight__lock_file(
         requests, &unlock, handle,
         &(struct lock_request){.kind = CLAIM_FLOCK, .how = NODE_FLOCK_UNLOCK, .end = UINT64_MAX});
 }
@@ -70,7 +70,7 @@ static bool may_use_reserve(const struct requests *requests, uint64_t token)
 {
     uint32_t others = 0;
     for (uint32_t at = requests->pending->forces ? requests->pending->deadlines.head : 0; at;) {
-        const struct request *request = view__linked(requests, at);
+        const struct request *request = local__linked(requests, at);
         others += request->op == NODE_OP_IOC_GIVE_BACK && request->target_token != token;
         at = request->in_deadlines.next;
     }
@@ -106,13 +106,13 @@ int operations__manual(struct requests *requests, const struct node_request *req
         keeps ? NULL : lock_table_manual_for(requests->table, &command);
     const uint64_t token = ending ? ending->token : 0;
     const bool is_release = token && may_use_reserve(requests, token);
-    error = pending__submit(requests, request, &command, 0, is_release);
+    error = inflight__submit(requests, request, &command, 0, is_release);
     if (!error) {
-        struct request *submitted = view__request_at(requests, request->slot);
+        struct request *submitted = local__request_at(requests, request->slot);
         submitted->duration_ms = keeps ? asked.duration_ms : 0;
         submitted->target_token = token;
     } else {
-        view__reply_error(requests, request->slot, error);
+        local__reply_error(requests, request->slot, error);
     }
     if (keeps && handle->flock.token)
         give_up_flock(requests, request, handle);

@@ -14,7 +14,7 @@
 static uint32_t make_file(struct requests *requests, uint32_t parent, struct span text)
 {
     const uint32_t name = tree_make_name(&requests->tree, parent, text);
-    const uint32_t file = name ? view__make_file_inode(requests, name) : 0;
+    const uint32_t file = name ? local__make_file_inode(requests, name) : 0;
     if (name && !file)
         tree_drop_unused(&requests->tree, name);
     return file;
@@ -27,8 +27,8 @@ static int get_parent(const struct requests *requests, const struct node_request
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
     if (!inode || !lock_table_get_lock(requests->table, inode->lock, ret_lock))
         return inode && !inode->parent && request->op == NODE_OP_LOOKUP
-                   ? view__error_of_lookup_in_removed(requests, inode, request->name)
-                   : view__error_of_removed(requests, inode);
+                   ? local__error_of_lookup_in_removed(requests, inode, request->name)
+                   : local__error_of_removed(requests, inode);
     if (inode->parent)
         return -ENOTDIR;
     return request->name.len > LIMIT_NAME_BYTES ? -ENAMETOOLONG : 0;
@@ -41,47 +41,47 @@ int operations__lookup(struct requests *requests, const struct node_request *req
     const int error = get_parent(requests, request, &lock);
     if (error)
         return error;
-    enum names_place place = view__place(request->inode);
+    enum names_place place = local__place(request->inode);
     enum control control = names_control(place, request->name);
     if (control) {
         uint64_t number = tree_number(tree_slot(request->inode), control);
-        return view__reply_entry(requests, request->slot, number,
-                                 view__cache_lock_name(requests, tree_slot(request->inode)));
+        return local__reply_entry(requests, request->slot, number,
+                                  local__cache_lock_name(requests, tree_slot(request->inode)));
     }
     if (place == NAMES_LOCKFS)
         return -ENOENT;
     uint64_t child = lock_table_find(requests->table, lock.id, request->name);
     if (!child && !operations__shows_lock_file(requests, request, lock.id) &&
-        !view__visible_file(requests, lock.id, request->name, &file))
+        !local__visible_file(requests, lock.id, request->name, &file))
         return -ENOENT;
     uint32_t slot = child ? tree_make_lock(&requests->tree, child)
                           : make_file(requests, tree_slot(request->inode), request->name);
     if (!slot)
         return -ENOLCK;
     if (child && operations__shows_link(requests, request, child))
-        return view__reply_entry(requests, request->slot,
-                                 tree_number(slot, CONTROL_NONE) | TREE_LINK, 0);
+        return local__reply_entry(requests, request->slot,
+                                  tree_number(slot, CONTROL_NONE) | TREE_LINK, 0);
     /* The reply below does not let the kernel cache the name of a file. */
     tree_at(&requests->tree, slot)->is_cached = false;
-    return view__reply_entry(requests, request->slot, tree_number(slot, CONTROL_NONE),
-                             child ? view__cache_lock_name(requests, slot) : 0);
+    return local__reply_entry(requests, request->slot, tree_number(slot, CONTROL_NONE),
+                              child ? local__cache_lock_name(requests, slot) : 0);
 }
 
 int operations__getattr(struct requests *requests, const struct node_request *request)
 {
     struct node_reply reply = {.slot = request->slot, .type = NODE_REPLY_ATTR};
     uint64_t size;
-    if (!tree_is_control(request->inode) || view__attr(requests, request->inode, &reply.attr))
-        return view__reply_attr(requests, request->slot, request->inode);
+    if (!tree_is_control(request->inode) || local__attr(requests, request->inode, &reply.attr))
+        return local__reply_attr(requests, request->slot, request->inode);
     control__measure(requests, request, &size);
     if (size)
         reply.attr.size = size;
-    return view__reply(requests, &reply);
+    return local__reply(requests, &reply);
 }
 
 static struct attribute_change change_of(const struct node_request *request)
 {
-    return (struct attribute_change){.attributes = view__attributes_of(request->setattr.valid),
+    return (struct attribute_change){.attributes = local__attributes_of(request->setattr.valid),
                                      .mode = request->mode,
                                      .uid = request->setattr.uid,
                                      .gid = request->setattr.gid};
@@ -92,12 +92,12 @@ static int truncate_claim(struct requests *requests, const struct node_request *
                           const struct kernel_inode *inode, const struct handle *handle)
 {
     struct command command = {.type = COMMAND_TRUNCATE,
-                              .handle = handle ? view__write_holder(requests, handle) : 0,
+                              .handle = handle ? local__write_holder(requests, handle) : 0,
                               .set = change_of(request)};
     if (!command.handle)
-        return view__refuse_write(requests, inode, &request->process);
+        return local__refuse_write(requests, inode, &request->process);
     command.set.size = request->setattr.size;
-    return pending__submit(requests, request, &command, request->handle, false);
+    return inflight__submit(requests, request, &command, request->handle, false);
 }
 
 /* Serves chmod(2) and chown(2). Only a claim that was acquired with O_EXCL has its own mode and
@@ -106,10 +106,10 @@ static int set_claim_attributes(struct requests *requests, const struct node_req
                                 const struct kernel_inode *inode, struct span name)
 {
     struct file_view file = {0};
-    view__visible_file(requests, inode->lock, name, &file);
+    local__visible_file(requests, inode->lock, name, &file);
     if (!file.create_token)
         return -EPERM;
-    if (view__acts_on_lost_claim(requests, request, inode->lock, &file))
+    if (local__acts_on_lost_claim(requests, request, inode->lock, &file))
         return -ESTALE;
     struct command command = {.type = COMMAND_SET_CLAIM,
                               .lock = inode->lock,
@@ -117,7 +117,7 @@ static int set_claim_attributes(struct requests *requests, const struct node_req
                               .token = file.create_token,
                               .set = change_of(request)};
     command.set.caller_uid = request->uid;
-    return pending__submit(requests, request, &command, request->handle, false);
+    return inflight__submit(requests, request, &command, request->handle, false);
 }
 
 /* Serves utimens(2), with which many programs refresh their lockfile. The node's lease already
@@ -126,33 +126,33 @@ static int touch_claim(struct requests *requests, const struct node_request *req
                        const struct kernel_inode *inode, struct span name)
 {
     struct file_view file = {0};
-    if (!view__visible_file(requests, inode->lock, name, &file) ||
-        (file.create_token && view__is_foreign_claim(requests, request, &file)))
-        return view__refuse_write(requests, inode, &request->process);
+    if (!local__visible_file(requests, inode->lock, name, &file) ||
+        (file.create_token && local__is_foreign_claim(requests, request, &file)))
+        return local__refuse_write(requests, inode, &request->process);
     /* Any process may touch a claim by its path, unless it may be confusing the claim with one that
      * it has lost. */
-    if (view__acts_on_lost_claim(requests, request, inode->lock, &file))
+    if (local__acts_on_lost_claim(requests, request, inode->lock, &file))
         return -ESTALE;
     /* Some programs set an mtime of their own choice and later check that it is unchanged. They see
      * it on this node. Other nodes always see a fresh mtime. */
-    struct handle *claimed = view__own_handle(requests, &file);
+    struct handle *claimed = local__own_handle(requests, &file);
     if (claimed)
         claimed->create.mtime_ns = request->setattr.mtime_ns;
-    return view__reply_attr(requests, request->slot, request->inode);
+    return local__reply_attr(requests, request->slot, request->inode);
 }
 
 static int setattr_file(struct requests *requests, const struct node_request *request,
                         const struct kernel_inode *inode)
 {
     const struct span name = TREE_NAME(&requests->tree, inode);
-    const struct handle *handle = request->handle ? view__handle(requests, request->handle) : NULL;
+    const struct handle *handle = request->handle ? local__handle(requests, request->handle) : NULL;
     struct lock_view lock;
-    if ((handle && (handle_is_stale(handle) || view__shares_loss(requests, handle))) ||
+    if ((handle && (handle_is_stale(handle) || local__shares_loss(requests, handle))) ||
         !lock_table_get_lock(requests->table, inode->lock, &lock))
         return -ESTALE;
     if (request->setattr.valid & NODE_SET_SIZE)
         return truncate_claim(requests, request, inode, handle);
-    if (view__attributes_of(request->setattr.valid))
+    if (local__attributes_of(request->setattr.valid))
         return set_claim_attributes(requests, request, inode, name);
     return touch_claim(requests, request, inode, name);
 }
@@ -160,11 +160,11 @@ static int setattr_file(struct requests *requests, const struct node_request *re
 int operations__setattr(struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
-    uint32_t attributes = view__attributes_of(request->setattr.valid);
+    uint32_t attributes = local__attributes_of(request->setattr.valid);
     if (!inode)
         return -ESTALE;
     if (inode->parent)
-        return setattr_file(requests, request, view__name_inode(requests, request->inode));
+        return setattr_file(requests, request, local__name_inode(requests, request->inode));
     if ((attributes && tree_control(request->inode)) || request->inode & TREE_LINK)
         return -EPERM;
     struct command command = {
@@ -176,11 +176,11 @@ int operations__setattr(struct requests *requests, const struct node_request *re
         .set.uid = request->setattr.uid,
         .set.gid = request->setattr.gid,
     };
-    view__describe_mtime(requests, request, &command.set);
+    local__describe_mtime(requests, request, &command.set);
     /* O_TRUNC and utimens(2) have no effect on a control file. */
     if (!command.set.attributes || tree_control(request->inode))
-        return view__reply_attr(requests, request->slot, request->inode);
-    return pending__submit(requests, request, &command, 0, false);
+        return local__reply_attr(requests, request->slot, request->inode);
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 int operations__mkdir(struct requests *requests, const struct node_request *request)
@@ -188,7 +188,7 @@ int operations__mkdir(struct requests *requests, const struct node_request *requ
     struct lock_view lock;
     int error = get_parent(requests, request, &lock);
     if (!error)
-        error = view__check_name(requests, request, lock.limit != 0);
+        error = local__check_name(requests, request, lock.limit != 0);
     if (error)
         return error;
     struct command command = {
@@ -199,7 +199,7 @@ int operations__mkdir(struct requests *requests, const struct node_request *requ
         .uid = request->uid,
         .gid = request->gid,
     };
-    return pending__submit(requests, request, &command, 0, false);
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 /* Releases an O_EXCL claim by unlink(2). The kernel has checked the permissions. The caller must be
@@ -207,25 +207,25 @@ int operations__mkdir(struct requests *requests, const struct node_request *requ
 static int remove_claim(struct requests *requests, const struct node_request *request,
                         uint64_t lock, const struct file_view *file)
 {
-    if (view__is_foreign_claim(requests, request, file)) {
+    if (local__is_foreign_claim(requests, request, file)) {
         const struct node_notice notice = {.type = NODE_NOTICE_OTHER_NAMESPACE,
                                            .token = file->create_token,
                                            .process = request->process,
                                            .holder = file->process};
         if (file->create_node == requests->step->config.id)
-            view__notice(requests, &notice, lock, request->name);
+            local__notice(requests, &notice, lock, request->name);
         return -EBUSY;
     }
-    if (view__acts_on_lost_claim(requests, request, lock, file))
+    if (local__acts_on_lost_claim(requests, request, lock, file))
         return -ESTALE;
-    struct handle *handle = view__handle(requests, file->create_handle);
-    struct command command = {.type = COMMAND_UNLINK,
-                              .lock = lock,
-                              .name = request->name,
-                              .token = file->create_token,
-                              .unlink.by_holder =
-                                  handle && view__same_process(&request->process, &handle->opener)};
-    const int error = pending__submit(requests, request, &command, 0, true);
+    struct handle *handle = local__handle(requests, file->create_handle);
+    struct command command = {
+        .type = COMMAND_UNLINK,
+        .lock = lock,
+        .name = request->name,
+        .token = file->create_token,
+        .unlink.by_holder = handle && local__same_process(&request->process, &handle->opener)};
+    const int error = inflight__submit(requests, request, &command, 0, true);
     if (!error && handle) {
         handle->unlink_seq = session_seq(requests->session);
         fencing_leave(requests->fencing, &handle->create.fence);
@@ -239,11 +239,11 @@ int operations__rmdir(struct requests *requests, const struct node_request *requ
     const int error = get_parent(requests, request, &lock);
     if (error)
         return error;
-    if (view__place(request->inode) == NAMES_LOCKFS ||
-        view__is_control_name(requests, request->inode, request->name))
+    if (local__place(request->inode) == NAMES_LOCKFS ||
+        local__is_control_name(requests, request->inode, request->name))
         return -EPERM;
     struct command command = {.type = COMMAND_RMDIR, .lock = lock.id, .name = request->name};
-    return pending__submit(requests, request, &command, 0, false);
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 /* Whether a name has a claim that no running process will release. That is a manual claim, or one
@@ -254,7 +254,7 @@ static bool is_abandoned(const struct requests *requests, uint64_t lock, struct 
     struct claim_view claim = {.token = 0};
     const struct claim_selection abandoned = {.is_abandoned = true};
     while (lock_table_prev_selected(requests->table, lock, name, abandoned, claim.token, &claim))
-        if (view__visible_claim(requests, &claim))
+        if (local__visible_claim(requests, &claim))
             return true;
     return false;
 }
@@ -266,15 +266,15 @@ int operations__unlink(struct requests *requests, const struct node_request *req
     const int error = get_parent(requests, request, &lock);
     if (error)
         return error;
-    if (view__is_control_name(requests, request->inode, request->name)) {
+    if (local__is_control_name(requests, request->inode, request->name)) {
         /* Control files cannot be removed, but report success so that rm -rf of a free lock
          * works. */
-        return view__reply_done(requests, request->slot);
+        return local__reply_done(requests, request->slot);
     }
-    const bool visible = view__visible_file(requests, lock.id, request->name, &file);
-    if (view__unlinks_closed_claim(requests, request, lock.id,
-                                   visible && file.create_token ? &file : NULL))
-        return view__reply_done(requests, request->slot);
+    const bool visible = local__visible_file(requests, lock.id, request->name, &file);
+    if (local__unlinks_closed_claim(requests, request, lock.id,
+                                    visible && file.create_token ? &file : NULL))
+        return local__reply_done(requests, request->slot);
     if (!visible)
         return -ENOENT;
     if (!file.create_token) {
@@ -283,7 +283,7 @@ int operations__unlink(struct requests *requests, const struct node_request *req
          * its holder unlocks. */
         if (is_abandoned(requests, lock.id, request->name))
             return -EBUSY;
-        return view__reply_done(requests, request->slot);
+        return local__reply_done(requests, request->slot);
     }
     return remove_claim(requests, request, lock.id, &file);
 }
@@ -292,18 +292,18 @@ int operations__unlink(struct requests *requests, const struct node_request *req
  * and remove the claim. */
 int operations__rename(struct requests *requests, const struct node_request *request)
 {
-    const enum names_place place = view__place(request->inode);
+    const enum names_place place = local__place(request->inode);
     struct lock_view lock;
     struct file_view file;
     const int error = get_parent(requests, request, &lock);
     if (error)
         return error;
-    if (place == NAMES_LOCKFS || view__is_control_name(requests, request->inode, request->name) ||
+    if (place == NAMES_LOCKFS || local__is_control_name(requests, request->inode, request->name) ||
         lock_table_find(requests->table, lock.id, request->name))
         return -EPERM;
-    if (!view__visible_file(requests, lock.id, request->name, &file))
+    if (!local__visible_file(requests, lock.id, request->name, &file))
         return -ENOENT; /* the claim has ended since the kernel's LOOKUP */
-    view__notice_refused_name(requests, request, request->inode, request->name);
+    local__notice_refused_name(requests, request, request->inode, request->name);
     return -EBUSY;
 }
 
@@ -317,7 +317,7 @@ int operations__make_other(struct requests *requests, const struct node_request 
     const int error = get_parent(requests, request, &lock);
     if (error)
         return error;
-    view__notice_refused_name(requests, request, request->inode, request->name);
+    local__notice_refused_name(requests, request, request->inode, request->name);
     return -EOPNOTSUPP;
 }
 
@@ -326,7 +326,7 @@ int operations__readlink(struct requests *requests, const struct node_request *r
     static const char target[] = NAMES_HOLDERS_TARGET;
     if (tree_control(request->inode) != CONTROL_HOLDERS_LINK)
         return operations__readlink_redirect(requests, request);
-    return view__reply_data(requests, request->slot, (struct span){target, sizeof target - 1});
+    return local__reply_data(requests, request->slot, (struct span){target, sizeof target - 1});
 }
 
 /* A position in a directory identifies which entry was returned last: its kind, and its id or
@@ -364,7 +364,7 @@ static bool next_file_dirent(struct requests *requests, const struct lock_view *
                 return false;
         } while (lockfiles_is_removed(requests, dentry.id));
         operations__add_dirent(requests, at, (struct span){dentry.name, dentry.name_len},
-                               ino_of_id(dentry.inode), view__node_type(dentry.type),
+                               ino_of_id(dentry.inode), local__node_type(dentry.type),
                                position_of(DIRENT_FILE, dentry.id));
         return true;
     }
@@ -373,7 +373,7 @@ static bool next_file_dirent(struct requests *requests, const struct lock_view *
     while (lock_table_next_file(requests->table, lock->id, id, &file) && file.id < end) {
         struct span name = {file.name, file.name_len};
         id = file.id;
-        if (view__visible_file(requests, lock->id, name, &visible)) {
+        if (local__visible_file(requests, lock->id, name, &visible)) {
             operations__add_dirent(requests, at, name,
                                    tree_ino_of_name(&requests->tree, lock->id, name), NODE_FILE,
                                    position_of(DIRENT_FILE, id));
@@ -389,7 +389,7 @@ static bool is_listed(const struct requests *requests, enum names_place place,
                       const struct lock_view *lock, enum control control)
 {
     return names_listed(place, lock->limit != 0, control) &&
-           (control != CONTROL_TOKEN || view__may_be_held(requests, lock->id));
+           (control != CONTROL_TOKEN || local__may_be_held(requests, lock->id));
 }
 
 /* Adds the entry that follows `position`, if its id is below `end`. Returns false at the end of the
@@ -397,11 +397,11 @@ static bool is_listed(const struct requests *requests, enum names_place place,
 static bool next_dirent(struct requests *requests, uint64_t number, const struct lock_view *lock,
                         size_t at, uint64_t position, uint64_t end)
 {
-    enum names_place place = view__place(number);
+    enum names_place place = local__place(number);
     uint64_t id = position & ((UINT64_C(1) << DIRENT_KIND_SHIFT) - 1);
     enum dirent_kind kind = (enum dirent_kind)(position >> DIRENT_KIND_SHIFT);
     uint64_t self =
-        place == NAMES_LOCKFS ? view__control_ino(lock->id, CONTROL_LOCKFS) : ino_of_id(lock->id);
+        place == NAMES_LOCKFS ? local__control_ino(lock->id, CONTROL_LOCKFS) : ino_of_id(lock->id);
 
     if (kind == DIRENT_FIXED && id < 2) {
         bool up = id == 1;
@@ -417,7 +417,7 @@ static bool next_dirent(struct requests *requests, uint64_t number, const struct
             if (!is_listed(requests, place, lock, found))
                 continue;
             operations__add_dirent(requests, at, names_of_control(found),
-                                   view__control_ino(lock->id, found),
+                                   local__control_ino(lock->id, found),
                                    found == CONTROL_LOCKFS         ? NODE_DIRECTORY
                                    : found == CONTROL_HOLDERS_LINK ? NODE_SYMLINK
                                                                    : NODE_FILE,
@@ -447,7 +447,7 @@ static bool next_dirent(struct requests *requests, uint64_t number, const struct
 uint64_t operations__end_of_list(const struct requests *requests,
                                  const struct node_request *request)
 {
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     if (!handle)
         return UINT64_MAX;
     const struct lock_table_counts counts = lock_table_get_counts(requests->table);
@@ -481,7 +481,7 @@ int operations__statfs(struct requests *requests, const struct node_request *req
         .blocks_free = (contents - counts.contents_bytes) / LIMIT_CONTENT_BYTES,
         .files = (uint64_t)requests->step->limits.table.locks + requests->step->limits.table.claims,
     };
-    if (view__ordinary_inode(requests, request->inode)) {
+    if (local__ordinary_inode(requests, request->inode)) {
         const struct lock_table_limits *limits = &requests->step->limits.table;
         statfs.blocks = limits->file_bytes / LIMIT_CONTENT_BYTES;
         statfs.blocks_free = (limits->file_bytes - counts.file_bytes) / LIMIT_CONTENT_BYTES;
@@ -489,7 +489,7 @@ int operations__statfs(struct requests *requests, const struct node_request *req
         used = counts.files;
     }
     statfs.files_free = statfs.files > used ? statfs.files - used : 0;
-    return view__reply(
+    return local__reply(
         requests,
         &(struct node_reply){.slot = request->slot, .type = NODE_REPLY_STATFS, .statfs = statfs});
 }

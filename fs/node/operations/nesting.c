@@ -20,7 +20,8 @@ static bool is_kept_out(const struct requests *requests, const struct handle *ha
     /* Visit handles only through their openers, so that none is counted twice. */
     for (size_t i = 0; i < count; i++) {
         const struct handle *held = NULL;
-        while ((held = view__next_handle_of(requests, lock.id, &processes[i], USER_OPENER, held))) {
+        while (
+            (held = local__next_handle_of(requests, lock.id, &processes[i], USER_OPENER, held))) {
             /* In a lock without a limit, only claims on the same file conflict. */
             if ((!lock.limit && held->inode != handle->inode) ||
                 !lock_table_find_token(requests->table, held->token, &claim))
@@ -39,7 +40,7 @@ static bool is_kept_out(const struct requests *requests, const struct handle *ha
 int operations__nesting(struct requests *requests, const struct node_request *request)
 {
     const uint32_t known = LOCKFS_NESTING_SHARED | LOCKFS_NESTING_ALONE | LOCKFS_NESTING_DECLARE;
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     struct lockfs_nesting asked;
     if (!handle || !handle_is_open(handle))
         return -ESTALE;
@@ -60,5 +61,5 @@ int operations__nesting(struct requests *requests, const struct node_request *re
     }
     return is_kept_out(requests, handle, request->ancestors, count, asked.flags)
                ? -EDEADLK
-               : view__reply_done(requests, request->slot);
+               : local__reply_done(requests, request->slot);
 }

@@ -15,12 +15,12 @@ int operations__submit_change(struct requests *requests, const struct node_reque
     lock_table_get_inode(requests->table, command->inode, &inode);
     command->file.losses = inode.losses;
     lockfiles_repeat_removal_of(requests, command);
-    const int error = pending__submit(requests, request, command, 0, false);
+    const int error = inflight__submit(requests, request, command, 0, false);
     if (lockfiles_defer_removal(requests, command, error))
-        return view__reply_unlocked(requests, request->slot);
+        return local__reply_unlocked(requests, request->slot);
     if (error)
         return error;
-    struct request *submitted = view__request_at(requests, request->slot);
+    struct request *submitted = local__request_at(requests, request->slot);
     submitted->linked = command->type == COMMAND_FILE_LINK ? command->file.linked_inode : 0;
     submitted->can_be_undone = command_can_be_undone(command);
     return 0;
@@ -29,10 +29,11 @@ int operations__submit_change(struct requests *requests, const struct node_reque
 /* Whether a change goes through an open file that has lost a lock (rule C19). */
 static bool is_fenced(const struct requests *requests, uint64_t number)
 {
-    const struct handle *handle = number ? view__handle(requests, number) : NULL;
-    return number && (!handle || !handle_is_open(handle) || handle_is_lost(handle) ||
-                      view__shares_loss(requests, handle) ||
-                      view__has_unreported_loss(requests, view__holding_handle(requests, handle)));
+    const struct handle *handle = number ? local__handle(requests, number) : NULL;
+    return number &&
+           (!handle || !handle_is_open(handle) || handle_is_lost(handle) ||
+            local__shares_loss(requests, handle) ||
+            local__has_unreported_loss(requests, local__holding_handle(requests, handle)));
 }
 
 /* Whether the caller changes a file on which it has lost a lock (rule C20). An open file that holds
@@ -40,13 +41,13 @@ static bool is_fenced(const struct requests *requests, uint64_t number)
 static bool changes_lost_file(const struct requests *requests, const struct node_request *request)
 {
     if (!requests->lost_handles.count ||
-        (request->handle && view__handle_holds(view__handle(requests, request->handle))))
+        (request->handle && local__handle_holds(local__handle(requests, request->handle))))
         return false;
-    const struct changed_files changed = view__changed_files(requests, request);
+    const struct changed_files changed = local__changed_files(requests, request);
     for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
          file++)
-        if (view__has_lost_lock(requests, request, file->lock,
-                                (struct span){file->name, file->name_len}))
+        if (local__has_lost_lock(requests, request, file->lock,
+                                 (struct span){file->name, file->name_len}))
             return true;
     return false;
 }
@@ -74,7 +75,7 @@ static void propose_followers(struct requests *requests, struct request *request
         part.file.offset += part.file.data.len;
         part.file.data = (struct span){requests->data + at, part_len(len - at)};
         part.file.rest -= (uint32_t)part.file.data.len;
-        if (pending__propose(requests, &part, false))
+        if (inflight__propose(requests, &part, false))
             break;
     }
 }
@@ -93,7 +94,7 @@ static int write_file(struct requests *requests, const struct node_request *requ
     const int error = operations__submit_change(requests, request, command);
     if (error)
         return error;
-    struct request *submitted = view__request_at(requests, request->slot);
+    struct request *submitted = local__request_at(requests, request->slot);
     if (data.len > command->file.data.len &&
         requests->pending->saved_chunks.used < requests->pending->saved_chunks.capacity / 2 &&
         chunks_resize(&requests->pending->saved_chunks, &submitted->saved, 0, data.len)) {
@@ -108,7 +109,7 @@ static int write_file(struct requests *requests, const struct node_request *requ
 static struct node_request request_of(const struct requests *requests,
                                       const struct request *request)
 {
-    return (struct node_request){.slot = view__slot_of(requests, request),
+    return (struct node_request){.slot = local__slot_of(requests, request),
                                  .op = request->op,
                                  .process = request->process,
                                  .uid = request->uid,
@@ -124,11 +125,11 @@ static void continue_with(struct requests *requests, struct request *request,
     const struct node_request asked = request_of(requests, request);
     struct request before = *request;
     request->saved = request->saved_len = 0;
-    pending__finish(requests, request);
+    inflight__finish(requests, request);
     command->file.follows = false;
     const int error = operations__submit_change(requests, &asked, command);
     if (error) {
-        view__reply_error(requests, view__slot_of(requests, request), error);
+        local__reply_error(requests, local__slot_of(requests, request), error);
         chunks_resize(&requests->pending->saved_chunks, &before.saved, before.saved_len, 0);
         return;
     }
@@ -151,9 +152,9 @@ static bool continue_write(struct requests *requests, struct request *request,
     if (request->followers) {
         request->followers--;
         index_remove(&requests->pending->requests_by_seq, hash_number(request->seq),
-                     view__link_of(requests, request));
+                     local__link_of(requests, request));
         index_add(&requests->pending->requests_by_seq, hash_number(++request->seq),
-                  view__link_of(requests, request));
+                  local__link_of(requests, request));
         return true;
     }
     if (request->written >= request->saved_len || is_fenced(requests, written->handle))
@@ -176,12 +177,12 @@ static void describe_setattr(const struct requests *requests, const struct node_
     command->type = COMMAND_FILE_SETATTR;
     command->file.set = (struct attribute_change){
         .caller_uid = request->uid,
-        .attributes = view__attributes_of(valid) | (valid & NODE_SET_SIZE ? ATTRIBUTE_SIZE : 0),
+        .attributes = local__attributes_of(valid) | (valid & NODE_SET_SIZE ? ATTRIBUTE_SIZE : 0),
         .mode = request->mode,
         .uid = request->setattr.uid,
         .gid = request->setattr.gid,
         .size = valid & NODE_SET_SIZE ? request->setattr.size : 0};
-    view__describe_mtime(requests, request, &command->file.set);
+    local__describe_mtime(requests, request, &command->file.set);
 }
 
 /* A rename out of a top-level directory for files fails with EBUSY. After EXDEV, mv(1) would copy
@@ -192,10 +193,10 @@ static int describe_rename(const struct requests *requests, const struct node_re
     command->type = COMMAND_FILE_RENAME;
     command->file.old_directory = command->inode;
     command->file.old_name = request->name;
-    command->inode = view__ordinary_inode(requests, request->rename.inode);
+    command->inode = local__ordinary_inode(requests, request->rename.inode);
     command->name = request->rename.name;
     command->file.exclusive = request->rename.no_replace;
-    if (!command->inode || view__is_control_name(requests, request->rename.inode, command->name))
+    if (!command->inode || local__is_control_name(requests, request->rename.inode, command->name))
         return -EBUSY;
     return command->name.len > LIMIT_NAME_BYTES ? -ENAMETOOLONG : 0;
 }
@@ -219,7 +220,7 @@ static int describe(struct requests *requests, const struct node_request *reques
                                           .mode = request->mode,
                                           .uid = request->uid,
                                           .gid = request->gid};
-        return view__admit(requests, NODE_OPEN_FILES, 1) ? 0 : -ENOLCK;
+        return local__admit(requests, NODE_OPEN_FILES, 1) ? 0 : -ENOLCK;
     case NODE_OP_MKNOD:
         return request->mknod.regular ? 0 : -EPERM;
     case NODE_OP_MKDIR:
@@ -234,7 +235,7 @@ static int describe(struct requests *requests, const struct node_request *reques
         return command->file.data.len > LIMIT_CONTENT_BYTES ? -ENAMETOOLONG : 0;
     case NODE_OP_LINK:
         command->type = COMMAND_FILE_LINK;
-        command->file.linked_inode = view__ordinary_inode(requests, request->link.inode);
+        command->file.linked_inode = local__ordinary_inode(requests, request->link.inode);
         return command->file.linked_inode ? 0 : -EBUSY;
     case NODE_OP_UNLINK:
     case NODE_OP_RMDIR:
@@ -269,22 +270,22 @@ int operations__change_ordinary(struct requests *requests, const struct node_req
                               .file.ended_namespace = request->ended_namespace,
                               .file.daemon_namespace = requests->step->config.pid_namespace};
     if (!id) { /* a hard link from an ordinary file into a lock directory */
-        view__notice_refused_name(requests, request, request->inode, request->name);
+        local__notice_refused_name(requests, request, request->inode, request->name);
         return -EBUSY;
     }
     if (is_fenced(requests, request->handle) || changes_lost_file(requests, request) ||
         lockfiles_find_loss(requests, request) & LOSS_OF_CALLER)
         return -ESTALE;
     if (request->op == NODE_OP_UNLINK || request->op == NODE_OP_RENAME)
-        command.handle = view__holder_of_moved(requests, request);
+        command.handle = local__holder_of_moved(requests, request);
     if (request->op == NODE_OP_WRITE)
         return write_file(requests, request, &command);
     const int error = describe(requests, request, &command);
-    if (!error && view__refuses_claims(requests) && command_may_make_lockfile(&command))
+    if (!error && local__refuses_claims(requests) && command_may_make_lockfile(&command))
         return -ENOLCK;
     if (command_can_be_undone(&command))
         command.process = request->process;
-    if (!error && view__restart_if_busy(requests, request, &command))
+    if (!error && local__restart_if_busy(requests, request, &command))
         return -ESTALE;
     return error ? error : operations__submit_change(requests, request, &command);
 }
@@ -305,7 +306,7 @@ int operations__break_lockfile(struct requests *requests, const struct node_requ
                                                     .account = request->account,
                                                     .process = request->process});
     if (!error)
-        view__request_at(requests, request->slot)->target_token = request->force.token;
+        local__request_at(requests, request->slot)->target_token = request->force.token;
     return error;
 }
 
@@ -316,23 +317,23 @@ static void answer(struct requests *requests, struct request *request, uint64_t 
     const struct node_request asked = request_of(requests, request);
     const uint64_t written = request->written;
     struct restarted_call *call = recent_get(&requests->restarts.calls, request->thread);
-    pending__finish(requests, request);
+    inflight__finish(requests, request);
     if (asked.op == NODE_OP_WRITE && (written || !error)) {
-        view__reply_written(requests, view__slot_of(requests, request), written);
+        local__reply_written(requests, local__slot_of(requests, request), written);
     } else if (error) {
-        view__reply_error(requests, view__slot_of(requests, request), error);
+        local__reply_error(requests, local__slot_of(requests, request), error);
     } else if (asked.op == NODE_OP_SETATTR) {
-        view__reply_attr(requests, view__slot_of(requests, request), asked.inode);
+        local__reply_attr(requests, local__slot_of(requests, request), asked.inode);
     } else if (!id) {
-        view__reply_done(requests, view__slot_of(requests, request));
+        local__reply_done(requests, local__slot_of(requests, request));
     } else if (call && call->state == RESTART_PROPOSED && call->slot == asked.slot) {
         call->file = id;
         call->made_by = (struct undo_command){.incarnation = session_incarnation(requests->session),
                                               .seq = request->seq};
-        view__reply_done(requests, view__slot_of(requests, request));
-    } else if ((error = view__reply_ordinary(requests, &asked, id))) {
-        pending__undo(requests, request);
-        view__reply_error(requests, view__slot_of(requests, request), error);
+        local__reply_done(requests, local__slot_of(requests, request));
+    } else if ((error = local__reply_ordinary(requests, &asked, id))) {
+        inflight__undo(requests, request);
+        local__reply_error(requests, local__slot_of(requests, request), error);
     }
 }
 
@@ -346,7 +347,7 @@ static void notice_protected(struct requests *requests, const struct command *co
     char name[INODE_LOCK_NAME_BYTES];
     struct inode_view inode;
     if (lock_table_get_inode(requests->table, id, &inode))
-        view__notice(requests, &notice, inode.lock, inode_lock_name(inode.lock_number, name));
+        local__notice(requests, &notice, inode.lock, inode_lock_name(inode.lock_number, name));
 }
 
 /* Prepares to resend a command that the lock table has rejected as outdated (EAGAIN). Returns false
@@ -368,7 +369,7 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
 {
     int error = result->error;
     if (command->type == COMMAND_FILE_UNDO && requests->pending->undos_in_order.head)
-        pending__forget_undo(
+        inflight__forget_undo(
             requests, requests->pending->undos_in_order.head); /* undos are applied in order */
     lockfiles_removals_applied(requests, command, error);
     if (!error && command->type == COMMAND_FILE_WRITE)
@@ -377,7 +378,7 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
         return;
     assert(request->seq == command->seq);
     requests_serve_for(requests, request->account);
-    view__note_directory_unlocked(requests, command->inode);
+    local__note_directory_unlocked(requests, command->inode);
     /* EAGAIN may only mean that another process has lost a lock on the file or has truncated it, so
      * try again. */
     struct command again = *command;
@@ -386,8 +387,8 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
         return;
     }
     if (lockfiles_defer_removal(requests, command, error)) {
-        pending__finish(requests, request);
-        view__reply_unlocked(requests, view__slot_of(requests, request));
+        inflight__finish(requests, request);
+        local__reply_unlocked(requests, local__slot_of(requests, request));
         return;
     }
     if (error == -EAGAIN)

@@ -16,7 +16,7 @@
 
 bool operations__is_closed_or_lost(const struct requests *requests, uint64_t number)
 {
-    const struct handle *handle = view__handle(requests, number);
+    const struct handle *handle = local__handle(requests, number);
     return !handle || !handle_is_open(handle) || handle_is_lost(handle);
 }
 
@@ -27,7 +27,7 @@ static int read_content(struct requests *requests, uint32_t slot, uint64_t id, u
     if (!lock_table_get_inode(requests->table, id, &inode))
         return -ESTALE;
     const size_t len = lock_table_read_inode(requests->table, id, offset, requests->data, size);
-    return view__reply_data(requests, slot, (struct span){requests->data, len});
+    return local__reply_data(requests, slot, (struct span){requests->data, len});
 }
 
 /* The directory position after a name is that name's id. All such ids are larger than 1 and 2, the
@@ -52,7 +52,7 @@ int operations__readdir_ordinary(struct requests *requests, const struct node_re
            lock_table_next_dentry(requests->table, id, dentry.id, &dentry) && dentry.id < end)
         if (!lockfiles_is_removed(requests, dentry.id))
             operations__add_dirent(requests, count++, (struct span){dentry.name, dentry.name_len},
-                                   ino_of_id(dentry.inode), view__node_type(dentry.type),
+                                   ino_of_id(dentry.inode), local__node_type(dentry.type),
                                    dentry.id);
     return operations__reply_dirents(requests, request, count);
 }
@@ -64,7 +64,7 @@ int operations__lookup_ordinary(struct requests *requests, const struct node_req
     if (found &&
         lockfiles_is_removed(requests, lock_table_name_id(requests->table, id, request->name)))
         return -ENOENT;
-    return found ? view__reply_ordinary(requests, request, found) : -ENOENT;
+    return found ? local__reply_ordinary(requests, request, found) : -ENOENT;
 }
 
 int operations__getattr_ordinary(struct requests *requests, const struct node_request *request,
@@ -72,7 +72,7 @@ int operations__getattr_ordinary(struct requests *requests, const struct node_re
 {
     /* A program whose link(2) has failed checks the link count to find out whether it holds the
      * lock anyway. It must not count a link that is about to be undone or removed. */
-    return lockfiles_is_inode_removed(requests, id) || pending__undoes_link_to(requests, id)
+    return lockfiles_is_inode_removed(requests, id) || inflight__undoes_link_to(requests, id)
                ? -ETIMEDOUT
                : operations__getattr(requests, request);
 }
@@ -109,12 +109,12 @@ int operations__open_ordinary(struct requests *requests, const struct node_reque
                               uint64_t id)
 {
     return request->open.truncate ? operations__change_ordinary(requests, request, id)
-                                  : view__reply_ordinary(requests, request, id);
+                                  : local__reply_ordinary(requests, request, id);
 }
 
 int operations__rename_ordinary(struct requests *requests, const struct node_request *request,
                                 uint64_t id)
 {
-    view__notice_refused_name(requests, request, request->rename.inode, request->rename.name);
+    local__notice_refused_name(requests, request, request->rename.inode, request->rename.name);
     return operations__change_ordinary(requests, request, id);
 }

@@ -34,18 +34,18 @@ static bool has_name(const struct restarted_call *call, const struct node_reques
 static bool propose(struct requests *requests, struct restarted_call *call,
                     const struct node_request *getattr)
 {
-    struct command *command = view__prepared_command(requests, call);
-    if (!command->type || view__refuses_claims(requests) || getattr->uid != call->uid ||
+    struct command *command = local__prepared_command(requests, call);
+    if (!command->type || local__refuses_claims(requests) || getattr->uid != call->uid ||
         requests->step->now_ms - call->began_ms > LIMIT_RESTART_WALK_MS)
         return false;
     struct node_request change = *getattr;
     change.op = call->op;
     change.process = call->process;
     call->slot = getattr->slot;
-    view__set_restart_state(requests, call, RESTART_PROPOSED);
+    local__set_restart_state(requests, call, RESTART_PROPOSED);
     const int error = operations__submit_change(requests, &change, command);
     if (error)
-        view__reply_error(requests, getattr->slot, error);
+        local__reply_error(requests, getattr->slot, error);
     return true;
 }
 
@@ -60,7 +60,7 @@ static bool show_old_name(struct requests *requests, struct restarted_call *call
     if (call->may_have_ended)
         return false;
     if (call->op == NODE_OP_CREATE) {
-        view__reply_error(requests, lookup->slot, -ENOENT);
+        local__reply_error(requests, lookup->slot, -ENOENT);
         call->may_have_ended = false; /* ENOENT does not end an open(2) with O_CREAT */
         return true;
     }
@@ -68,8 +68,8 @@ static bool show_old_name(struct requests *requests, struct restarted_call *call
                                      .type = NODE_REPLY_ENTRY,
                                      .inode = call->file | TREE_ORDINARY,
                                      .attr = call->file_attr};
-    view__note_found_ordinary(requests, lookup, &reply);
-    view__reply(requests, &reply);
+    local__note_found_ordinary(requests, lookup, &reply);
+    local__reply(requests, &reply);
     return true;
 }
 
@@ -81,11 +81,11 @@ static void finish_unlink(struct requests *requests, const struct restarted_call
                           const struct node_request *request, bool is_in_directory)
 {
     if (!is_in_directory || call->may_have_ended)
-        view__reply_error(requests, request->slot, -ESTALE);
+        local__reply_error(requests, request->slot, -ESTALE);
     else if (call->is_uncommitted)
-        view__reply_unlocked(requests, request->slot);
+        local__reply_unlocked(requests, request->slot);
     else
-        view__reply_done(requests, request->slot);
+        local__reply_done(requests, request->slot);
 }
 
 static bool is_second_attempt(const struct restarted_call *call, const struct node_request *request)
@@ -93,7 +93,7 @@ static bool is_second_attempt(const struct restarted_call *call, const struct no
     return call->state >= RESTART_DONE && request->op == call->op && has_name(call, request) &&
            (call->op == NODE_OP_UNLINK || (request->open.exclusive && request->uid == call->uid &&
                                            request->mode == call->mode)) &&
-           (!request->process.pid || view__same_process(&call->process, &request->process));
+           (!request->process.pid || local__same_process(&call->process, &request->process));
 }
 
 bool operations__has_created(const struct requests *requests, const struct node_request *request)
@@ -102,8 +102,8 @@ bool operations__has_created(const struct requests *requests, const struct node_
                                             ? recent_get(&requests->restarts.calls, request->thread)
                                             : NULL;
     return call && call->state == RESTART_DONE && is_second_attempt(call, request) &&
-           view__ordinary_inode(requests, request->inode) == call->directory &&
-           view__prepared_command(requests, call)->type;
+           local__ordinary_inode(requests, request->inode) == call->directory &&
+           local__prepared_command(requests, call)->type;
 }
 
 /* Serves the second CREATE. The command is proposed again if the new lockfile has lost its name, or
@@ -112,18 +112,18 @@ bool operations__has_created(const struct requests *requests, const struct node_
 static bool finish_create(struct requests *requests, const struct restarted_call *call,
                           const struct node_request *request)
 {
-    struct command *command = view__prepared_command(requests, call);
+    struct command *command = local__prepared_command(requests, call);
     if (call->state == RESTART_DONE && requests->step->now_ms < call->due_ms &&
         !call->may_have_ended &&
         lock_table_look_up(requests->table, call->directory, request->name) == call->file &&
-        view__reply_ordinary(requests, request, call->file) == 0)
+        local__reply_ordinary(requests, request, call->file) == 0)
         return true;
-    pending__undo_restarted(requests, call);
-    if (!command->type || view__refuses_claims(requests))
+    inflight__undo_restarted(requests, call);
+    if (!command->type || local__refuses_claims(requests))
         return false;
     const int error = operations__submit_change(requests, request, command);
     if (error)
-        view__reply_error(requests, request->slot, error);
+        local__reply_error(requests, request->slot, error);
     return true;
 }
 
@@ -138,7 +138,7 @@ static bool finish(struct requests *requests, const struct restarted_call *call,
     }
     if (is_in_directory && is_second_attempt(call, request))
         return finish_create(requests, call, request);
-    pending__undo_restarted(requests, call);
+    inflight__undo_restarted(requests, call);
     return false;
 }
 
@@ -147,7 +147,7 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
     struct restarted_call *call = recent_get(&requests->restarts.calls, request->thread);
     if (!call || call->state == RESTART_PROPOSED)
         return false;
-    const bool is_in_directory = view__ordinary_inode(requests, request->inode) == call->directory;
+    const bool is_in_directory = local__ordinary_inode(requests, request->inode) == call->directory;
     requests_serve_for(requests, request->account);
     requests->caller = call->process;
     if (!node_op_walks_path(request->op)) {
@@ -166,8 +166,8 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
             call->lookups = LOOKUPS_PER_CALL;
         /* Reply from the saved attributes. The change is committed, so a loss of the quorum must no
          * longer fail the call. */
-        const struct node_reply reply = view__directory_for_call(call, request->slot);
-        view__reply(requests, &reply);
+        const struct node_reply reply = local__directory_for_call(call, request->slot);
+        local__reply(requests, &reply);
         return true;
     }
     if (!has_name(call, request))
@@ -188,13 +188,13 @@ static void on_overdue(struct requests *requests, struct restarted_call *call)
 {
     if (call->state == RESTART_PROPOSED) {
         /* Keep waiting: the GETATTR has its own deadline. */
-        view__set_restart_state(requests, call, RESTART_PROPOSED);
+        local__set_restart_state(requests, call, RESTART_PROPOSED);
     } else if (call->state == RESTART_PREPARED ||
                (call->state == RESTART_OVERDUE && call->op == NODE_OP_CREATE)) {
         recent_forget(&requests->restarts.calls, call->recent.key);
     } else {
-        pending__undo_restarted(requests, call);
-        view__set_restart_state(requests, call, RESTART_OVERDUE);
+        inflight__undo_restarted(requests, call);
+        local__set_restart_state(requests, call, RESTART_OVERDUE);
     }
 }
 

@@ -28,7 +28,7 @@ static int newest_claim(const struct requests *requests, uint64_t lock, struct s
 {
     struct claim_view claim = {0};
     while (lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim)) {
-        if (view__visible_claim(requests, &claim)) {
+        if (local__visible_claim(requests, &claim)) {
             *ret_claim = claim;
             return 0;
         }
@@ -56,7 +56,7 @@ static int described_claim(const struct requests *requests, const struct node_re
         return -ESTALE;
     /* The kernel has checked only the file's mode, but the lock directory's mode decides who may
      * see its holders. */
-    if (!view__has_right(&lock, request, NODE_RIGHT_TO_READ))
+    if (!local__has_right(&lock, request, NODE_RIGHT_TO_READ))
         return -EACCES;
 
     return newest_claim(requests, lock.id, TREE_NAME(&requests->tree, inode), ret_claim);
@@ -70,7 +70,7 @@ static uint64_t asked_creator(const struct requests *requests, const struct node
     static const char prefix[] = NAMES_XATTR_PREFIX "maker.";
     const size_t len = sizeof prefix - 1;
     const struct span name = request->name;
-    uint64_t id = view__ordinary_inode(requests, request->inode);
+    uint64_t id = local__ordinary_inode(requests, request->inode);
     struct inode_view file;
     if (name.len > len && memcmp(name.data, prefix, len) == 0)
         id =
@@ -95,10 +95,10 @@ int operations__get_role(struct requests *requests, const struct node_request *r
     const int error = operations__take_structure(requests, request, &role, sizeof role, &handle);
     if (error)
         return error;
-    role = view__file_of_handle(requests, handle, &file) ? role_of(requests, file.id)
-                                                         : LOCKFS_ROLE_OTHER;
+    role = local__file_of_handle(requests, handle, &file) ? role_of(requests, file.id)
+                                                          : LOCKFS_ROLE_OTHER;
     memcpy(requests->data, &role, sizeof role);
-    return view__reply_data(requests, request->slot, (struct span){requests->data, sizeof role});
+    return local__reply_data(requests, request->slot, (struct span){requests->data, sizeof role});
 }
 
 /* Returns the value of the attribute "role", or NULL if the request is for another attribute or the
@@ -145,7 +145,7 @@ static int reply_fences(struct requests *requests, const struct node_request *re
     if (!lock || lock->parent ||
         !control__add_fence_page(requests, request, lock->lock, page, &value))
         return -ENODATA;
-    return view__reply_data(requests, request->slot, (struct span){value.data, value.len});
+    return local__reply_data(requests, request->slot, (struct span){value.data, value.len});
 }
 
 static int reply_job(struct requests *requests, const struct node_request *request)
@@ -155,7 +155,7 @@ static int reply_job(struct requests *requests, const struct node_request *reque
     const bool any_owner = asks_for(request, NAMES_XATTR_JOB);
     const struct kernel_inode *lock = tree_inode(&requests->tree, request->inode);
     struct text value = {.data = requests->data, .size = NODE_DATA_BYTES};
-    uint64_t directory = view__ordinary_inode(requests, request->inode);
+    uint64_t directory = local__ordinary_inode(requests, request->inode);
     if (!directory && lock && !lock->parent && !tree_is_control(request->inode))
         directory = lock->lock;
     struct span name = {request->name.data + len, request->name.len - len};
@@ -166,7 +166,7 @@ static int reply_job(struct requests *requests, const struct node_request *reque
     if (!job || !control__may_see(requests, request, job->uid, job->lock))
         return -ENODATA;
     control__add_job_progress(requests, request, job, &value);
-    return view__reply_data(requests, request->slot, (struct span){value.data, value.len});
+    return local__reply_data(requests, request->slot, (struct span){value.data, value.len});
 }
 
 int operations__getxattr(struct requests *requests, const struct node_request *request)
@@ -184,7 +184,7 @@ int operations__getxattr(struct requests *requests, const struct node_request *r
             control__add_node(requests, &value, creator);
         else
             text_string(&value, role);
-        return view__reply_data(requests, request->slot, (struct span){value.data, value.len});
+        return local__reply_data(requests, request->slot, (struct span){value.data, value.len});
     }
     size_t which = 0;
     while (which < NAMES_COUNT && !text_equals(request->name, names[which]))
@@ -198,7 +198,7 @@ int operations__getxattr(struct requests *requests, const struct node_request *r
         control__add_claim_node(requests, &value, &claim);
     else
         text_string(&value, control__claim_mode(&claim));
-    return view__reply_data(requests, request->slot, (struct span){value.data, value.len});
+    return local__reply_data(requests, request->slot, (struct span){value.data, value.len});
 }
 
 int operations__listxattr(struct requests *requests, const struct node_request *request)
@@ -212,5 +212,5 @@ int operations__listxattr(struct requests *requests, const struct node_request *
      * every file, show no errors. */
     for (size_t i = 0; i < NAMES_COUNT && !error; i++)
         text_add(&list, (struct span){names[i], strlen(names[i]) + 1});
-    return view__reply_data(requests, request->slot, (struct span){list.data, list.len});
+    return local__reply_data(requests, request->slot, (struct span){list.data, list.len});
 }

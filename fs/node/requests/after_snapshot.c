@@ -65,11 +65,11 @@ static bool lose_missing_in_doubt(struct requests *requests)
 {
     bool is_any_left = false;
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
-        if (view__losses_of(requests, handle).ended && view__is_in_doubt(requests, handle) &&
+        struct handle *handle = local__handle_at(requests, slot);
+        if (local__losses_of(requests, handle).ended && local__is_in_doubt(requests, handle) &&
             has_lost_claim(requests, handle))
-            pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
-        is_any_left |= handle->fcntl.records.head && view__is_in_doubt(requests, handle);
+            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        is_any_left |= handle->fcntl.records.head && local__is_in_doubt(requests, handle);
     }
     return is_any_left;
 }
@@ -79,7 +79,7 @@ static bool lose_missing_in_doubt(struct requests *requests)
 static void leave_fences_of_upgraded(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
+        struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && is_skipped(requests, handle->flock.give_back_seq))
             fencing_leave(requests->fencing, &handle->flock.fence);
     }
@@ -87,13 +87,13 @@ static void leave_fences_of_upgraded(struct requests *requests)
 
 static void lose_if_shrunk(struct requests *requests, uint64_t asking_handle, uint64_t owner)
 {
-    const uint32_t inode = view__handle(requests, asking_handle)->inode;
-    for (uint32_t slot = 0; (slot = view__next_fcntl(requests, inode, owner, slot));) {
+    const uint32_t inode = local__handle(requests, asking_handle)->inode;
+    for (uint32_t slot = 0; (slot = local__next_fcntl(requests, inode, owner, slot));) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-        struct handle *handle = view__handle(requests, record->handle);
-        if (view__is_in_doubt(requests, handle) && !has_kept(requests, record) &&
-            !is_missing(requests, record->token) && !view__holds_all_bytes(requests, record)) {
-            pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        struct handle *handle = local__handle(requests, record->handle);
+        if (local__is_in_doubt(requests, handle) && !has_kept(requests, record) &&
+            !is_missing(requests, record->token) && !local__holds_all_bytes(requests, record)) {
+            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
             slot = 0;
         }
     }
@@ -106,7 +106,7 @@ static void lose_shrunk_in_doubt(struct requests *requests)
 {
     struct command command;
     for (uint32_t slot = 0; slot < requests->step->limits.requests; slot++) {
-        const struct request *request = view__request_at(requests, slot);
+        const struct request *request = local__request_at(requests, slot);
         if (request->state != REQUEST_FREE && request->kind == KIND_FCNTL)
             lose_if_shrunk(requests, request->handle, request->owner);
     }
@@ -125,15 +125,15 @@ static void check_handles(struct requests *requests)
         (struct process){0}; /* a snapshot does not record who revoked a claim */
     requests->pending->ender_node = requests->step->config.id;
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
-        const struct losses losses = view__losses_of(requests, handle);
+        struct handle *handle = local__handle_at(requests, slot);
+        const struct losses losses = local__losses_of(requests, handle);
         if (losses.ended)
-            view__kill_holders(requests, handle, FENCE_LOCK_LOST);
+            local__kill_holders(requests, handle, FENCE_LOCK_LOST);
         if (losses.ended || losses.revoked)
-            pending__take_claims(requests, handle,
-                                 losses.ended ? NODE_NOTICE_LEASE_RAN_OUT : NODE_NOTICE_FORCED);
+            inflight__take_claims(requests, handle,
+                                  losses.ended ? NODE_NOTICE_LEASE_RAN_OUT : NODE_NOTICE_FORCED);
         if (handle->state != HANDLE_FREE)
-            view__handle_drop_unused(requests, handle);
+            local__handle_drop_unused(requests, handle);
     }
 }
 
@@ -149,7 +149,7 @@ static void end(struct requests *requests, struct handle *handle, enum claim_kin
                             .handle = handle->number,
                             .process = handle->opener};
     if (token && !lock_table_find_token(requests->table, token, &view))
-        pending__claim_ended(requests, handle, &effect);
+        inflight__claim_ended(requests, handle, &effect);
 }
 
 /* Drops an owner's reported fcntl claims that overlap a range, have a token of at least `since`,
@@ -157,19 +157,19 @@ static void end(struct requests *requests, struct handle *handle, enum claim_kin
 static void end_ranges(struct requests *requests, uint32_t inode, uint64_t owner, uint64_t first,
                        uint64_t last, uint64_t since, enum effect_cause cause)
 {
-    for (uint32_t slot = view__next_fcntl(requests, inode, owner, 0); slot;) {
+    for (uint32_t slot = local__next_fcntl(requests, inode, owner, 0); slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-        slot = view__next_fcntl(requests, inode, owner, slot);
+        slot = local__next_fcntl(requests, inode, owner, slot);
         if (record->token >= since && ranges_overlap(record->start, record->end, first, last))
-            end(requests, view__handle(requests, record->handle), CLAIM_FCNTL, record->token, owner,
-                cause);
+            end(requests, local__handle(requests, record->handle), CLAIM_FCNTL, record->token,
+                owner, cause);
     }
 }
 
 static void end_unlinked(struct requests *requests, uint64_t token)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
+        struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && handle->create.token == token) {
             end(requests, handle, CLAIM_CREATE, token, 0, CAUSE_UNLINKED);
             return;
@@ -184,8 +184,8 @@ static void end_by(struct requests *requests, const struct command *command,
 {
     const bool unlocks = command->type == COMMAND_UNLOCK;
     const enum effect_cause cause = unlocks ? CAUSE_RELEASED : CAUSE_CONVERTED;
-    struct handle *handle = command->handle ? view__handle(requests, command->handle) : NULL;
-    const struct request *request = pending__find_by_seq(requests, command->seq);
+    struct handle *handle = command->handle ? local__handle(requests, command->handle) : NULL;
+    const struct request *request = inflight__find_by_seq(requests, command->seq);
     requests->pending->ender = (struct process){0};
     requests->pending->ender_node = requests->step->config.id;
     if (request)
@@ -247,7 +247,7 @@ static void match_waits(struct requests *requests, bool waiters)
     while ((waiters ? lock_table_next_waiter_of : lock_table_next_claim_of)(
         requests->table, requests->step->config.id, session_incarnation(requests->session),
         view.position, &view)) {
-        struct request *request = pending__find_by_seq(requests, view.seq);
+        struct request *request = inflight__find_by_seq(requests, view.seq);
         if (request && request->state == REQUEST_WAITING && request->handle == view.handle)
             request->token = waiters ? STILL_WAITS : view.token;
     }
@@ -257,7 +257,7 @@ static void match_waits(struct requests *requests, bool waiters)
  * the queue. */
 static void check_wait(struct requests *requests, struct request *request)
 {
-    struct handle *handle = view__handle(requests, request->handle);
+    struct handle *handle = local__handle(requests, request->handle);
     const uint64_t token = request->token;
     struct claim_view view;
     request->token = 0;
@@ -269,9 +269,9 @@ static void check_wait(struct requests *requests, struct request *request)
                                .seq = request->seq,
                                .converted = view.since < view.token};
         end_converted(requests, request, handle, &view);
-        pending__settle_request(requests, handle, request, &claim, 0);
+        inflight__settle_request(requests, handle, request, &claim, 0);
     } else if (token != STILL_WAITS) {
-        pending__schedule_retry(requests, request);
+        inflight__schedule_retry(requests, request);
     }
 }
 
@@ -279,9 +279,9 @@ static void check_wait(struct requests *requests, struct request *request)
  * request from `next` on that is not affected, so that the caller can continue its iteration. */
 static uint32_t revoke_grants(struct requests *requests, uint64_t token, uint32_t next)
 {
-    while (next && view__linked(requests, next)->token == token)
-        next = view__linked(requests, next)->in_list.next;
-    pending__revoke_pending_grants(requests, token);
+    while (next && local__linked(requests, next)->token == token)
+        next = local__linked(requests, next)->in_list.next;
+    inflight__revoke_pending_grants(requests, token);
     return next;
 }
 
@@ -290,11 +290,11 @@ static void check_pending(struct requests *requests)
 {
     struct claim_view view;
     for (uint32_t at = requests->pending->granted.head; at;) {
-        struct request *request = view__linked(requests, at);
+        struct request *request = local__linked(requests, at);
         const uint64_t token = request->token;
         uint32_t next = request->in_list.next;
         if (!lock_table_find_token(requests->table, token, &view))
-            pending__retry_or_fail(requests, request);
+            inflight__retry_or_fail(requests, request);
         else if (view.revoked)
             next = revoke_grants(requests, token, next);
         at = next;
@@ -306,7 +306,7 @@ static void sort_retries(struct requests *requests)
 {
     requests->pending->retries = (struct list){0};
     for (uint32_t at = requests->waits.head; at;) {
-        const struct request *request = view__linked(requests, at);
+        const struct request *request = local__linked(requests, at);
         if (request->state == REQUEST_RETRYING)
             list_append(&requests->slots, in_list, &requests->pending->retries, at);
         at = request->in_waits.next;
@@ -319,18 +319,18 @@ static void check_waits(struct requests *requests)
     match_waits(requests, true);
     match_waits(requests, false);
     for (uint32_t slot = 0; slot < requests->step->limits.requests; slot++)
-        if (view__request_at(requests, slot)->state == REQUEST_WAITING)
-            check_wait(requests, view__request_at(requests, slot));
+        if (local__request_at(requests, slot)->state == REQUEST_WAITING)
+            check_wait(requests, local__request_at(requests, slot));
     sort_retries(requests);
     check_pending(requests);
-    pending__retry_in_order(requests);
+    inflight__retry_in_order(requests);
 }
 
 bool requests_reconcile(struct requests *requests)
 {
     struct session_view session = {0};
     lockfiles_watch_holders_again(requests);
-    view__check_all_watchable(requests);
+    local__check_all_watchable(requests);
     lockfiles_sweep_fences(requests);
     lock_table_get_session(requests->table, requests->step->config.id, &session);
     if (requests->step->failed || !requests->step->started)
@@ -357,10 +357,10 @@ bool requests_reconcile(struct requests *requests)
     }
     if (lose_missing_in_doubt(requests))
         lose_shrunk_in_doubt(requests);
-    pending__keep_conversions(requests);
+    inflight__keep_conversions(requests);
     take_results(requests, session.seq);
     /* Again, because a draining node has just cancelled more waiters. */
-    pending__keep_conversions(requests);
+    inflight__keep_conversions(requests);
     check_waits(requests);
     check_handles(requests);
     return true;

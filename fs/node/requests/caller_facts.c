@@ -7,8 +7,9 @@
 
 static bool flush_unlocks(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = view__handle(requests, request->handle);
-    return handle && view__holds_fcntl(requests, handle->inode, view__fcntl_owner(request, handle));
+    const struct handle *handle = local__handle(requests, request->handle);
+    return handle &&
+           local__holds_fcntl(requests, handle->inode, local__fcntl_owner(request, handle));
 }
 
 /* Whether a request locks an ordinary file for which the caller's write permission depends on its
@@ -18,21 +19,21 @@ static bool group_decides_writing(const struct requests *requests,
 {
     if (request->op != NODE_OP_FLOCK && request->op != NODE_OP_SETLK)
         return false;
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct handle *handle = local__handle(requests, request->handle);
     struct inode_view file;
     return handle && handle->type == HANDLE_FILE && !handle->may_write &&
-           view__file_of_handle(requests, handle, &file) &&
+           local__file_of_handle(requests, handle, &file) &&
            (file.mode >> 3 ^ file.mode) & NODE_RIGHT_TO_CLAIM;
 }
 
 bool requests__needs_all_groups(const struct node_request *request)
 {
-    return view__reads_many_locks(request) || operations__asks_for_records(request);
+    return local__reads_many_locks(request) || operations__asks_for_records(request);
 }
 
 static bool needs_groups(const struct requests *requests, const struct node_request *request)
 {
-    const struct kernel_inode *inode = view__name_inode(requests, request->inode);
+    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
     struct lock_view lock;
     if ((request->op == NODE_OP_FLOCK && request->flock.how == NODE_FLOCK_UNLOCK) ||
         (request->op == NODE_OP_SETLK && request->fcntl.how == NODE_FLOCK_UNLOCK))
@@ -58,11 +59,11 @@ static bool needs_groups(const struct requests *requests, const struct node_requ
 static bool find_claim(const struct requests *requests, const struct node_request *request,
                        struct file_view *ret_file)
 {
-    const struct kernel_inode *inode = view__name_inode(requests, request->inode);
+    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
     if (!inode || (!inode->parent && request->op != NODE_OP_UNLINK))
         return false;
     const struct span name = inode->parent ? TREE_NAME(&requests->tree, inode) : request->name;
-    return view__visible_file(requests, inode->lock, name, ret_file) && ret_file->create_token &&
+    return local__visible_file(requests, inode->lock, name, ret_file) && ret_file->create_token &&
            ret_file->create_node == requests->step->config.id;
 }
 
@@ -72,7 +73,7 @@ static bool is_own_claim(const struct requests *requests, const struct node_requ
 {
     struct file_view file;
     return find_claim(requests, request, &file) &&
-           view__same_process(&file.process, &request->process);
+           local__same_process(&file.process, &request->process);
 }
 
 static bool needs_ancestors(const struct requests *requests, const struct node_request *request)
@@ -86,17 +87,17 @@ static bool needs_ancestors(const struct requests *requests, const struct node_r
         return requests->handles_by_token.count;
     case NODE_OP_FLOCK:
     case NODE_OP_SETLK:
-        return has_losses || pending__may_bypass_queue(requests, request);
+        return has_losses || inflight__may_bypass_queue(requests, request);
     case NODE_OP_UNLINK:
     case NODE_OP_RENAME:
         /* An ancestor may hold or have lost a lock on an ordinary file. */
-        return view__ordinary_inode(requests, request->inode)
+        return local__ordinary_inode(requests, request->inode)
                    ? requests->handles_by_token.count != 0
                    : !is_own_claim(requests, request);
     case NODE_OP_SETATTR:
         return has_losses;
     default:
-        return has_losses && view__changed_files(requests, request).count;
+        return has_losses && local__changed_files(requests, request).count;
     }
 }
 
@@ -107,14 +108,14 @@ static bool find_lockfile(const struct requests *requests, const struct node_req
 {
     const struct lock_table *table = requests->table;
     const uint64_t node = requests->step->config.id;
-    uint64_t id = view__ordinary_inode(requests, request->inode);
+    uint64_t id = local__ordinary_inode(requests, request->inode);
     if (id && request->name.len)
         id = lock_table_look_up(table, id, request->name);
     if (id && lock_table_get_lockfile_creator(table, id, node, ret_creators))
         return true;
     if (request->op != NODE_OP_RENAME)
         return false;
-    id = lock_table_look_up(table, view__ordinary_inode(requests, request->rename.inode),
+    id = lock_table_look_up(table, local__ordinary_inode(requests, request->rename.inode),
                             request->rename.name);
     return lock_table_get_lockfile_creator(table, id, node, ret_creators);
 }
@@ -150,7 +151,7 @@ struct node_needs requests_needs_of(const struct requests *requests,
         .slot_for_flush = request->op == NODE_OP_FLUSH && flush_unlocks(requests, request),
     };
     if (request->op == NODE_OP_FLUSH) {
-        const struct handle *handle = view__handle(requests, request->handle);
+        const struct handle *handle = local__handle(requests, request->handle);
         needs.closer_pid = handle && ((handle->fcntl.records.head && !needs.slot_for_flush) ||
                                       handle->flock.fence || handle->create.fence);
     }
@@ -161,7 +162,7 @@ struct node_needs requests_needs_of(const struct requests *requests,
             needs.ancestors = true;
     }
     if (needs.ancestors)
-        view__list_openers(requests, request, &needs);
+        local__list_openers(requests, request, &needs);
     return needs;
 }
 

@@ -10,23 +10,23 @@
 
 static bool is_drained(const struct handle *handle)
 {
-    return handle->type != HANDLE_FILE || !handle_is_open(handle) || !view__handle_holds(handle);
+    return handle->type != HANDLE_FILE || !handle_is_open(handle) || !local__handle_holds(handle);
 }
 
 /* Ends the drain early: all claims are taken from their holders. */
 static void lose_claims_to_drain(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched && !requests->step->failed; slot++)
-        if (!is_drained(view__handle_at(requests, slot)))
-            pending__take_claims(requests, view__handle_at(requests, slot),
-                                 NODE_NOTICE_NOT_WAITED_FOR);
+        if (!is_drained(local__handle_at(requests, slot)))
+            inflight__take_claims(requests, local__handle_at(requests, slot),
+                                  NODE_NOTICE_NOT_WAITED_FOR);
 }
 
 /* Whether callers have released all their claims. The releases may not be committed yet. */
 static bool callers_hold_nothing(const struct requests *requests)
 {
     uint32_t slot = 1;
-    while (slot <= requests->handles.touched && is_drained(view__handle_at(requests, slot)))
+    while (slot <= requests->handles.touched && is_drained(local__handle_at(requests, slot)))
         slot++;
     return slot > requests->handles.touched;
 }
@@ -36,15 +36,15 @@ static bool callers_hold_nothing(const struct requests *requests)
 static bool waits_for_claim(const struct requests *requests, const struct request *request)
 {
     bool is_to_come = request->state == REQUEST_COMMAND && !session_has_begun(requests->session) &&
-                      request->kind != KIND_MKDIR && pending__may_become_claim(request);
+                      request->kind != KIND_MKDIR && inflight__may_become_claim(request);
     return request->state == REQUEST_WAITING || is_to_come;
 }
 
 static void end_waits(struct requests *requests)
 {
     for (uint32_t slot = 0; slot < requests->step->limits.requests; slot++)
-        if (waits_for_claim(requests, view__request_at(requests, slot)))
-            pending__cancel(requests, view__request_at(requests, slot), -ENOLCK);
+        if (waits_for_claim(requests, local__request_at(requests, slot)))
+            inflight__cancel(requests, local__request_at(requests, slot), -ENOLCK);
 }
 
 /* A member that is being removed from the cluster also drains, but the leader decides when that

@@ -32,8 +32,8 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
                  offsetof(struct claimant, by_process));
     index_layout_shared(&requests->claimants_by_released, arena, &requests->claimants,
                         offsetof(struct claimant, by_released));
-    view__quota_layout(requests, arena, limits);
-    view__announcements_layout(&requests->announcements, arena, limits);
+    local__quota_layout(requests, arena, limits);
+    local__announcements_layout(&requests->announcements, arena, limits);
     index_layout_shared(&requests->handles_by_token, arena, &requests->handles,
                         offsetof(struct handle, by_token));
     index_layout_shared(&requests->lost_handles, arena, &requests->handles,

@@ -30,11 +30,11 @@
 static bool find_group(const struct requests *requests, const struct node_request *request,
                        uint32_t *ret_gid)
 {
-    const struct kernel_inode *inode = view__name_inode(requests, request->inode);
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
+    const struct handle *handle = local__handle(requests, request->handle);
     struct inode_view file;
     struct lock_view lock;
-    if (handle && handle->type == HANDLE_FILE && view__file_of_handle(requests, handle, &file))
+    if (handle && handle->type == HANDLE_FILE && local__file_of_handle(requests, handle, &file))
         *ret_gid = file.gid;
     else if (inode && lock_table_get_lock(requests->table, inode->lock, &lock))
         *ret_gid = lock.gid;
@@ -133,7 +133,7 @@ static void send_round(struct requests *requests)
 /* Whether the answer to round trip `number` would serve a request. */
 static bool is_awaited(const struct requests *requests, uint64_t number)
 {
-    const struct request *first = view__linked(requests, requests->reading.head);
+    const struct request *first = local__linked(requests, requests->reading.head);
     return first && first->round <= number;
 }
 
@@ -150,7 +150,7 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
 {
     for (uint32_t slot = 1; requests->lost_handles.count && slot <= requests->handles.touched;
          slot++) {
-        const struct handle *handle = view__handle_at(requests, slot);
+        const struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && handle_is_lost(handle) &&
             is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
             return true;
@@ -167,7 +167,7 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
 static bool is_shown_anyway(const struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
-    if (view__reads_records(request))
+    if (local__reads_records(request))
         return true;
     if (!inode || inode->parent)
         return false;
@@ -191,7 +191,7 @@ static void serve_or_postpone(struct requests *requests, const struct target *ta
     rest.read.offset = CONTROL_READ_ON;
     const int error = enqueue(requests, &rest);
     if (error)
-        view__reply_error(requests, rest.slot, error);
+        local__reply_error(requests, rest.slot, error);
     else
         step_arm_timer(requests->step, requests->step->now_ms + 1);
 }
@@ -267,14 +267,14 @@ static int enqueue(struct requests *requests, const struct node_request *request
     requests->step->account = request->account;
     requests->caller = request->process;
     if (!leads_to_unlink(request->op) && requests->step->account &&
-        !view__admit(requests, NODE_COMMANDS, cost))
+        !local__admit(requests, NODE_COMMANDS, cost))
         return -ENOLCK;
     if (!chunks_resize(&requests->pending->saved_chunks, &saved, 0, len))
         return -ENOLCK;
     chunks_write(&requests->pending->saved_chunks, saved, 0,
                  (struct span){requests->reads->saved, len});
     session_take_room(requests->session, requests->step->account, len);
-    struct request *waiting = view__request_at(requests, request->slot);
+    struct request *waiting = local__request_at(requests, request->slot);
     assert(waiting->state == REQUEST_FREE);
     assert(!waiting->blocking); /* a blocking request would lose its link in `waits` */
     *waiting = (struct request){.op = (uint16_t)request->op,
@@ -289,15 +289,15 @@ static int enqueue(struct requests *requests, const struct node_request *request
                                 .round = requests->reads->next_round,
                                 .saved = saved,
                                 .saved_len = (uint32_t)len};
-    pending__set_state(requests, waiting, REQUEST_READING);
-    pending__start_deadline(requests, waiting);
+    inflight__set_state(requests, waiting, REQUEST_READING);
+    inflight__start_deadline(requests, waiting);
     return 0;
 }
 
 void requests__read_linearizably(struct requests *requests, const struct target *target)
 {
     const struct node_request *request = target->request;
-    const bool is_known = view__is_fresh(requests) || !requests__needs_read(requests, target);
+    const bool is_known = local__is_fresh(requests) || !requests__needs_read(requests, target);
     const bool needs_leader = !is_known && note_keys(requests, target);
     if (needs_leader || (!is_known && request->op == NODE_OP_READDIR && !request->readdir.offset))
         requests__want_keys_ahead(requests, request);
@@ -321,7 +321,7 @@ void requests__read_linearizably(struct requests *requests, const struct target 
     }
     const int error = enqueue(requests, request);
     if (error)
-        view__reply_error(requests, request->slot, error);
+        local__reply_error(requests, request->slot, error);
     else if (!confirm_without_asking(requests) &&
              (!requests->reads->sent_round || (needs_leader && only_extends_keys(requests))))
         send_round(requests);
@@ -330,10 +330,10 @@ void requests__read_linearizably(struct requests *requests, const struct target 
 void requests__drop_read(struct requests *requests, struct request *request)
 {
     assert(request->state == REQUEST_READING);
-    pending__stop_deadline(requests, request);
+    inflight__stop_deadline(requests, request);
     session_give_room(requests->session, request->account, request->saved_len);
     chunks_resize(&requests->pending->saved_chunks, &request->saved, request->saved_len, 0);
-    pending__set_state(requests, request, REQUEST_FREE);
+    inflight__set_state(requests, request, REQUEST_FREE);
 }
 
 /* Restores the saved FUSE request. The result points into requests->reads->saved. */
@@ -349,8 +349,8 @@ void requests__read_timed_out(struct requests *requests, struct request *request
 {
     const struct node_request asked = load(requests, request);
     if (lockfiles_keep_waiting(requests, &asked, requests->step->now_ms - request->asked_ms)) {
-        pending__stop_deadline(requests, request);
-        pending__start_deadline(requests, request);
+        inflight__stop_deadline(requests, request);
+        inflight__start_deadline(requests, request);
         return;
     }
     requests__drop_read(requests, request);
@@ -382,12 +382,12 @@ static void keep_confirmation(struct requests *requests, uint64_t number, uint64
 /* Serves the requests that round trips up to `number` answer, in order of arrival. */
 static void serve_confirmed(struct requests *requests, uint64_t number, uint64_t sent_ms)
 {
-    const uint64_t before = view__work(requests);
+    const uint64_t before = local__work(requests);
     struct request *first;
     if (sent_ms > requests->seen_ms)
         requests->seen_ms = sent_ms;
-    while ((first = view__linked(requests, requests->reading.head)) && first->round <= number) {
-        if (view__must_pause(requests, before)) {
+    while ((first = local__linked(requests, requests->reading.head)) && first->round <= number) {
+        if (local__must_pause(requests, before)) {
             keep_confirmation(requests, number, replica_applied(requests->replica), sent_ms, false);
             step_arm_timer(requests->step, requests->step->now_ms + 1);
             return;
@@ -401,13 +401,13 @@ static void serve_confirmed(struct requests *requests, uint64_t number, uint64_t
 /* Serves the waiting requests that the keyed read lease now covers. */
 static void serve_by_keys(struct requests *requests)
 {
-    const uint64_t before = view__work(requests);
+    const uint64_t before = local__work(requests);
     uint32_t next = requests->reading.head;
     if (!next || !session_has_keyed_read_lease(requests->session))
         return;
     for (uint32_t tried = 0; tried < LIMIT_KEYED_RETRIES; tried++) {
-        struct request *waiting = view__linked(requests, next);
-        if (!waiting || waiting->state != REQUEST_READING || view__must_pause(requests, before))
+        struct request *waiting = local__linked(requests, next);
+        if (!waiting || waiting->state != REQUEST_READING || local__must_pause(requests, before))
             return;
         next = waiting->in_list.next;
         const struct node_request request = load(requests, waiting);
@@ -451,13 +451,13 @@ static bool needs_round(const struct requests *requests)
         if (requests->reads->confirmed[i].number > confirmed &&
             !(requests->reads->confirmed[i].by_read_lease && is_commit_overdue(requests)))
             confirmed = requests->reads->confirmed[i].number;
-    return tail && view__linked(requests, tail)->round > confirmed;
+    return tail && local__linked(requests, tail)->round > confirmed;
 }
 
 static void confirm(struct requests *requests, uint64_t number, uint64_t index, uint64_t sent_ms,
                     bool by_read_lease)
 {
-    if (replica_applied(requests->replica) >= index && view__may_show_table(requests))
+    if (replica_applied(requests->replica) >= index && local__may_show_table(requests))
         serve_confirmed(requests, number, sent_ms);
     else
         keep_confirmation(requests, number, index, sent_ms, by_read_lease);
@@ -488,7 +488,7 @@ static void take_answer(struct requests *requests, uint64_t number, uint64_t ind
         requests->reads->sent_round = requests->reads->round_read = 0;
         /* The next round trip is sent before these requests are served, which may take a while. */
         uint32_t tail = requests->reading.tail;
-        if (tail && view__linked(requests, tail)->round > number && needs_round(requests) &&
+        if (tail && local__linked(requests, tail)->round > number && needs_round(requests) &&
             !confirm_without_asking(requests))
             send_round(requests);
     }
@@ -527,7 +527,7 @@ void requests__reads_advanced(struct requests *requests)
     uint64_t number = 0;
     uint64_t sent_ms = 0;
     uint32_t kept = 0;
-    if (!view__may_show_table(requests))
+    if (!local__may_show_table(requests))
         return;
     for (uint32_t i = 0; i < requests->reads->confirmed_count; i++) {
         if (requests->reads->confirmed[i].index > replica_applied(requests->replica)) {

@@ -157,14 +157,14 @@ static void watch_again(struct requests *requests, const struct handle *handle)
     const struct index *by_handle = &requests->pending->requests_by_handle;
     EACH_FCNTL_RECORD (record, requests, handle) {
         const struct process locker = {.pid = record->pid, .start = record->process_start};
-        pending__watch_locker(requests, handle, record->owner, &locker);
+        inflight__watch_locker(requests, handle, record->owner, &locker);
     }
-    uint32_t at = index_first(by_handle, hash_number(view__handle_slot(requests, handle)));
+    uint32_t at = index_first(by_handle, hash_number(local__handle_slot(requests, handle)));
     for (; at; at = index_next(by_handle, at)) {
-        const struct request *request = view__linked(requests, at);
+        const struct request *request = local__linked(requests, at);
         if (request->handle == handle->number && request->is_of_owner &&
-            pending__may_become_claim(request))
-            pending__watch_locker(requests, handle, request->owner, &request->process);
+            inflight__may_become_claim(request))
+            inflight__watch_locker(requests, handle, request->owner, &request->process);
     }
 }
 
@@ -175,20 +175,20 @@ void requests_take_over(struct requests *requests)
     tree_take_over(&requests->tree);
     event_ring_take_over(&requests->events);
     for (uint32_t at = requests->pending->granted.head; at;) {
-        const struct request *request = view__linked(requests, at);
+        const struct request *request = local__linked(requests, at);
         index_add(&requests->pending->granted_by_token, hash_number(request->token), at);
         at = request->in_list.next;
     }
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = view__handle_at(requests, slot);
+        struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_CONTROL && handle->control.file == CONTROL_MEMBERS)
             control__fail_member_task(requests, handle);
         if (handle->type != HANDLE_FILE)
             continue;
         if (handle->on_loss.signal)
-            view__emit_on_loss(requests, handle);
+            local__emit_on_loss(requests, handle);
         watch_again(requests, handle);
-        view__publish_open_file(requests, handle);
+        local__publish_open_file(requests, handle);
     }
     fencing_republish(requests->fencing);
     operations__resume_redirects(requests);

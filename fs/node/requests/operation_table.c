@@ -50,8 +50,8 @@ static bool is_about_locks_in_root(const struct requests *requests,
 
 static bool is_ordinary_name(const struct requests *requests, const struct node_request *request)
 {
-    return view__ordinary_inode(requests, request->inode) &&
-           !view__is_control_name(requests, request->inode, request->name) &&
+    return local__ordinary_inode(requests, request->inode) &&
+           !local__is_control_name(requests, request->inode, request->name) &&
            !is_about_locks_in_root(requests, request);
 }
 
@@ -59,13 +59,13 @@ static bool is_ordinary_name(const struct requests *requests, const struct node_
  * not an operation on an ordinary file. */
 static bool is_ordinary_setattr(const struct requests *requests, const struct node_request *request)
 {
-    return request->inode & TREE_ORDINARY || (!view__attributes_of(request->setattr.valid) &&
-                                              view__ordinary_inode(requests, request->inode));
+    return request->inode & TREE_ORDINARY || (!local__attributes_of(request->setattr.valid) &&
+                                              local__ordinary_inode(requests, request->inode));
 }
 
 static bool is_ordinary_link(const struct requests *requests, const struct node_request *request)
 {
-    return request->link.inode & TREE_ORDINARY || view__ordinary_inode(requests, request->inode);
+    return request->link.inode & TREE_ORDINARY || local__ordinary_inode(requests, request->inode);
 }
 
 /* Tests for whether a request needs a linearizable read (rule C12) */
@@ -89,10 +89,10 @@ static bool never(const struct requests *requests, const struct node_request *re
 static bool is_surely_own(const struct requests *requests, const struct claim_view *claim)
 {
     const struct handle *handle =
-        claim->node == requests->step->config.id ? view__handle(requests, claim->handle) : NULL;
-    return handle && !handle->commands && !view__may_be_releasing(requests, handle) &&
+        claim->node == requests->step->config.id ? local__handle(requests, claim->handle) : NULL;
+    return handle && !handle->commands && !local__may_be_releasing(requests, handle) &&
            requests->pending->last_unlink_seq <= session_applied_seq(requests->session) &&
-           view__has_claim(requests, claim) &&
+           local__has_claim(requests, claim) &&
            session_lease_covers(requests->session, claim->ttl_ms);
 }
 
@@ -108,7 +108,7 @@ static bool is_own_file(const struct requests *requests, uint64_t lock, struct s
 
 static bool is_own_inode(const struct requests *requests, uint64_t number)
 {
-    const struct kernel_inode *inode = view__name_inode(requests, number);
+    const struct kernel_inode *inode = local__name_inode(requests, number);
     if (!inode || !inode->parent)
         return false;
     return is_own_file(requests, inode->lock, TREE_NAME(&requests->tree, inode));
@@ -123,13 +123,13 @@ static bool is_own_name(const struct requests *requests, const struct node_reque
 
 static bool handle_needs_read(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct handle *handle = local__handle(requests, request->handle);
     if (!handle || !handle_is_open(handle) || handle_is_stale(handle))
         return false;
     if (handle->type == HANDLE_FILE)
         return request->op == NODE_OP_READ &&
-               (view__may_be_releasing(requests, handle) ||
-                (!view__handle_holds(handle) && !is_own_inode(requests, request->inode)));
+               (local__may_be_releasing(requests, handle) ||
+                (!local__handle_holds(handle) && !is_own_inode(requests, request->inode)));
     if (handle->type != HANDLE_CONTROL || names_is_of_lockfs(handle->control.file))
         return false;
     if (handle->control.file == CONTROL_TOKEN)
@@ -143,19 +143,19 @@ static bool handle_needs_read(const struct requests *requests, const struct node
  * INODE" was written to it. */
 static bool lockfs_needs_read(const struct requests *requests, const struct node_request *request)
 {
-    if (request->op != NODE_OP_READ || !view__reads_many_locks(request))
+    if (request->op != NODE_OP_READ || !local__reads_many_locks(request))
         return false;
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct handle *handle = local__handle(requests, request->handle);
     const struct reader *reader = slab_at(&requests->readers, handle ? handle->control.reader : 0);
     const bool begins = !request->read.offset || !reader->started;
-    return view__reads_all_holders(request) ||
-           (begins && (view__reads_records(request) || reader->start));
+    return local__reads_all_holders(request) ||
+           (begins && (local__reads_records(request) || reader->start));
 }
 
 static bool lookup_needs_read(const struct requests *requests, const struct node_request *request)
 {
     struct lock_view lock;
-    if (!view__is_control_name(requests, request->inode, request->name))
+    if (!local__is_control_name(requests, request->inode, request->name))
         return !is_own_name(requests, request);
     /* Every lock has its control files, so no read is needed unless the lock was removed, and may
      * have been recreated. */
@@ -176,12 +176,12 @@ static bool getattr_needs_read(const struct requests *requests, const struct nod
         return false;
     return tree_inode(&requests->tree, request->inode)->parent
                ? !is_own_inode(requests, request->inode)
-               : !view__lock_attr_valid_ms(requests);
+               : !local__lock_attr_valid_ms(requests);
 }
 
 static bool unlink_needs_read(const struct requests *requests, const struct node_request *request)
 {
-    return !view__is_control_name(requests, request->inode, request->name) &&
+    return !local__is_control_name(requests, request->inode, request->name) &&
            !is_own_name(requests, request);
 }
 
@@ -194,8 +194,8 @@ static bool write_needs_read(const struct requests *requests, const struct node_
 
 static bool is_being_unlinked(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = view__handle(requests, request->handle);
-    return handle && view__may_be_releasing(requests, view__holding_handle(requests, handle));
+    const struct handle *handle = local__handle(requests, request->handle);
+    return handle && local__may_be_releasing(requests, local__holding_handle(requests, handle));
 }
 
 static bool is_readable(const struct requests *requests, const struct node_request *request)
@@ -218,7 +218,8 @@ static bool if_renewal_may_wait(const struct requests *requests, const struct no
 {
     struct own_lockfile lockfile;
     return !(request->setattr.valid & NODE_SET_SIZE) &&
-           lockfiles_get_own(requests, view__ordinary_inode(requests, request->inode), &lockfile) &&
+           lockfiles_get_own(requests, local__ordinary_inode(requests, request->inode),
+                             &lockfile) &&
            (session_is_stalled(requests->session) ||
             lockfiles_protected_fence(requests, &lockfile));
 }
@@ -276,7 +277,7 @@ static const struct operation operations[] = {
     [NODE_OP_WRITE] = {.in_lock = {operations__write, write_needs_read},
                        .ordinary = {is_ordinary_inode, operations__change_ordinary, never},
                        .caller = CALLER_NAMESPACE},
-    [NODE_OP_FLUSH] = {.in_lock = {pending__flush, never}},
+    [NODE_OP_FLUSH] = {.in_lock = {inflight__flush, never}},
     [NODE_OP_FSYNC] = {.in_lock = {operations__fsync, never}},
     [NODE_OP_RELEASE] = {.in_lock = {operations__release, never}},
     [NODE_OP_OPENDIR] = {.in_lock = {operations__open, never},
@@ -338,7 +339,7 @@ void requests__find_target(const struct requests *requests, const struct node_re
         ret_target->type = TARGET_ORDINARY;
         return;
     }
-    ret_target->error = view__find_names(requests, request, &ret_target->named);
+    ret_target->error = local__find_names(requests, request, &ret_target->named);
     const uint64_t inode = ret_target->named.inode;
     if (ret_target->error || !tree_inode(&requests->tree, inode))
         ret_target->type = TARGET_GONE;
@@ -364,7 +365,7 @@ bool requests__needs_read(const struct requests *requests, const struct target *
 
 static int serve_ordinary(struct requests *requests, const struct node_request *request)
 {
-    const uint64_t id = view__ordinary_inode(requests, request->inode);
+    const uint64_t id = local__ordinary_inode(requests, request->inode);
     if (request->name.len > LIMIT_NAME_BYTES)
         return -ENAMETOOLONG;
     lockfiles_watch_liblockfile(requests, request, id);
@@ -374,7 +375,7 @@ static int serve_ordinary(struct requests *requests, const struct node_request *
 bool requests__serve(struct requests *requests, const struct target *target)
 {
     const struct node_request *request = target->request;
-    int error = view__forget_cached_name(requests, request) ? -ESTALE : target->error;
+    int error = local__forget_cached_name(requests, request) ? -ESTALE : target->error;
     requests_serve_for(requests, request->account);
     requests->caller = request->process;
     if (target->type == TARGET_ORDINARY)
@@ -382,9 +383,9 @@ bool requests__serve(struct requests *requests, const struct target *target)
     else if (!error)
         error = operation_of(request->op)->in_lock.serve(requests, &target->named);
     assert(error <= 0);
-    if (error == -EINPROGRESS && view__reads_all_holders(request))
+    if (error == -EINPROGRESS && local__reads_all_holders(request))
         return false;
     if (error)
-        view__reply_error(requests, request->slot, error);
+        local__reply_error(requests, request->slot, error);
     return true;
 }

@@ -39,7 +39,7 @@ static bool add_lock_attributes(const struct requests *requests, struct read_key
                                 const struct lock_view *lock)
 {
     add(keys, lock_table_key_of(requests->table, lock->id));
-    return view__counts_as_busy(requests, lock) || add_entries(keys, lock);
+    return local__counts_as_busy(requests, lock) || add_entries(keys, lock);
 }
 
 static bool add_claimed_name(const struct requests *requests, struct read_keys *keys, uint64_t lock,
@@ -67,7 +67,7 @@ static bool add_ordinary_file(const struct requests *requests, struct read_keys 
 static bool add_ordinary(const struct requests *requests, struct read_keys *keys,
                          const struct node_request *request)
 {
-    const uint64_t id = view__ordinary_inode(requests, request->inode);
+    const uint64_t id = local__ordinary_inode(requests, request->inode);
     struct inode_view directory;
     if (request->op != NODE_OP_LOOKUP)
         return add_ordinary_file(requests, keys, id);
@@ -80,7 +80,7 @@ static bool add_ordinary(const struct requests *requests, struct read_keys *keys
 static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
                         const struct node_request *request)
 {
-    const struct kernel_inode *inode = view__name_inode(requests, request->inode);
+    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
     const enum control control = tree_control(request->inode);
     struct lock_view lock;
     if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock))
@@ -194,7 +194,7 @@ void requests__want_keys_ahead(struct requests *requests, const struct node_requ
 {
     struct wanted_keys *wanted = &requests->reads->wanted;
     const struct kernel_inode *known = tree_inode(&requests->tree, request->inode);
-    const uint64_t id = known ? known->lock : view__ordinary_inode(requests, request->inode);
+    const uint64_t id = known ? known->lock : local__ordinary_inode(requests, request->inode);
     const bool follows = requests->step->now_ms < wanted->listed_until_ms &&
                          !tree_is_control(request->inode) &&
                          request->name.len <= LIMIT_NAME_BYTES &&

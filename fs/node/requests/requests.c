@@ -25,14 +25,14 @@ void requests_mounted(struct requests *requests, const struct node_event *event)
 void requests_forget(struct requests *requests, uint64_t inode, uint64_t count)
 {
     tree_forget(&requests->tree, inode, count);
-    view__note_forgotten(requests, inode, count);
+    local__note_forgotten(requests, inode, count);
 }
 
 void requests_process_ended(struct requests *requests, const struct process *process)
 {
     lockfiles_holder_ended(requests, process);
-    pending__end_restarts_of(requests, process);
-    pending__flush_all_of(requests, process);
+    inflight__end_restarts_of(requests, process);
+    inflight__flush_all_of(requests, process);
 }
 
 void requests_fenced(struct requests *requests, const struct fence_report *report)
@@ -45,7 +45,7 @@ void requests_fenced(struct requests *requests, const struct fence_report *repor
     if (fence->kind == FENCE_LOCKFILE)
         lockfiles_holder_killed(requests, fence->handle);
     else
-        pending__job_killed(requests, report);
+        inflight__job_killed(requests, report);
 }
 
 void requests_advanced(struct requests *requests)
@@ -58,7 +58,7 @@ void requests_tick(struct requests *requests)
 {
     requests__reads_tick(requests);
     lockfiles_removals_tick(requests);
-    view__quota_tick(requests);
+    local__quota_tick(requests);
     /* The holder watches need current fences to confirm a revocation. */
     lockfiles_update_fences(requests);
     lockfiles_holders_tick(requests);
@@ -68,8 +68,8 @@ void requests_tick(struct requests *requests)
     }
     operations__redirects_tick(requests);
     operations__restarts_tick(requests);
-    view__announcements_tick(requests);
-    view__trim_inodes(requests);
+    local__announcements_tick(requests);
+    local__trim_inodes(requests);
 }
 
 static bool waits(const struct node_request *request)
@@ -81,28 +81,28 @@ static bool waits(const struct node_request *request)
 void requests_take(struct requests *requests, const struct node_request *request)
 {
     if (!requests->step->started) {
-        view__reply_error(requests, request->slot, -EAGAIN);
+        local__reply_error(requests, request->slot, -EAGAIN);
         return;
     }
-    if (view__serve_announcer(requests, request))
+    if (local__serve_announcer(requests, request))
         return;
-    view__end_lookup_sequence(requests, request);
+    local__end_lookup_sequence(requests, request);
     operations__follow_redirect(requests, request);
-    view__follow_lock(requests, request);
+    local__follow_lock(requests, request);
     struct target target;
     requests__find_target(requests, request, &target);
     if (request->slot == NODE_NO_SLOT) { /* nobody waits for the answer */
         requests__serve(requests, &target);
         return;
     }
-    struct request *arrived = view__request_at(requests, request->slot);
+    struct request *arrived = local__request_at(requests, request->slot);
     arrived->op = (uint16_t)request->op;
     arrived->thread = request->thread;
     arrived->acquires = node_asks_for_claim(request) && target.type != TARGET_ORDINARY;
     if (operations__serve_restarted(requests, request))
         return;
     if (waits(request))
-        view__begin_wait(requests, request->slot);
+        local__begin_wait(requests, request->slot);
     requests__read_linearizably(requests, &target);
 }
 
@@ -113,13 +113,13 @@ static void abandon(struct requests *requests, struct request *request, int erro
         control__end_backup_read(requests, request, error, (struct span){NULL, 0});
         return;
     }
-    if (pending__may_become_claim(request)) {
-        pending__cancel(requests, request, error);
+    if (inflight__may_become_claim(request)) {
+        inflight__cancel(requests, request, error);
         return;
     }
-    pending__undo(requests, request);
+    inflight__undo(requests, request);
     lockfiles_abandon_change(requests, request);
-    pending__give_up(requests, request, error);
+    inflight__give_up(requests, request, error);
 }
 
 /* Whether a request is waiting for another holder, or must be assumed to be. A blocking request has
@@ -129,7 +129,7 @@ static bool is_waiting(const struct requests *requests, const struct request *re
 {
     if (request->state == REQUEST_WAITING)
         return true;
-    return request->blocking && pending__may_become_claim(request) &&
+    return request->blocking && inflight__may_become_claim(request) &&
            (session_is_stalled(requests->session) ||
             request->asked_ms + requests->step->config.op_timeout_ms <= requests->step->now_ms);
 }
@@ -139,7 +139,7 @@ static bool is_waiting(const struct requests *requests, const struct request *re
 static bool is_worth_waiting_for(const struct requests *requests, const struct request *request)
 {
     const struct step *step = requests->step;
-    return request->state == REQUEST_COMMAND && !pending__may_become_claim(request) &&
+    return request->state == REQUEST_COMMAND && !inflight__may_become_claim(request) &&
            request->kind != KIND_BEGIN_RUN &&
            step->now_ms + step->config.op_timeout_ms <
                request->deadline_ms + step_election_ms(step);
@@ -149,14 +149,14 @@ void requests_interrupt(struct requests *requests, uint32_t slot, bool caller_su
 {
     if (slot >= requests->step->limits.requests)
         return;
-    struct request *request = view__request_at(requests, slot);
+    struct request *request = local__request_at(requests, slot);
     if (request->state == REQUEST_FREE ||
         (caller_survives ? !is_waiting(requests, request)
                          : is_worth_waiting_for(requests, request)))
         return;
     if (request->state == REQUEST_READING) {
         requests__drop_read(requests, request);
-        view__reply_error(requests, slot, -EINTR);
+        local__reply_error(requests, slot, -EINTR);
     } else {
         abandon(requests, request, -EINTR);
     }
@@ -182,7 +182,7 @@ static bool repeat_touch(struct requests *requests, struct request *request)
         return false;
     const bool is_chosen = set->attributes & ATTRIBUTE_CHOSEN_MTIME;
     const struct node_request touch = {
-        .slot = view__slot_of(requests, request),
+        .slot = local__slot_of(requests, request),
         .op = NODE_OP_SETATTR,
         .process = request->process,
         .uid = request->uid,
@@ -193,7 +193,7 @@ static bool repeat_touch(struct requests *requests, struct request *request)
         .pid_namespace = command.pid_namespace,
         .setattr = {.valid = NODE_SET_TIMES | (is_chosen ? NODE_SET_MTIME : NODE_SET_MTIME_NOW),
                     .mtime_ns = is_chosen ? set->mtime_ns : 0}};
-    pending__finish(requests, request);
+    inflight__finish(requests, request);
     requests_take(requests, &touch);
     return true;
 }
@@ -202,7 +202,7 @@ static void time_out(struct requests *requests, struct request *request)
 {
     assert(request->state != REQUEST_FREE && request->deadline_ms);
     if (request->state == REQUEST_FORCING) {
-        pending__conclude(requests, request, -EINPROGRESS); /* the claims stay revoked */
+        inflight__conclude(requests, request, -EINPROGRESS); /* the claims stay revoked */
         return;
     }
     if (request->state != REQUEST_BACKING_UP)
@@ -218,22 +218,22 @@ static void time_out(struct requests *requests, struct request *request)
 static void end_wait(struct requests *requests, struct request *request)
 {
     assert(request->blocking && request->state != REQUEST_FREE);
-    const struct handle *handle = view__handle(requests, request->handle);
+    const struct handle *handle = local__handle(requests, request->handle);
     const struct node_notice notice = {.type = NODE_NOTICE_WAITED_TOO_LONG,
                                        .process = request->process,
-                                       .command = view__label_of(requests, handle).command};
+                                       .command = local__label_of(requests, handle).command};
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
-    view__notice(requests, &notice, inode->lock, TREE_NAME(&requests->tree, inode));
-    pending__cancel(requests, request, -ENOLCK);
+    local__notice(requests, &notice, inode->lock, TREE_NAME(&requests->tree, inode));
+    inflight__cancel(requests, request, -ENOLCK);
 }
 
 static void end_old_waits(struct requests *requests)
 {
-    const uint32_t max_ms = view__wait_max_ms(requests);
+    const uint32_t max_ms = local__wait_max_ms(requests);
     struct request *oldest;
     if (!max_ms)
         return;
-    while ((oldest = view__linked(requests, requests->waits.head)) &&
+    while ((oldest = local__linked(requests, requests->waits.head)) &&
            oldest->asked_ms + max_ms <= requests->step->now_ms)
         end_wait(requests, oldest);
     if (oldest)
@@ -244,9 +244,9 @@ void requests_time_out(struct requests *requests)
 {
     struct request *oldest;
     requests__reads_advanced(requests); /* serve reads that an earlier step had no time for */
-    const uint64_t before = view__work(requests);
-    while ((oldest = view__linked(requests, requests->pending->deadlines.head)) &&
-           !view__must_pause(requests, before) && oldest->deadline_ms <= requests->step->now_ms)
+    const uint64_t before = local__work(requests);
+    while ((oldest = local__linked(requests, requests->pending->deadlines.head)) &&
+           !local__must_pause(requests, before) && oldest->deadline_ms <= requests->step->now_ms)
         time_out(requests, oldest);
     if (oldest)
         step_arm_timer(requests->step, oldest->deadline_ms);

@@ -15,10 +15,10 @@ static void acquire_applied(struct requests *requests, struct handle *handle,
     if (result->queued) {
         if (!request)
             return;
-        pending__set_state(requests, request, REQUEST_WAITING);
-        pending__stop_deadline(requests, request);
-        if (view__refuses_claims(requests))
-            pending__cancel(requests, request, -ENOLCK);
+        inflight__set_state(requests, request, REQUEST_WAITING);
+        inflight__stop_deadline(requests, request);
+        if (local__refuses_claims(requests))
+            inflight__cancel(requests, request, -ENOLCK);
         return;
     }
     struct effect claim = {.token = result->token,
@@ -28,7 +28,7 @@ static void acquire_applied(struct requests *requests, struct handle *handle,
                            .kind = command->claim.kind,
                            .already_held = result->already_held,
                            .converted = result->converted};
-    pending__settle_request(requests, handle, request, &claim, result->error);
+    inflight__settle_request(requests, handle, request, &claim, result->error);
 }
 
 static void mkdir_applied(struct requests *requests, struct request *request, uint64_t lock)
@@ -36,12 +36,12 @@ static void mkdir_applied(struct requests *requests, struct request *request, ui
     uint32_t inode = tree_make_lock(&requests->tree, lock);
     if (!inode) {
         /* No room for the inode that the reply needs. */
-        pending__cancel(requests, request, -ENOLCK);
+        inflight__cancel(requests, request, -ENOLCK);
         return;
     }
-    pending__finish(requests, request);
-    view__reply_entry(requests, view__slot_of(requests, request), tree_number(inode, CONTROL_NONE),
-                      view__cache_lock_name(requests, inode));
+    inflight__finish(requests, request);
+    local__reply_entry(requests, local__slot_of(requests, request),
+                       tree_number(inode, CONTROL_NONE), local__cache_lock_name(requests, inode));
 }
 
 /* Returns the token to the ioctl's struct lockfs_manual. A reply overwrites the struct from its
@@ -52,7 +52,7 @@ static void reply_manual(struct requests *requests, uint32_t slot, uint64_t dura
     const struct lockfs_manual answer = {.duration_ms = duration_ms, .token = token};
     const size_t len = offsetof(struct lockfs_manual, holder);
     memcpy(requests->data, &answer, len);
-    view__reply_data(requests, slot, (struct span){requests->data, len});
+    local__reply_data(requests, slot, (struct span){requests->data, len});
 }
 
 static void reply_applied(struct requests *requests, struct request *request,
@@ -63,21 +63,21 @@ static void reply_applied(struct requests *requests, struct request *request,
         return;
     }
     struct handle *runner =
-        request->kind == KIND_BEGIN_RUN ? view__handle(requests, request->handle) : NULL;
+        request->kind == KIND_BEGIN_RUN ? local__handle(requests, request->handle) : NULL;
     if (runner && result->error)
-        pending__set_run(requests, runner, 0);
-    pending__finish(requests, request);
+        inflight__set_run(requests, runner, 0);
+    inflight__finish(requests, request);
     if (result->error)
-        view__reply_error(requests, view__slot_of(requests, request), result->error);
+        local__reply_error(requests, local__slot_of(requests, request), result->error);
     else if (request->op == NODE_OP_IOC_KEEP || request->op == NODE_OP_IOC_GIVE_BACK)
-        reply_manual(requests, view__slot_of(requests, request), request->duration_ms,
+        reply_manual(requests, local__slot_of(requests, request), request->duration_ms,
                      result->token);
     else if (request->op == NODE_OP_SETATTR)
-        view__reply_attr(requests, view__slot_of(requests, request), request->inode);
+        local__reply_attr(requests, local__slot_of(requests, request), request->inode);
     else if (request->op == NODE_OP_WRITE)
-        view__reply_written(requests, view__slot_of(requests, request), request->written);
+        local__reply_written(requests, local__slot_of(requests, request), request->written);
     else
-        view__reply_done(requests, view__slot_of(requests, request));
+        local__reply_done(requests, local__slot_of(requests, request));
 }
 
 static uint32_t revoked_lifetime_ms(const struct requests *requests, const struct request *request)
@@ -92,17 +92,17 @@ static void force_applied(struct requests *requests, struct request *request,
     if (!request)
         return;
     if (result->error) {
-        pending__conclude(requests, request, result->error);
+        inflight__conclude(requests, request, result->error);
     } else if (request->op == NODE_OP_IOC_REVOKE) {
         struct claim_view claim = {.ttl_ms = 0};
         if (request->target_token & NODE_LOCKFILE)
             claim.ttl_ms = revoked_lifetime_ms(requests, request);
         else
             lock_table_find_token(requests->table, request->target_token, &claim);
-        pending__finish(requests, request);
-        view__reply_number(requests, view__slot_of(requests, request), claim.ttl_ms);
+        inflight__finish(requests, request);
+        local__reply_number(requests, local__slot_of(requests, request), claim.ttl_ms);
     } else {
-        pending__set_state(requests, request, REQUEST_FORCING);
+        inflight__set_state(requests, request, REQUEST_FORCING);
     }
 }
 
@@ -127,7 +127,7 @@ void requests__answer_forcing(struct requests *requests)
 {
     EACH_REQUEST (request, requests, requests->pending->forcing, in_list)
         if (!any_revoked(requests, request))
-            pending__conclude(requests, request, 0);
+            inflight__conclude(requests, request, 0);
 }
 
 /* Finds the process that takes claims away from others by this command, for messages and events. */
@@ -135,7 +135,7 @@ static void find_ender(struct requests *requests, const struct command *command)
 {
     bool ends = command->type == COMMAND_UNLINK;
     const struct request *request = ends && session_is_own(requests->session, command)
-                                        ? pending__find_by_seq(requests, command->seq)
+                                        ? inflight__find_by_seq(requests, command->seq)
                                         : NULL;
     requests->pending->ender = (struct process){0};
     requests->pending->ender_node = command->node;
@@ -159,8 +159,8 @@ static void take_name_change(void *context, enum name_change change, uint64_t id
     const struct command *command = requests->applying;
     const bool kernel_knows =
         (command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME) &&
-        session_is_own(requests->session, command) && pending__find_by_seq(requests, command->seq);
-    view__note_name_gone(requests, change, id, kernel_knows);
+        session_is_own(requests->session, command) && inflight__find_by_seq(requests, command->seq);
+    local__note_name_gone(requests, change, id, kernel_knows);
 }
 
 void requests_begin_command(struct requests *requests, const struct command *command)
@@ -188,9 +188,9 @@ void requests_end_command(struct requests *requests)
 void requests__applied(struct requests *requests, const struct command *command,
                        const struct command_result *result)
 {
-    struct request *request = pending__find_by_seq(requests, command->seq);
+    struct request *request = inflight__find_by_seq(requests, command->seq);
     assert(!request || request->state == REQUEST_COMMAND);
-    struct handle *handle = pending__count_command(requests, command, -1);
+    struct handle *handle = inflight__count_command(requests, command, -1);
     if (command->type == COMMAND_ACQUIRE) {
         acquire_applied(requests, handle, command, result, request);
     } else if (command->type == COMMAND_FORCE ||
@@ -199,19 +199,19 @@ void requests__applied(struct requests *requests, const struct command *command,
     } else if (command_is_for_files(command->type)) {
         operations__ordinary_applied(requests, command, result, request);
     } else if (command->type == COMMAND_TEST_LOCK && request) {
-        pending__finish(requests, request);
-        operations__answer_test(requests, view__slot_of(requests, request), command);
+        inflight__finish(requests, request);
+        operations__answer_test(requests, local__slot_of(requests, request), command);
     } else {
         if (command->type == COMMAND_CANCEL && command->cancel.kind == CLAIM_FCNTL)
-            pending__end_leftovers(requests, handle->inode, command->cancel.owner);
+            inflight__end_leftovers(requests, handle->inode, command->cancel.owner);
         if (command->type == COMMAND_UNLOCK && command->claim.kind == CLAIM_FCNTL && result->error)
-            view__note_unlock_refused(requests, command);
+            local__note_unlock_refused(requests, command);
         if (request)
             reply_applied(requests, request, result);
     }
     if (handle) {
         handle->commands--;
-        view__handle_drop_unused(requests, handle);
+        local__handle_drop_unused(requests, handle);
     }
 }
 
@@ -219,7 +219,7 @@ void requests__applied(struct requests *requests, const struct command *command,
  * the errno, which does not explain why even root was refused. */
 static void notice_distrusted(struct requests *requests, const struct command *command)
 {
-    const struct request *request = pending__find_by_seq(requests, command->seq);
+    const struct request *request = inflight__find_by_seq(requests, command->seq);
     if (!request)
         return;
     const struct node_notice notice = {.type = NODE_NOTICE_DISTRUSTED, .process = request->process};
@@ -232,7 +232,7 @@ void requests_take_result(struct requests *requests, const struct command *comma
     assert(requests->applying == command);
     control__record_result(requests, command, result);
     if (own && result->over_quota)
-        view__note_table_refusal(requests, own, result->over_quota - 1);
+        local__note_table_refusal(requests, own, result->over_quota - 1);
     if (own && result->distrusted)
         notice_distrusted(requests, own);
     if (own)
@@ -244,31 +244,31 @@ void requests_take_result(struct requests *requests, const struct command *comma
 /* `lockfs break` has revoked a claim of this node. */
 static void revoked(struct requests *requests, struct handle *handle, const struct effect *effect)
 {
-    pending__revoke_pending_grants(requests, effect->token);
-    if (view__is_reported(requests, handle, effect))
-        pending__take_claims(requests, handle, NODE_NOTICE_FORCED);
+    inflight__revoke_pending_grants(requests, effect->token);
+    if (local__is_reported(requests, handle, effect))
+        inflight__take_claims(requests, handle, NODE_NOTICE_FORCED);
     /* Otherwise the grant was never reported to the caller, or the claim is already released. */
 }
 
 static void own_effect(struct requests *requests, const struct effect *effect)
 {
-    struct handle *handle = view__handle(requests, effect->handle);
+    struct handle *handle = local__handle(requests, effect->handle);
     assert(handle);
-    struct request *request = effect->seq ? pending__find_by_seq(requests, effect->seq) : NULL;
+    struct request *request = effect->seq ? inflight__find_by_seq(requests, effect->seq) : NULL;
     switch (effect->type) {
     case EFFECT_GRANTED:
-        pending__settle_request(requests, handle, request, effect, 0);
+        inflight__settle_request(requests, handle, request, effect, 0);
         break;
     case EFFECT_DROPPED:
         if (request) {
             /* The waiter was dropped because a claim of its handle was revoked. */
-            pending__conclude(requests, request, -ESTALE);
+            inflight__conclude(requests, request, -ESTALE);
         }
         break;
     case EFFECT_ENDED:
         if (effect->cause != CAUSE_CONVERTED)
-            pending__end_pending_grants(requests, effect->token);
-        pending__claim_ended(requests, handle, effect);
+            inflight__end_pending_grants(requests, effect->token);
+        inflight__claim_ended(requests, handle, effect);
         break;
     case EFFECT_REVOKED:
         revoked(requests, handle, effect);
@@ -277,7 +277,7 @@ static void own_effect(struct requests *requests, const struct effect *effect)
         const struct node_notice notice = {.type = NODE_NOTICE_DEADLOCK,
                                            .process = effect->process,
                                            .command = effect->label.command};
-        view__notice(requests, &notice, effect->lock, effect->name);
+        local__notice(requests, &notice, effect->lock, effect->name);
         break;
     }
     default:
@@ -296,9 +296,9 @@ static bool ends_own_session(const struct requests *requests, const struct comma
 
 static void schedule_retry_of(struct requests *requests, uint64_t seq)
 {
-    struct request *request = pending__find_by_seq(requests, seq);
+    struct request *request = inflight__find_by_seq(requests, seq);
     if (request)
-        pending__schedule_retry(requests, request);
+        inflight__schedule_retry(requests, request);
 }
 
 void requests_take_effect(struct requests *requests, const struct effect *effect)
@@ -306,7 +306,7 @@ void requests_take_effect(struct requests *requests, const struct effect *effect
     assert(requests->applying);
     control__record_effect(requests, effect);
     if (effect->type == EFFECT_ENDED || effect->type == EFFECT_KEPT)
-        view__note_claim_gone(requests, effect);
+        local__note_claim_gone(requests, effect);
     if (effect->node != requests->step->config.id || effect->type == EFFECT_DELAYED ||
         effect->type == EFFECT_LOCKFILE_REMOVED ||
         effect->incarnation != session_incarnation(requests->session) ||
@@ -325,7 +325,8 @@ static void schedule_all_retries(struct requests *requests)
 {
     struct claim_view view = {.position = 0};
     while (requests->pending->granted.head)
-        pending__schedule_retry(requests, view__linked(requests, requests->pending->granted.head));
+        inflight__schedule_retry(requests,
+                                 local__linked(requests, requests->pending->granted.head));
     while (lock_table_next_waiter_of(requests->table, requests->step->config.id,
                                      session_incarnation(requests->session), view.position, &view))
         schedule_retry_of(requests, view.seq);
@@ -334,38 +335,39 @@ static void schedule_all_retries(struct requests *requests)
         schedule_retry_of(requests, seq);
     /* Requests whose order in the queue is not known come last. */
     for (uint32_t slot = 0; slot < requests->step->limits.requests; slot++)
-        pending__schedule_retry(requests, view__request_at(requests, slot));
+        inflight__schedule_retry(requests, local__request_at(requests, slot));
 }
 
 void requests_end_session(struct requests *requests)
 {
-    pending__lose_all(requests);
+    inflight__lose_all(requests);
     EACH_REQUEST (request, requests, requests->pending->deadlines, in_deadlines) {
-        pending__remember_undo(requests, request);
+        inflight__remember_undo(requests, request);
         lockfiles_abandon_change(requests, request);
     }
-    pending__remember_run_ends(requests);
+    inflight__remember_run_ends(requests);
     schedule_all_retries(requests);
 }
 
 void requests_begin_session(struct requests *requests)
 {
-    pending__forget_commands(requests);
-    pending__repeat_undos(requests);
-    pending__repeat_run_ends(requests);
+    inflight__forget_commands(requests);
+    inflight__repeat_undos(requests);
+    inflight__repeat_run_ends(requests);
     lockfiles_repeat_removals(requests, true);
     lockfiles_watch_holders_again(requests);
     requests_forget_read_round(requests); /* the leader's answer would name the old session */
     requests->reads->confirmed_count = 0;
     for (uint32_t slot = 0; slot < requests->step->limits.requests; slot++) {
-        struct request *request = view__request_at(requests, slot);
+        struct request *request = local__request_at(requests, slot);
         if (request->state == REQUEST_FREE || request->state == REQUEST_READING ||
             request->state == REQUEST_RETRYING || request->state == REQUEST_BACKING_UP)
             continue;
         if (request->state == REQUEST_FORCING)
-            pending__conclude(requests, request, any_revoked(requests, request) ? -EINPROGRESS : 0);
+            inflight__conclude(requests, request,
+                               any_revoked(requests, request) ? -EINPROGRESS : 0);
         else
-            pending__give_up(requests, request, -ETIMEDOUT);
+            inflight__give_up(requests, request, -ETIMEDOUT);
     }
-    pending__retry_in_order(requests);
+    inflight__retry_in_order(requests);
 }

@@ -11,31 +11,31 @@
 
 static bool is_top_settled(const struct requests *requests, uint64_t id)
 {
-    return view__may_show_present(requests, id) ? !view__inode_itself_may_change(requests, id)
-                                                : !view__inode_may_change(requests, id);
+    return local__may_show_present(requests, id) ? !local__inode_itself_may_change(requests, id)
+                                                 : !local__inode_may_change(requests, id);
 }
 
-/* The claims of a lock affect only its mtime, for which view__attr() shows the current time while
+/* The claims of a lock affect only its mtime, for which local__attr() shows the current time while
  * they may change. That is not acceptable for an mtime that mkdir or utimens has set: a program
  * that locks with mkdir concludes from any other mtime that it has lost the lock. */
 static bool are_attributes_settled(const struct requests *requests, const struct lock_view *lock)
 {
     if (lock->release == RELEASE_NEVER)
         return lock->id == LOCK_TABLE_ROOT || is_top_settled(requests, lock->id);
-    return lock->mtime_ns == LOCK_MTIME_IS_STAMP || !view__lock_may_change(requests, lock);
+    return lock->mtime_ns == LOCK_MTIME_IS_STAMP || !local__lock_may_change(requests, lock);
 }
 
 static bool is_lock_settled(const struct requests *requests, const struct lock_view *lock)
 {
-    return (lock->release != RELEASE_NEVER || !view__files_may_change(requests)) &&
-           !view__lock_may_change(requests, lock);
+    return (lock->release != RELEASE_NEVER || !local__files_may_change(requests)) &&
+           !local__lock_may_change(requests, lock);
 }
 
 static bool is_name_settled(const struct requests *requests, const struct lock_view *lock,
                             struct span name)
 {
     return are_attributes_settled(requests, lock) &&
-           !view__name_may_change(requests, lock->id, name);
+           !local__name_may_change(requests, lock->id, name);
 }
 
 static bool is_lookup_settled(const struct requests *requests, const struct lock_view *lock,
@@ -53,21 +53,21 @@ static bool is_lookup_settled(const struct requests *requests, const struct lock
 /* An unlinked file is never settled, because it may disappear when its last lock is released. */
 static bool is_ordinary_settled(const struct requests *requests, const struct node_request *request)
 {
-    const uint64_t id = view__ordinary_inode(requests, request->inode);
+    const uint64_t id = local__ordinary_inode(requests, request->inode);
     struct inode_view inode;
     if (!lock_table_get_inode(requests->table, id, &inode) || !inode.links)
         return false;
     switch (request->op) {
     case NODE_OP_LOOKUP:
         return request->name.len <= LIMIT_NAME_BYTES &&
-               !view__inode_itself_may_change(requests, id) &&
-               !view__name_may_change(requests, id, request->name) &&
-               !view__inode_may_change(requests,
-                                       lock_table_look_up(requests->table, id, request->name));
+               !local__inode_itself_may_change(requests, id) &&
+               !local__name_may_change(requests, id, request->name) &&
+               !local__inode_may_change(requests,
+                                        lock_table_look_up(requests->table, id, request->name));
     case NODE_OP_GETATTR:
     case NODE_OP_READ:
     case NODE_OP_READDIR:
-        return !view__inode_may_change(requests, id);
+        return !local__inode_may_change(requests, id);
     default:
         return false;
     }
@@ -77,7 +77,7 @@ static bool is_ordinary_settled(const struct requests *requests, const struct no
  * changes them already makes all reads wait. */
 static bool is_named_settled(const struct requests *requests, const struct node_request *request)
 {
-    const struct kernel_inode *inode = view__name_inode(requests, request->inode);
+    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
     struct lock_view lock;
     if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock))
         return false;
@@ -116,8 +116,8 @@ static bool find_read_index(const struct requests *requests, const struct target
 bool requests__is_unaffected(struct requests *requests, const struct target *target)
 {
     uint64_t index;
-    if (view__reads_records(target->request) || !view__may_show_table(requests) ||
-        !find_read_index(requests, target, &index) || !view__mark_up_to(requests, index))
+    if (local__reads_records(target->request) || !local__may_show_table(requests) ||
+        !find_read_index(requests, target, &index) || !local__mark_up_to(requests, index))
         return false;
     if (target->type == TARGET_ORDINARY)
         return is_ordinary_settled(requests, target->request);

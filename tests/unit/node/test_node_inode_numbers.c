@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/node/local_state/view.h"
+#include "fs/node/local_state/local.h"
 #include "fs/node/node_internal.h"
 #include "fs/state/lock_table_internal.h"
 #include "tests/lib/node_fixture.h"

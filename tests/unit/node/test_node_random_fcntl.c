@@ -127,7 +127,7 @@ static uint32_t unseen_claims(uint64_t lock, const char *name)
     for (uint64_t after = 0; lock_table_next_claim(run.fixture->node->table, lock, after, &view);
          after = view.token)
         count += (!name || strcmp(view.name, name) == 0) &&
-                 !view__visible_claim(run.fixture->node->requests, &view);
+                 !local__visible_claim(run.fixture->node->requests, &view);
     return count;
 }
 
@@ -140,7 +140,7 @@ static void check_inode(uint32_t slot)
     memcpy(buffer, copy.data, copy.len);
     uint32_t unseen = unseen_claims(inode->lock, inode->parent ? buffer : NULL);
     if (unseen &&
-        !view__may_hide(node->requests, inode->lock, (struct span){buffer, strlen(buffer)}))
+        !local__may_hide(node->requests, inode->lock, (struct span){buffer, strlen(buffer)}))
         fail("%u claims on '%s' are hidden, and the node knows of none", unseen, buffer);
 }
 
@@ -149,7 +149,7 @@ static void check_counts(void)
     const struct node *node = run.fixture->node;
     uint32_t open = 0, claims = 0, hidden = 0, slot;
     for (uint32_t i = 1; i <= node->requests->handles.touched; i++) {
-        const struct handle *handle = view__handle_at(node->requests, i);
+        const struct handle *handle = local__handle_at(node->requests, i);
         if (!handle->type)
             continue;
         open += handle_is_open(handle);

@@ -12,241 +12,244 @@
  * - A *fence* is a row in the table from which the fencer process pauses or kills a holder's
  *   process tree.
  */
-#ifndef FS_NODE_LOCAL_STATE_VIEW_H
-#define FS_NODE_LOCAL_STATE_VIEW_H
+#ifndef FS_NODE_LOCAL_STATE_LOCAL_H
+#define FS_NODE_LOCAL_STATE_LOCAL_H
 
 #include "entry_points.h"
 #include "fs/state/locks/conflict_queries.h"
 #include "records.h"
 
 /* inotify.c */
-void view__announcements_layout(struct announcements *all, struct arena *arena,
-                                const struct node_limits *limits);
+void local__announcements_layout(struct announcements *all, struct arena *arena,
+                                 const struct node_limits *limits);
 /* Records that the kernel has looked up a lock or a file in one, and so may watch it. `cached_ms`
  * is how long the kernel may cache a free name. A file that was only created needs no call, because
  * adding a watch looks it up. */
-void view__note_found(struct requests *requests, uint32_t inode, uint32_t cached_ms);
+void local__note_found(struct requests *requests, uint32_t inode, uint32_t cached_ms);
 /* Starts tracking an ordinary file for inotify. Call it for each reply that gives the kernel a
  * reference to one. */
-void view__note_found_ordinary(struct requests *requests, const struct node_request *request,
-                               const struct node_reply *reply);
+void local__note_found_ordinary(struct requests *requests, const struct node_request *request,
+                                const struct node_reply *reply);
 /* Stops tracking an inode for inotify once the kernel has dropped all references. Call it after
  * tree_forget(). */
-void view__note_forgotten(struct requests *requests, uint64_t number, uint64_t count);
+void local__note_forgotten(struct requests *requests, uint64_t number, uint64_t count);
 /* These schedule inotify events that may be due because a file was closed, or because a claim has
  * ended. */
-void view__note_closed(struct requests *requests, uint64_t number);
-void view__note_claim_gone(struct requests *requests, const struct effect *effect);
+void local__note_closed(struct requests *requests, uint64_t number);
+void local__note_claim_gone(struct requests *requests, const struct effect *effect);
 /* Schedules inotify events for a removed or moved name. `kernel_knows` means that this node's
  * kernel requested the change. A removal is still announced if the kernel keeps the inode, since it
  * may also know the file under its alias number. */
-void view__note_name_gone(struct requests *requests, enum name_change change, uint64_t id,
-                          bool kernel_knows);
+void local__note_name_gone(struct requests *requests, enum name_change change, uint64_t id,
+                           bool kernel_knows);
 /* Schedules a check of all tracked inodes for missed removals. Call it when a snapshot has replaced
  * the lock table. */
-void view__check_all_watchable(struct requests *requests);
+void local__check_all_watchable(struct requests *requests);
 /* Passes the announcements that are due to the announcer. Call it at the end of each step. */
-void view__announcements_tick(struct requests *requests);
+void local__announcements_tick(struct requests *requests);
 /* Returns the record of an inode if an announcement of this `kind` is in progress for it, and NULL
  * otherwise. */
-struct watchable *view__find_announced(struct requests *requests, uint64_t number,
-                                       enum announcement_kind kind);
-void view__end_announcement(struct requests *requests, const struct watchable *file);
+struct watchable *local__find_announced(struct requests *requests, uint64_t number,
+                                        enum announcement_kind kind);
+void local__end_announcement(struct requests *requests, const struct watchable *file);
 
 /* announcer_directory.c */
 /* If a request concerns `.lockfs/announcer`, answers it and returns true. */
-bool view__serve_announcer(struct requests *requests, const struct node_request *request);
+bool local__serve_announcer(struct requests *requests, const struct node_request *request);
 
 /* busy_directories.c */
 /* Whether callers of this node queue up to change lockfiles in the directory with this st_ino. */
-bool view__is_busy_directory(const struct requests *requests, uint64_t ino);
+bool local__is_busy_directory(const struct requests *requests, uint64_t ino);
 /* Records that a change in the directory `id` is being answered, after which the kernel unlocks the
  * directory for the next caller. */
-void view__note_directory_unlocked(struct requests *requests, uint64_t id);
+void local__note_directory_unlocked(struct requests *requests, uint64_t id);
 /* Records that a thread wants to create or remove a lockfile with `command`, in order to detect
  * contention for the directory. */
-void view__note_directory_use(struct requests *requests, uint32_t thread,
-                              const struct command *command);
+void local__note_directory_use(struct requests *requests, uint32_t thread,
+                               const struct command *command);
 
 /* restart_records.c */
 /* If the request creates or removes a lockfile in a contended directory, and its system call can be
  * restarted, saves the command for the second attempt and returns true. The request must then fail
  * with ESTALE, which makes the kernel restart the call. */
-bool view__restart_if_busy(struct requests *requests, const struct node_request *request,
-                           const struct command *command);
-/* Returns the command that view__restart_if_busy() has saved. Its type is 0 if it was lost in a
+bool local__restart_if_busy(struct requests *requests, const struct node_request *request,
+                            const struct command *command);
+/* Returns the command that local__restart_if_busy() has saved. Its type is 0 if it was lost in a
  * live restart. */
-struct command *view__prepared_command(const struct requests *requests,
-                                       const struct restarted_call *call);
+struct command *local__prepared_command(const struct requests *requests,
+                                        const struct restarted_call *call);
 /* Changes the state of a restarted system call, and resets its timeout. */
-void view__set_restart_state(struct requests *requests, struct restarted_call *call,
-                             enum restart_state state);
+void local__set_restart_state(struct requests *requests, struct restarted_call *call,
+                              enum restart_state state);
 /* Call this for each reply. It tracks the progress of restarted system calls, adjusts their
  * replies, and keeps the kernel from caching the attributes of a contended directory. */
-void view__adapt_reply(struct requests *requests, struct node_reply *reply);
+void local__adapt_reply(struct requests *requests, struct node_reply *reply);
 /* Returns the reply to a GETATTR of a restarted call's directory, for use once the call's command
  * has succeeded. */
-struct node_reply view__directory_for_call(const struct restarted_call *call, uint32_t slot);
+struct node_reply local__directory_for_call(const struct restarted_call *call, uint32_t slot);
 
 /* replies.c. The reply functions return 0, so an operation can end with `return
- * view__reply_done(...)`. */
-int view__reply(struct requests *requests, const struct node_reply *reply);
-void view__reply_error(struct requests *requests, uint32_t slot, int error);
-int view__reply_done(struct requests *requests, uint32_t slot);
-int view__reply_data(struct requests *requests, uint32_t slot, struct span data);
-int view__reply_number(struct requests *requests, uint32_t slot, uint64_t number);
-int view__reply_written(struct requests *requests, uint32_t slot, uint64_t bytes);
+ * local__reply_done(...)`. */
+int local__reply(struct requests *requests, const struct node_reply *reply);
+void local__reply_error(struct requests *requests, uint32_t slot, int error);
+int local__reply_done(struct requests *requests, uint32_t slot);
+int local__reply_data(struct requests *requests, uint32_t slot, struct span data);
+int local__reply_number(struct requests *requests, uint32_t slot, uint64_t number);
+int local__reply_written(struct requests *requests, uint32_t slot, uint64_t bytes);
 /* Reports success for an unlock whose release may not be committed yet. */
-int view__reply_unlocked(struct requests *requests, uint32_t slot);
+int local__reply_unlocked(struct requests *requests, uint32_t slot);
 /* Adds a blocking request that has just arrived to the list `waits`. Its reply removes it again. */
-void view__begin_wait(struct requests *requests, uint32_t slot);
-int view__reply_attr(struct requests *requests, uint32_t slot, uint64_t number);
+void local__begin_wait(struct requests *requests, uint32_t slot);
+int local__reply_attr(struct requests *requests, uint32_t slot, uint64_t number);
 /* Replies with a directory entry that the kernel may cache for `valid_ms`, and increments the
  * inode's lookup count. */
-int view__reply_entry(struct requests *requests, uint32_t slot, uint64_t number, uint32_t valid_ms);
+int local__reply_entry(struct requests *requests, uint32_t slot, uint64_t number,
+                       uint32_t valid_ms);
 /* Answers a request that has found or created the ordinary file `id`. For OPEN, OPENDIR and CREATE
  * it also opens a handle. On failure it returns a negative errno without replying. */
-int view__reply_ordinary(struct requests *requests, const struct node_request *request,
-                         uint64_t id);
+int local__reply_ordinary(struct requests *requests, const struct node_request *request,
+                          uint64_t id);
 
 /* attributes.c */
 /* Whether a directory changes so often that a node with a read lease for particular keys shows
  * approximate attributes for it: the current time, and a link count of 1. The read lease then need
  * not cover the directory's entries (rule C12). */
-bool view__counts_as_busy(const struct requests *requests, const struct lock_view *lock);
+bool local__counts_as_busy(const struct requests *requests, const struct lock_view *lock);
 /* Whether a directory for files may show the current time as its mtime while files in it are being
  * created or removed, so that a GETATTR need not wait for those changes. */
-bool view__may_show_present(const struct requests *requests, uint64_t id);
+bool local__may_show_present(const struct requests *requests, uint64_t id);
 /* For how much longer the attributes of a lock may be served without a linearizable read. */
-uint32_t view__lock_attr_valid_ms(const struct requests *requests);
+uint32_t local__lock_attr_valid_ms(const struct requests *requests);
 /* Whether the owner, group and mode of a lock give the caller this right to the files in it. */
-bool view__has_right(const struct lock_view *lock, const struct node_request *request,
-                     enum node_right right);
-enum node_file_type view__node_type(enum file_type type);
+bool local__has_right(const struct lock_view *lock, const struct node_request *request,
+                      enum node_right right);
+enum node_file_type local__node_type(enum file_type type);
 /* Gets the attributes for a FUSE inode number. Returns 0, or -ESTALE or -ENOENT if the lock or file
  * no longer exists. */
-int view__attr(const struct requests *requests, uint64_t number, struct node_attr *ret_attr);
+int local__attr(const struct requests *requests, uint64_t number, struct node_attr *ret_attr);
 /* Converts bits of enum node_setattr to bits of enum command_attributes. */
-uint32_t view__attributes_of(uint32_t valid);
+uint32_t local__attributes_of(uint32_t valid);
 /* Copies the mtime of a SETATTR into its command. */
-void view__describe_mtime(const struct requests *requests, const struct node_request *request,
-                          struct attribute_change *change);
-int view__ordinary_attr(const struct requests *requests, uint64_t id, struct node_attr *ret_attr);
+void local__describe_mtime(const struct requests *requests, const struct node_request *request,
+                           struct attribute_change *change);
+int local__ordinary_attr(const struct requests *requests, uint64_t id, struct node_attr *ret_attr);
 /* Whether the caller has permission to acquire the lock. The kernel checks this only when a file is
  * created, so the daemon checks it for a caller that locks an existing file. */
-bool view__may_claim(const struct lock_view *lock, const struct node_request *request);
+bool local__may_claim(const struct lock_view *lock, const struct node_request *request);
 /* Whether the caller may use the handle for something that outlasts it, such as choosing a TTL or
  * keeping the claim (rule C19). In a lock directory every holder may. An ordinary file can be
  * locked with read permission alone, so there the caller must own it or be allowed to write it. */
-bool view__may_write(const struct requests *requests, const struct node_request *request,
-                     const struct handle *handle);
+bool local__may_write(const struct requests *requests, const struct node_request *request,
+                      const struct handle *handle);
 /* Returns the handle that holds the O_EXCL claim on a file, or NULL if this node has no such
  * claim. */
-struct handle *view__own_handle(const struct requests *requests, const struct file_view *file);
+struct handle *local__own_handle(const struct requests *requests, const struct file_view *file);
 
 /* inode_numbers.c: the st_ino of files whose name now belongs to another claim, and of control
  * files. */
-uint64_t view__replaced_ino(const struct requests *requests, const struct kernel_inode *file);
+uint64_t local__replaced_ino(const struct requests *requests, const struct kernel_inode *file);
 /* Returns the st_ino of a control file. With CONTROL_NONE, returns that of the symbolic link which
  * redirects to the lock's file `flock`. */
-uint64_t view__control_ino(uint64_t lock, enum control control);
+uint64_t local__control_ino(uint64_t lock, enum control control);
 
 /* cached_names.c */
 /* Counts a CREATE that has just opened a file. Returns how many milliseconds the kernel may cache
  * the name, which is 0 unless it is opened often. */
-uint32_t view__cache_name(struct requests *requests, const struct handle *handle);
+uint32_t local__cache_name(struct requests *requests, const struct handle *handle);
 /* Counts an OPEN of a cached name, for which the kernel may have skipped the LOOKUP. */
-void view__note_cached_open(struct requests *requests, const struct kernel_inode *file);
+void local__note_cached_open(struct requests *requests, const struct kernel_inode *file);
 /* Whether an OPEN of a cached name must fail with ESTALE, which makes the kernel look the name up.
  * It must if the name is free and the caller may not create it, or if the name now has an O_EXCL
  * claim, whose mode the kernel has to check. */
-bool view__must_look_up(const struct requests *requests, const struct kernel_inode *file,
-                        bool may_claim);
+bool local__must_look_up(const struct requests *requests, const struct kernel_inode *file,
+                         bool may_claim);
 /* Stops treating a name as cached if stat(2), chmod(2) or a similar call reaches it while nobody
  * has it open. Returns true if the name is free. The request must then fail with ESTALE, which
  * makes the kernel look the name up. */
-bool view__forget_cached_name(struct requests *requests, const struct node_request *request);
+bool local__forget_cached_name(struct requests *requests, const struct node_request *request);
 
 /* closed_claims.c */
 /* Remembers the opener of an O_EXCL claim, so that its later unlink does not hit the next holder.
  * Call it when the handle is closed, before its claims are released. */
-void view__note_closed_claim(struct requests *requests, const struct handle *handle);
+void local__note_closed_claim(struct requests *requests, const struct handle *handle);
 /* Whether an unlink is meant for a claim that the caller or an ancestor has already closed, rather
  * than for `present`, the O_EXCL claim that has the name now (or NULL). */
-bool view__unlinks_closed_claim(const struct requests *requests, const struct node_request *request,
-                                uint64_t lock, const struct file_view *present);
+bool local__unlinks_closed_claim(const struct requests *requests,
+                                 const struct node_request *request, uint64_t lock,
+                                 const struct file_view *present);
 
 /* file_identity.c */
 /* Returns the fcntl lock owner of a request, as the lock table knows it. A process counts as a
  * different owner in each file that shares a lock (rule C22). */
-uint64_t view__fcntl_owner(const struct node_request *request, const struct handle *handle);
+uint64_t local__fcntl_owner(const struct node_request *request, const struct handle *handle);
 /* An open file that is linked or renamed can inherit the lock of the unlinked file that had its new
  * name (rule C22). If a locking request concerns such a file, this moves its handle to the
  * inherited lock. */
-void view__follow_lock(struct requests *requests, const struct node_request *request);
+void local__follow_lock(struct requests *requests, const struct node_request *request);
 /* Returns how many milliseconds the kernel may cache the name of the lock in this inode slot.
  * Unless the result is 0, the inode remembers that name from now on. */
-uint32_t view__cache_lock_name(struct requests *requests, uint32_t slot);
+uint32_t local__cache_lock_name(struct requests *requests, uint32_t slot);
 /* These return the negative errno for a request on a removed lock, or on a name in it. It is ESTALE
  * if the kernel should resolve the path again, and ENOENT otherwise. */
-int view__error_of_removed(const struct requests *requests, const struct kernel_inode *inode);
-int view__error_of_lookup_in_removed(const struct requests *requests,
-                                     const struct kernel_inode *lock, struct span name);
+int local__error_of_removed(const struct requests *requests, const struct kernel_inode *inode);
+int local__error_of_lookup_in_removed(const struct requests *requests,
+                                      const struct kernel_inode *lock, struct span name);
 /* Finds or creates the inode of the file that currently has this name. Returns its slot, or 0 if
  * there is no room. */
-uint32_t view__make_file_inode(struct requests *requests, uint32_t name);
+uint32_t local__make_file_inode(struct requests *requests, uint32_t name);
 /* Returns the inode with this number or, if that is a file, the inode of the file's name. Returns
  * NULL if the number is unknown. */
-const struct kernel_inode *view__name_inode(const struct requests *requests, uint64_t number);
+const struct kernel_inode *local__name_inode(const struct requests *requests, uint64_t number);
 /* Whether a handle holds no claim, and the name of its file belongs to another claim by now. */
-bool view__handle_is_replaced(const struct requests *requests, const struct handle *handle);
+bool local__handle_is_replaced(const struct requests *requests, const struct handle *handle);
 /* Copies a request, and replaces the inode of a file by the inode of its name if the operation is
  * about the name. Returns a negative errno if another file has that name by now. */
-int view__find_names(const struct requests *requests, const struct node_request *request,
-                     struct node_request *ret_request);
+int local__find_names(const struct requests *requests, const struct node_request *request,
+                      struct node_request *ret_request);
 /* Links the handle to the file that has its name now. Returns false if there is no room. */
-bool view__handle_attach_file(struct requests *requests, struct handle *handle);
+bool local__handle_attach_file(struct requests *requests, struct handle *handle);
 /* The id of the ordinary file, or of the top directory of ordinary files, that has this inode
  * number. Returns 0 for any other number. */
-uint64_t view__ordinary_inode(const struct requests *requests, uint64_t number);
+uint64_t local__ordinary_inode(const struct requests *requests, uint64_t number);
 /* Returns which set of reserved names applies in the directory with this inode number. */
-enum names_place view__place(uint64_t number);
-bool view__is_control_name(const struct requests *requests, uint64_t directory, struct span name);
+enum names_place local__place(uint64_t number);
+bool local__is_control_name(const struct requests *requests, uint64_t directory, struct span name);
 /* Validates the name that a request would create, using names_check(). Returns 0 or a negative
  * errno, which is EEXIST for the name of a control file. */
-int view__check_name(const struct requests *requests, const struct node_request *request,
-                     bool refuse_hidden);
+int local__check_name(const struct requests *requests, const struct node_request *request,
+                      bool refuse_hidden);
 
 /* lost_locks.c */
 /* Whether the caller or an ancestor has lost a lock on a file, and still has that descriptor open.
  * The loss is ignored if a lock on the file is held by a process that is fewer generations away
  * from the caller than the one that lost it. */
-bool view__has_lost_lock(const struct requests *requests, const struct node_request *request,
-                         uint64_t lock, struct span name);
-/* Like view__has_lost_lock(), for the file of a handle. */
-bool view__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
-                            const struct handle *handle);
+bool local__has_lost_lock(const struct requests *requests, const struct node_request *request,
+                          uint64_t lock, struct span name);
+/* Like local__has_lost_lock(), for the file of a handle. */
+bool local__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
+                             const struct handle *handle);
 /* Whether a handle holds nothing, and its opener has lost a lock through another descriptor. */
-bool view__shares_loss(const struct requests *requests, const struct handle *handle);
+bool local__shares_loss(const struct requests *requests, const struct handle *handle);
 /* Whether the caller or an ancestor still has a lost claim on the name of `file` open, and so may
  * take the current O_EXCL claim for its own. If it removed that claim, a third process could
  * acquire the name while the current holder is still working. */
-bool view__acts_on_lost_claim(const struct requests *requests, const struct node_request *request,
-                              uint64_t lock, const struct file_view *file);
+bool local__acts_on_lost_claim(const struct requests *requests, const struct node_request *request,
+                               uint64_t lock, const struct file_view *file);
 /* For an unlink or rename, returns the handle through which the caller or an ancestor holds a lock
  * on the file, or 0. The command has no effect if that lock is lost before the command is
  * applied. */
-uint64_t view__holder_of_moved(const struct requests *requests, const struct node_request *request);
+uint64_t local__holder_of_moved(const struct requests *requests,
+                                const struct node_request *request);
 /* Finds the token that the control file `token` shows to a caller if it or an ancestor has a claim
  * in the lock (rule A4). Returns 1 and sets `ret_token`, or 0 if none of them has a claim, or
  * -ESTALE if the claim was lost and its descriptor is still open. */
-int view__own_token(const struct requests *requests, const struct kernel_inode *lock,
-                    const struct node_request *request, uint64_t *ret_token);
+int local__own_token(const struct requests *requests, const struct kernel_inode *lock,
+                     const struct node_request *request, uint64_t *ret_token);
 /* For an unlink, a rename or a read of `token`, adds the openers of handles that have lost the lock
  * to `needs`. If such an opener has exited, the caller may have inherited its descriptor, and is
  * treated as having lost the lock. */
-void view__list_openers(const struct requests *requests, const struct node_request *request,
-                        struct node_needs *needs);
+void local__list_openers(const struct requests *requests, const struct node_request *request,
+                         struct node_needs *needs);
 
 /* changed_files.c */
 /* The ordinary files that a request would change, move or remove, identified by the names under
@@ -260,92 +263,92 @@ struct changed_files {
         char name[INODE_LOCK_NAME_BYTES];
     } files[2];
 };
-struct changed_files view__changed_files(const struct requests *requests,
-                                         const struct node_request *request);
+struct changed_files local__changed_files(const struct requests *requests,
+                                          const struct node_request *request);
 
 /* rename_lookups.c */
 /* Records a LOOKUP that has found the ordinary file `id`. Returns the inode number for its
  * reply. */
-uint64_t view__note_lookup(struct requests *requests, const struct node_request *request,
-                           uint64_t id);
+uint64_t local__note_lookup(struct requests *requests, const struct node_request *request,
+                            uint64_t id);
 /* Returns the id of the ordinary file that the request's thread has just looked up, or 0. */
-uint64_t view__last_looked_up(struct requests *requests, const struct node_request *request);
+uint64_t local__last_looked_up(struct requests *requests, const struct node_request *request);
 /* Call this for each request when it arrives. Any request other than LOOKUP ends its thread's
  * sequence of consecutive lookups. */
-void view__end_lookup_sequence(struct requests *requests, const struct node_request *request);
+void local__end_lookup_sequence(struct requests *requests, const struct node_request *request);
 
 /* ancestors.c */
 /* Returns the calling process (generation 0), its parent (1), and so on, or NULL beyond the last
  * known ancestor. */
-const struct process *view__ancestor(const struct node_request *request, size_t generation);
+const struct process *local__ancestor(const struct node_request *request, size_t generation);
 /* Returns 0 if `process` is the caller, 1 if it is the caller's parent, and so on, or SIZE_MAX if
  * it is no ancestor. */
-size_t view__generations_to(const struct node_request *request, const struct process *process);
+size_t local__generations_to(const struct node_request *request, const struct process *process);
 
 /* pid_namespaces.c */
 /* Whether an O_EXCL claim was created on another node or in another PID namespace. The caller may
  * then neither remove nor change it. */
-bool view__is_foreign_claim(const struct requests *requests, const struct node_request *request,
-                            const struct file_view *file);
+bool local__is_foreign_claim(const struct requests *requests, const struct node_request *request,
+                             const struct file_view *file);
 
 /* unapplied_entries.c */
 /* Examines the unapplied log entries up to `index`, and marks what they may change. Returns false
  * if this node lacks one of them or cannot predict its effect. */
-bool view__mark_up_to(struct requests *requests, uint64_t index);
-/* Whether an unapplied entry that view__mark_up_to() has examined may change, respectively, a
+bool local__mark_up_to(struct requests *requests, uint64_t index);
+/* Whether an unapplied entry that local__mark_up_to() has examined may change, respectively, a
  * lock's claims or waiters, the file that has a name, or any ordinary file. */
-bool view__lock_may_change(const struct requests *requests, const struct lock_view *lock);
-bool view__name_may_change(const struct requests *requests, uint64_t lock, struct span name);
-bool view__files_may_change(const struct requests *requests);
+bool local__lock_may_change(const struct requests *requests, const struct lock_view *lock);
+bool local__name_may_change(const struct requests *requests, uint64_t lock, struct span name);
+bool local__files_may_change(const struct requests *requests);
 /* Whether an examined, unapplied entry may change this ordinary file or directory, one of its
  * names, or a name in it. */
-bool view__inode_may_change(const struct requests *requests, uint64_t id);
-/* Like view__inode_may_change(), but ignores the creation and removal of known plain files in a
- * directory. These change only its listing and timestamps, and view__name_may_change() covers their
- * names. */
-bool view__inode_itself_may_change(const struct requests *requests, uint64_t id);
+bool local__inode_may_change(const struct requests *requests, uint64_t id);
+/* Like local__inode_may_change(), but ignores the creation and removal of known plain files in a
+ * directory. These change only its listing and timestamps, and local__name_may_change() covers
+ * their names. */
+bool local__inode_itself_may_change(const struct requests *requests, uint64_t id);
 
 /* visible_claims.c */
 /* Whether this node knows, without asking others, that it has applied all that is committed. */
-bool view__is_fresh(const struct requests *requests);
+bool local__is_fresh(const struct requests *requests);
 /* Whether a claim of this session is in the lock table although no caller has it. Either the caller
  * has released or lost it, or the grant has not been reported yet. */
-bool view__is_hidden(const struct requests *requests, const struct claim_view *claim);
+bool local__is_hidden(const struct requests *requests, const struct claim_view *claim);
 /* Whether a claim on the name, or anywhere in the lock if `name` is empty, may be hidden. False
  * positives are possible. */
-bool view__may_hide(const struct requests *requests, uint64_t lock, struct span name);
+bool local__may_hide(const struct requests *requests, uint64_t lock, struct span name);
 /* Whether the lock may have a claim that is visible to callers. False positives are possible. */
-bool view__may_be_held(const struct requests *requests, uint64_t lock);
+bool local__may_be_held(const struct requests *requests, uint64_t lock);
 /* Whether this node's commands in flight may release or downgrade a claim that competes with claims
  * on this name. False positives are possible. */
-bool view__may_give_back(const struct requests *requests, uint64_t lock, struct span name);
+bool local__may_give_back(const struct requests *requests, uint64_t lock, struct span name);
 /* Whether this node knows that the claim cannot be granted now to a caller that holds nothing.
  * O_EXCL is then refused without a command. */
-bool view__is_taken(const struct requests *requests, uint64_t lock, struct span name,
-                    enum claim_mode mode);
+bool local__is_taken(const struct requests *requests, uint64_t lock, struct span name,
+                     enum claim_mode mode);
 /* Whether a claim that conflicts with the command may be expired but resumable, in which case the
  * command would end it. Only the leader knows for certain (rule C3). */
-bool view__may_end_expired(const struct requests *requests, const struct command *command);
+bool local__may_end_expired(const struct requests *requests, const struct command *command);
 /* Whether commands are in flight that may end all claims of the handle. Other nodes may apply them
  * before this node does. */
-bool view__may_be_releasing(const struct requests *requests, const struct handle *handle);
+bool local__may_be_releasing(const struct requests *requests, const struct handle *handle);
 /* Finds the file that has a name now, as callers of this node see it: hidden claims do not count.
  * Returns false if the name is free. */
-bool view__visible_file(const struct requests *requests, uint64_t lock, struct span name,
-                        struct file_view *ret_view);
-/* Like view__visible_file(), for the name with this inode. If it returns false, it sets
+bool local__visible_file(const struct requests *requests, uint64_t lock, struct span name,
+                         struct file_view *ret_view);
+/* Like local__visible_file(), for the name with this inode. If it returns false, it sets
  * `ret_file->create_token` to 0. */
-bool view__find_file(const struct requests *requests, uint32_t name, struct file_view *ret_file);
+bool local__find_file(const struct requests *requests, uint32_t name, struct file_view *ret_file);
 /* Whether callers of this node see a claim of the lock table. */
-bool view__visible_claim(const struct requests *requests, const struct claim_view *view);
+bool local__visible_claim(const struct requests *requests, const struct claim_view *view);
 /* Whether the claim was reported to a caller on this node, which has neither released nor lost
  * it. */
-bool view__has_claim(const struct requests *requests, const struct claim_view *view);
+bool local__has_claim(const struct requests *requests, const struct claim_view *view);
 /* Whether new claims and lockfiles are refused, because this node is being stopped or removed. */
-bool view__refuses_claims(const struct requests *requests);
+bool local__refuses_claims(const struct requests *requests);
 /* Whether reads may be served from this node's lock table: the session has begun, and the table is
  * not known to differ from that of the other nodes. */
-bool view__may_show_table(const struct requests *requests);
+bool local__may_show_table(const struct requests *requests);
 
 /* reported_grants.c */
 /* What has happened in the lock table to a handle's reported claims. A revoked claim ends when this
@@ -355,176 +358,176 @@ struct losses {
     bool revoked;
 };
 /* Records that a grant is being reported to the handle's caller. */
-void view__note_reported(struct requests *requests, struct handle *handle,
-                         const struct effect *claim);
+void local__note_reported(struct requests *requests, struct handle *handle,
+                          const struct effect *claim);
 /* The key of the indexes that find fcntl claims and fcntl requests by their file and owner. */
-uint64_t view__owner_hash(uint32_t inode, uint64_t owner);
+uint64_t local__owner_hash(uint32_t inode, uint64_t owner);
 /* Returns the record of a reported fcntl claim, or NULL if there is none. */
-struct fcntl_record *view__find_fcntl(const struct requests *requests, uint32_t inode,
-                                      uint64_t owner, uint64_t token);
+struct fcntl_record *local__find_fcntl(const struct requests *requests, uint32_t inode,
+                                       uint64_t owner, uint64_t token);
 /* Whether this owner has any reported fcntl claim on the file. */
-bool view__holds_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner);
+bool local__holds_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner);
 /* Whether the fcntl claim `token`, which results from a conversion, replaces all or part of a
  * reported claim. */
-bool view__knew_replaced(const struct requests *requests, const struct handle *handle,
-                         uint64_t owner, uint64_t token);
+bool local__knew_replaced(const struct requests *requests, const struct handle *handle,
+                          uint64_t owner, uint64_t token);
 /* Whether a struct fcntl_record is available, apart from those that unanswered requests have
  * reserved. */
-bool view__has_room_for_fcntl(const struct requests *requests);
+bool local__has_room_for_fcntl(const struct requests *requests);
 /* Finds a reported fcntl claim that an UNLOCK of this range would end, and that has not yet used
  * the log space reserved for its release. Returns NULL if there is none. */
-struct fcntl_record *view__fcntl_within(const struct requests *requests, uint32_t inode,
-                                        uint64_t owner, uint64_t start, uint64_t end);
+struct fcntl_record *local__fcntl_within(const struct requests *requests, uint32_t inode,
+                                         uint64_t owner, uint64_t start, uint64_t end);
 /* Notes a proposed UNLOCK in the records that it affects. Other nodes may apply it before this node
  * does. */
-void view__note_fcntl_unlock(struct requests *requests, uint32_t inode,
-                             const struct command *unlock);
+void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
+                              const struct command *unlock);
 /* Call this when an UNLOCK was refused. The claims that it would have ended get their fences and
  * their reserved log space back. */
-void view__note_unlock_refused(struct requests *requests, const struct command *unlock);
+void local__note_unlock_refused(struct requests *requests, const struct command *unlock);
 /* Whether the lock table has ended or revoked a claim that callers still rely on, because the loss
  * has not been reported to them. */
-bool view__has_unreported_loss(const struct requests *requests, const struct handle *handle);
+bool local__has_unreported_loss(const struct requests *requests, const struct handle *handle);
 /* Whether the owner's reported claims still cover every byte that was originally granted with
  * `record`. */
-bool view__holds_all_bytes(const struct requests *requests, const struct fcntl_record *record);
+bool local__holds_all_bytes(const struct requests *requests, const struct fcntl_record *record);
 /* Whether the claim in an effect of the lock table is currently reported to the handle's caller. */
-bool view__is_reported(const struct requests *requests, const struct handle *handle,
-                       const struct effect *claim);
+bool local__is_reported(const struct requests *requests, const struct handle *handle,
+                        const struct effect *claim);
 /* Whether the handle has claims whose lease has run out, so that this node cannot know whether they
  * are still valid. */
-bool view__is_in_doubt(const struct requests *requests, const struct handle *handle);
+bool local__is_in_doubt(const struct requests *requests, const struct handle *handle);
 /* Sets `member`, which is the handle's `create.token` or `flock.token`, and counts the claim in its
  * user's share. */
-void view__set_token(struct requests *requests, struct handle *handle, uint64_t *member,
-                     uint64_t token);
+void local__set_token(struct requests *requests, struct handle *handle, uint64_t *member,
+                      uint64_t token);
 /* Iterates over an owner's fcntl records on a file. Pass 0 as `slot` for the first. Returns the
  * next slot, or 0 at the end. */
-uint32_t view__next_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner,
-                          uint32_t slot);
-/* Frees the record of a reported fcntl claim. Call view__handle_changed() afterwards. */
-void view__forget_fcntl(struct requests *requests, struct handle *handle, uint32_t slot);
+uint32_t local__next_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner,
+                           uint32_t slot);
+/* Frees the record of a reported fcntl claim. Call local__handle_changed() afterwards. */
+void local__forget_fcntl(struct requests *requests, struct handle *handle, uint32_t slot);
 /* Iterates over the fcntl records of a process for which the kernel may never send a FLUSH. Pass 0
  * as `after` for the first. Records with the same file and owner as `after` are skipped. Returns a
  * slot, or 0 at the end. */
-uint32_t view__next_unflushed_of(const struct requests *requests, const struct process *process,
-                                 uint32_t after);
+uint32_t local__next_unflushed_of(const struct requests *requests, const struct process *process,
+                                  uint32_t after);
 /* Removes the record of a reported claim. Returns false if there was none, because the claim was
  * never reported or has already been released. */
-bool view__forget_claim(struct requests *requests, struct handle *handle,
-                        const struct effect *effect);
+bool local__forget_claim(struct requests *requests, struct handle *handle,
+                         const struct effect *effect);
 /* Checks whether the lock table has ended or revoked any reported claim of the handle. */
-struct losses view__losses_of(const struct requests *requests, const struct handle *handle);
+struct losses local__losses_of(const struct requests *requests, const struct handle *handle);
 /* The handle that holds the claims on which `handle` relies. That is `handle` itself, unless it has
  * asked by fcntl for bytes that its process already held through another handle. */
-struct handle *view__holding_handle(const struct requests *requests, const struct handle *handle);
+struct handle *local__holding_handle(const struct requests *requests, const struct handle *handle);
 /* Returns the number of the handle whose claim protects a write through `handle`, as
- * view__holding_handle() finds it, or 0 if there is no such claim. */
-uint64_t view__write_holder(const struct requests *requests, const struct handle *handle);
+ * local__holding_handle() finds it, or 0 if there is no such claim. */
+uint64_t local__write_holder(const struct requests *requests, const struct handle *handle);
 
 /* claims_by_process.c */
 /* Records that this process asks for a claim through the handle. */
-void view__handle_set_locker(struct requests *requests, struct handle *handle,
-                             const struct process *process);
+void local__handle_set_locker(struct requests *requests, struct handle *handle,
+                              const struct process *process);
 /* Returns the largest token among the claims that a process holds in a lock, or has lost there
  * without closing the file, or 0 if there are none. As long as it holds any claim, those that it
  * has released count too. `ret_lost` says whether that token's claim was lost. */
-uint64_t view__token_of(const struct requests *requests, uint64_t lock,
-                        const struct process *process, bool *ret_lost);
+uint64_t local__token_of(const struct requests *requests, uint64_t lock,
+                         const struct process *process, bool *ret_lost);
 /* Iterates over a process's handles in a lock that hold or have lost a claim. `user` selects the
  * handles that it opened, or those that it only locked. Pass NULL as `last` for the first. Returns
  * NULL at the end. */
-const struct handle *view__next_handle_of(const struct requests *requests, uint64_t lock,
-                                          const struct process *process, enum handle_user user,
-                                          const struct handle *last);
+const struct handle *local__next_handle_of(const struct requests *requests, uint64_t lock,
+                                           const struct process *process, enum handle_user user,
+                                           const struct handle *last);
 /* Whether a process that holds a claim in the lock has this token. */
-bool view__is_token_of_holder(const struct requests *requests, uint64_t lock, uint64_t token);
+bool local__is_token_of_holder(const struct requests *requests, uint64_t lock, uint64_t token);
 /* Updates the indexes by process, token and name. Call it whenever the claims of a handle have
  * changed. */
-void view__handle_changed(struct requests *requests, struct handle *handle);
+void local__handle_changed(struct requests *requests, struct handle *handle);
 /* Emits NODE_ACTION_ON_LOSS, which registers with the I/O layer the signal to send if the handle
  * loses a claim. */
-void view__emit_on_loss(struct requests *requests, const struct handle *handle);
+void local__emit_on_loss(struct requests *requests, const struct handle *handle);
 
 /* open_files.c */
 /* Gets the ordinary file that a handle has open. Returns false for any other kind of handle. */
-bool view__file_of_handle(const struct requests *requests, const struct handle *handle,
-                          struct inode_view *ret_file);
+bool local__file_of_handle(const struct requests *requests, const struct handle *handle,
+                           struct inode_view *ret_file);
 /* Returns the handle with this number, or NULL if it no longer exists. */
-struct handle *view__handle(const struct requests *requests, uint64_t number);
+struct handle *local__handle(const struct requests *requests, uint64_t number);
 /* Creates an open handle, which pins the inode. Returns NULL if there is no room. */
-struct handle *view__handle_make(struct requests *requests, enum handle_type type, uint32_t inode,
-                                 const struct process *opener);
-/* Like view__handle_make(), but also returns NULL if the caller's quota is used up. */
-struct handle *view__handle_open(struct requests *requests, enum handle_type type, uint32_t inode,
-                                 const struct process *opener);
+struct handle *local__handle_make(struct requests *requests, enum handle_type type, uint32_t inode,
+                                  const struct process *opener);
+/* Like local__handle_make(), but also returns NULL if the caller's quota is used up. */
+struct handle *local__handle_open(struct requests *requests, enum handle_type type, uint32_t inode,
+                                  const struct process *opener);
 /* Changes `handle->claims`, and asserts that the transition is allowed. */
-void view__set_claims_state(struct handle *handle, enum claims_state state);
+void local__set_claims_state(struct handle *handle, enum claims_state state);
 /* Moves a handle that holds nothing to HANDLE_CLOSED. It proposes nothing, and does not free the
  * handle. */
-void view__handle_abandon(struct requests *requests, struct handle *handle);
+void local__handle_abandon(struct requests *requests, struct handle *handle);
 /* Frees a handle if it is closed and not in use. */
-void view__handle_drop_unused(struct requests *requests, struct handle *handle);
-/* Like view__handle_drop_unused(), but ignores the claim `token`. This is needed in the callback
+void local__handle_drop_unused(struct requests *requests, struct handle *handle);
+/* Like local__handle_drop_unused(), but ignores the claim `token`. This is needed in the callback
  * for the end of a claim, during which the claim is still in the lock table. */
-void view__handle_drop_ignoring(struct requests *requests, struct handle *handle, uint64_t token);
+void local__handle_drop_ignoring(struct requests *requests, struct handle *handle, uint64_t token);
 /* Whether the lock table has a claim of the handle, hidden or not. */
-bool view__holds_in_table(const struct requests *requests, const struct handle *handle);
+bool local__holds_in_table(const struct requests *requests, const struct handle *handle);
 /* Whether the lock table has a waiter of the handle. */
-bool view__waits_in_table(const struct requests *requests, const struct handle *handle);
+bool local__waits_in_table(const struct requests *requests, const struct handle *handle);
 /* Whether the handle has a claim or a waiter in the lock table, or a command in flight. */
-bool view__handle_in_use(const struct requests *requests, const struct handle *handle);
+bool local__handle_in_use(const struct requests *requests, const struct handle *handle);
 /* Whether the handle has a claim that was reported to its caller. */
-bool view__handle_holds(const struct handle *handle);
+bool local__handle_holds(const struct handle *handle);
 /* Returns the handle's slot in `handles`, counted from 1. */
-uint32_t view__handle_slot(const struct requests *requests, const struct handle *handle);
+uint32_t local__handle_slot(const struct requests *requests, const struct handle *handle);
 /* Sets the inode by which the kernel knows an open file, and pins it. */
-void view__handle_set_file(struct requests *requests, struct handle *handle, uint32_t file);
+void local__handle_set_file(struct requests *requests, struct handle *handle, uint32_t file);
 /* Wakes callers that poll the open file. */
-void view__wake_pollers(struct requests *requests, const struct handle *handle);
+void local__wake_pollers(struct requests *requests, const struct handle *handle);
 
 /* quotas.c */
-void view__quota_layout(struct requests *requests, struct arena *arena,
-                        const struct node_limits *limits);
+void local__quota_layout(struct requests *requests, struct arena *arena,
+                         const struct node_limits *limits);
 /* Logs the quota refusals that rate limiting has held back, once their time has come. */
-void view__quota_tick(struct requests *requests);
+void local__quota_tick(struct requests *requests);
 /* Counts and logs that the lock table has refused a command of this node, because its user's quota
  * in `pool` is used up. */
-void view__note_table_refusal(struct requests *requests, const struct command *command,
-                              enum table_pool pool);
+void local__note_table_refusal(struct requests *requests, const struct command *command,
+                               enum table_pool pool);
 /* The name of a resource in control files and metrics. */
-const char *view__resource_label(enum node_resource what);
+const char *local__resource_label(enum node_resource what);
 /* Adds the lines of `.lockfs/users` that follow `key`, and advances the key. Returns false at the
  * end. */
-bool view__next_user(const struct requests *requests, uint64_t *key, struct text *lines);
+bool local__next_user(const struct requests *requests, uint64_t *key, struct text *lines);
 /* Asks the kernel to forget inodes if there are many, or if one was refused. */
-void view__trim_inodes(struct requests *requests);
+void local__trim_inodes(struct requests *requests);
 /* Checks the current user's quota. Returns true if it allows `count` more of a resource, and
  * otherwise counts and logs the refusal. */
-bool view__admit(struct requests *requests, enum node_resource what, uint32_t count);
+bool local__admit(struct requests *requests, enum node_resource what, uint32_t count);
 /* Resets the users' quotas of commands after the session has ended. Only the requests that wait for
  * a linearizable read remain charged. */
-void view__recount_commands(struct requests *requests);
+void local__recount_commands(struct requests *requests);
 
 /* lock_paths.c */
 /* Returns a hash of an ordinary file's current path. `name` is the internal name under which the
  * file is locked. Returns 0 for any other kind of name. */
-uint64_t view__path_hash(const struct requests *requests, uint64_t lock, struct span name);
+uint64_t local__path_hash(const struct requests *requests, uint64_t lock, struct span name);
 
 /* notices.c */
 /* Logs a notice about a file, with its path. Overwrites requests->data. */
-void view__notice(struct requests *requests, const struct node_notice *notice, uint64_t lock,
-                  struct span name);
+void local__notice(struct requests *requests, const struct node_notice *notice, uint64_t lock,
+                   struct span name);
 /* Logs that a directory was opened as if to flock it, and returns the negative errno. */
-int view__refuse_directory_lock(struct requests *requests, const struct node_request *request,
-                                uint64_t lock, struct span name);
+int local__refuse_directory_lock(struct requests *requests, const struct node_request *request,
+                                 uint64_t lock, struct span name);
 /* Logs that a file was to be changed without a claim, and returns the negative errno. */
-int view__refuse_write(struct requests *requests, const struct kernel_inode *name,
-                       const struct process *process);
+int local__refuse_write(struct requests *requests, const struct kernel_inode *name,
+                        const struct process *process);
 /* Logs that link, symlink, mknod or rename was refused, if `directory` is a lock that cannot have
  * ordinary files. */
-void view__notice_refused_name(struct requests *requests, const struct node_request *request,
-                               uint64_t directory, struct span name);
+void local__notice_refused_name(struct requests *requests, const struct node_request *request,
+                                uint64_t directory, struct span name);
 
 /* claim_fences.c */
 /* Why a claim that is granted now gets no fence. */
@@ -535,35 +538,35 @@ enum fence_exemption {
     EXEMPT_ON_LOSS,
     EXEMPT_INVISIBLE, /* the holder is outside the daemon's PID namespace */
 };
-enum fence_exemption view__fence_exemption(const struct requests *requests,
-                                           const struct handle *handle);
-struct fence_open_file view__describe_open_file(const struct requests *requests,
-                                                const struct handle *handle);
+enum fence_exemption local__fence_exemption(const struct requests *requests,
+                                            const struct handle *handle);
+struct fence_open_file local__describe_open_file(const struct requests *requests,
+                                                 const struct handle *handle);
 /* Updates the fencer's record of an open file. Call it when the file is opened or closed, or when
  * another process locks it. */
-void view__publish_open_file(struct requests *requests, const struct handle *handle);
+void local__publish_open_file(struct requests *requests, const struct handle *handle);
 /* Takes a reference to a fence for a reported claim. Returns its row, or 0 if the claim is not
  * fenced. */
-uint32_t view__fence_claim(struct requests *requests, const struct handle *handle, uint64_t token);
-/* The cursor of view__next_fence_of(). Initialize it to zeros. */
+uint32_t local__fence_claim(struct requests *requests, const struct handle *handle, uint64_t token);
+/* The cursor of local__next_fence_of(). Initialize it to zeros. */
 struct fence_walk {
     uint32_t steps;
     uint32_t record;
 };
 /* Iterates over a handle's fenced claims. Returns a pointer to the next claim's fence row, or NULL
  * at the end. */
-uint32_t *view__next_fence_of(const struct requests *requests, struct handle *handle,
-                              struct fence_walk *walk);
+uint32_t *local__next_fence_of(const struct requests *requests, struct handle *handle,
+                               struct fence_walk *walk);
 /* Shortens all fences of a handle after its TTL has decreased, because a handle loses all its
  * claims together. */
-void view__shorten_fences_of(struct requests *requests, struct handle *handle);
+void local__shorten_fences_of(struct requests *requests, struct handle *handle);
 /* Drops the references that a handle's claims have to their fences. */
-void view__leave_fences_of(struct requests *requests, struct handle *handle);
+void local__leave_fences_of(struct requests *requests, struct handle *handle);
 /* Recreates the fences of a handle. Call it after LOCKFS_IOC_ON_LOSS, which changes how the handle
  * is fenced. */
-void view__renew_fences(struct requests *requests, struct handle *handle);
+void local__renew_fences(struct requests *requests, struct handle *handle);
 /* Orders the fencer to kill all holders of the handle's claims. Returns true if it has yet to
  * confirm a kill. */
-bool view__kill_holders(struct requests *requests, struct handle *handle, enum fence_cause cause);
+bool local__kill_holders(struct requests *requests, struct handle *handle, enum fence_cause cause);
 
 #endif

@@ -13,11 +13,11 @@
  * - A *fence* is the record from which the fencer process pauses or kills a holder's process tree.
  * - A *lockfile* is an ordinary file, such as job.lock, that locks by existing.
  */
-#ifndef FS_NODE_INFLIGHT_PENDING_H
-#define FS_NODE_INFLIGHT_PENDING_H
+#ifndef FS_NODE_INFLIGHT_INFLIGHT_H
+#define FS_NODE_INFLIGHT_INFLIGHT_H
 
 #include "entry_points.h"
-#include "fs/node/local_state/view.h"
+#include "fs/node/local_state/local.h"
 
 /* Identifies a command that may have created an ordinary file's name although its caller got an
  * error. The record is kept until the FILE_UNDO that removes the name is applied. */
@@ -63,66 +63,66 @@ struct pending_part {
 /* grants.c */
 /* Moves a flock, fcntl or O_EXCL request that has lost its place in the queue to REQUEST_RETRYING.
  * Ignores any other request. */
-void pending__schedule_retry(struct requests *requests, struct request *request);
-/* Calls pending__retry_or_fail() for all requests in REQUEST_RETRYING, in the order in which they
+void inflight__schedule_retry(struct requests *requests, struct request *request);
+/* Calls inflight__retry_or_fail() for all requests in REQUEST_RETRYING, in the order in which they
  * were scheduled. */
-void pending__retry_in_order(struct requests *requests);
+void inflight__retry_in_order(struct requests *requests);
 /* Acts on the result of a request for a claim: granted, already held, or refused with `error`. The
  * reply waits if the lease does not cover the claim yet. */
-void pending__settle_request(struct requests *requests, struct handle *handle,
-                             struct request *request, const struct effect *claim, int error);
+void inflight__settle_request(struct requests *requests, struct handle *handle,
+                              struct request *request, const struct effect *claim, int error);
 /* Handles a request that has lost its place in the queue, or its pending grant. The request is
  * proposed again if it is blocking, or had found its claim already held. Otherwise it fails. It
  * always fails if its handle has lost a claim. */
-void pending__retry_or_fail(struct requests *requests, struct request *request);
+void inflight__retry_or_fail(struct requests *requests, struct request *request);
 /* Retries or fails the requests for a claim that has ended before its grant was reported. Do not
  * call this for a claim that was converted, or two pending requests would convert each other's
  * claims forever. */
-void pending__end_pending_grants(struct requests *requests, uint64_t token);
+void inflight__end_pending_grants(struct requests *requests, uint64_t token);
 /* Fails or retries the requests for a claim that was revoked before its grant was reported. */
-void pending__revoke_pending_grants(struct requests *requests, uint64_t token);
+void inflight__revoke_pending_grants(struct requests *requests, uint64_t token);
 /* Call this after a snapshot, which may have skipped the grant of an fcntl conversion whose request
  * was cancelled. The new claim includes bytes that the owner believes it holds, so it counts as
  * reported from now on (rule C8). */
-void pending__keep_conversions(struct requests *requests);
+void inflight__keep_conversions(struct requests *requests);
 
 /* releases_and_losses.c */
 /* Releases the claims of a handle that its caller has closed. */
-void pending__handle_close(struct requests *requests, struct handle *handle);
+void inflight__handle_close(struct requests *requests, struct handle *handle);
 /* Call this when the lock table has ended a claim of the handle. Unless the caller asked for that,
  * further requests through the handle fail with ESTALE. */
-void pending__claim_ended(struct requests *requests, struct handle *handle,
-                          const struct effect *effect);
+void inflight__claim_ended(struct requests *requests, struct handle *handle,
+                           const struct effect *effect);
 /* Notifies the users of a handle that its claims are lost, but does not yet end the claims in the
  * lock table. */
-void pending__announce_loss(struct requests *requests, struct handle *handle,
-                            enum node_notice_type why);
+void inflight__announce_loss(struct requests *requests, struct handle *handle,
+                             enum node_notice_type why);
 /* Takes all claims away from a handle. It orders the fencer to kill the holders, notifies them
- * unless pending__announce_loss() has done so, and then proposes a LOSE for each claim. */
-void pending__handle_lose(struct requests *requests, struct handle *handle,
-                          enum node_notice_type why);
+ * unless inflight__announce_loss() has done so, and then proposes a LOSE for each claim. */
+void inflight__handle_lose(struct requests *requests, struct handle *handle,
+                           enum node_notice_type why);
 /* Marks the claims of all handles as lost, because the session has ended. */
-void pending__lose_all(struct requests *requests);
+void inflight__lose_all(struct requests *requests);
 /* Forgets all commands in flight and their reservations, because their session has ended. */
-void pending__forget_commands(struct requests *requests);
+void inflight__forget_commands(struct requests *requests);
 /* Serves FLUSH. As POSIX requires, closing any descriptor of a file releases all fcntl locks that
  * the closing process has on it. */
-int pending__flush(struct requests *requests, const struct node_request *request);
+int inflight__flush(struct requests *requests, const struct node_request *request);
 /* Releases the fcntl locks of a process that has exited, where the kernel may send no FLUSH. */
-void pending__flush_all_of(struct requests *requests, const struct process *process);
+void inflight__flush_all_of(struct requests *requests, const struct process *process);
 
 /* grace.c */
 /* The fencer has killed a process tree that held a claim. The claim's handle loses all its claims,
  * at once or as soon as no other process can rely on them. */
-void pending__job_killed(struct requests *requests, const struct fence_report *report);
+void inflight__job_killed(struct requests *requests, const struct fence_report *report);
 /* Takes away the claims of a handle although its lease may still be valid, as `lockfs break` or a
  * shutdown does. The claims are withheld from others until the holders are killed and any promised
  * lease is over, or until the holders release them. */
-void pending__take_claims(struct requests *requests, struct handle *handle,
-                          enum node_notice_type why);
+void inflight__take_claims(struct requests *requests, struct handle *handle,
+                           enum node_notice_type why);
 /* Call this when a handle that has lost its claims gets a new fcntl claim by a conversion. The
  * holder may still rely on those bytes, so the new claim is withheld from others as well. */
-void pending__withhold_replacement(struct requests *requests, struct handle *handle);
+void inflight__withhold_replacement(struct requests *requests, struct handle *handle);
 
 /* lock_requests.c */
 /* What a caller asks for by flock or fcntl. */
@@ -137,164 +137,165 @@ struct lock_request {
     uint64_t end;
 };
 /* Whether a non-blocking request would be refused according to this node's copy of the lock table.
- * pending__lock_file() then fails with EWOULDBLOCK without a command, so a linearizable read must
+ * inflight__lock_file() then fails with EWOULDBLOCK without a command, so a linearizable read must
  * first show that the copy is up to date. */
-bool pending__table_refuses(const struct requests *requests, const struct handle *handle,
-                            const struct lock_request *asked);
+bool inflight__table_refuses(const struct requests *requests, const struct handle *handle,
+                             const struct lock_request *asked);
 /* Proposes a flock or fcntl request again. The new command is ordered after every CANCEL in
  * flight. */
-void pending__retry(struct requests *requests, struct request *retried);
+void inflight__retry(struct requests *requests, struct request *retried);
 /* Asks the I/O layer to report the exit of `process` if the kernel may never send a FLUSH for this
  * owner's fcntl locks. requests_process_ended() then releases them. */
-void pending__watch_locker(struct requests *requests, const struct handle *handle, uint64_t owner,
-                           const struct process *process);
+void inflight__watch_locker(struct requests *requests, const struct handle *handle, uint64_t owner,
+                            const struct process *process);
 /* Proposes the ACQUIRE or UNLOCK of a flock or fcntl request. Returns a negative errno if it is
  * refused at once. */
-int pending__lock_file(struct requests *requests, const struct node_request *request,
-                       struct handle *handle, const struct lock_request *asked);
+int inflight__lock_file(struct requests *requests, const struct node_request *request,
+                        struct handle *handle, const struct lock_request *asked);
 
 /* promised_leases.c */
 /* Returns how much longer a caller may rely on the lease that LOCKFS_IOC_LEASE has reported for the
  * handle. */
-uint64_t pending__promised_ms(const struct requests *requests, const struct handle *handle);
+uint64_t inflight__promised_ms(const struct requests *requests, const struct handle *handle);
 /* Records that `asker` may rely on the handle's remaining lease. Call it before reporting that
  * lease. This function and the next return 0, or -ERESTART until the record has been written to its
  * file. */
-int pending__promise_lease(struct requests *requests, struct handle *handle,
-                           const struct process *asker);
+int inflight__promise_lease(struct requests *requests, struct handle *handle,
+                            const struct process *asker);
 /* Call this before an fcntl ACQUIRE is proposed. If it may replace claims whose lease was promised,
  * the promise is recorded for its handle too. */
-int pending__pass_promise_on(struct requests *requests, struct handle *handle,
-                             const struct command *acquire);
+int inflight__pass_promise_on(struct requests *requests, struct handle *handle,
+                              const struct command *acquire);
 
 /* cancel.c */
 /* Fails a handle's unanswered requests for claims or for a job run with ESTALE. Call it when the
  * handle has lost a claim. */
-void pending__cancel_all_of(struct requests *requests, const struct handle *handle);
+void inflight__cancel_all_of(struct requests *requests, const struct handle *handle);
 /* One thread has closed a descriptor while another thread of the same owner waits through it for an
  * fcntl lock. Such requests fail with EBADF now. After a grant the kernel would return EBADF as
  * well, but would never unlock the bytes. */
-void pending__cancel_closed_waits(struct requests *requests, uint32_t inode, uint64_t handle,
-                                  uint64_t owner);
+void inflight__cancel_closed_waits(struct requests *requests, uint32_t inode, uint64_t handle,
+                                   uint64_t owner);
 /* Cancels a request for a claim, and replies with `error`. A CANCEL command undoes whatever the
  * request has been or will be granted (rule C8). */
-void pending__cancel(struct requests *requests, struct request *request, int error);
+void inflight__cancel(struct requests *requests, struct request *request, int error);
 
 /* undo_create.c */
 /* Proposes to remove the name that a request's command may have created. Call it when the request
  * is about to fail. */
-void pending__undo(struct requests *requests, struct request *request);
-/* Like pending__undo(), for the lockfile that a restarted open(2) has created, if any. No room is
+void inflight__undo(struct requests *requests, struct request *request);
+/* Like inflight__undo(), for the lockfile that a restarted open(2) has created, if any. No room is
  * reserved for this command any more, so the name stays if there is none. */
-void pending__undo_restarted(struct requests *requests, const struct restarted_call *call);
+void inflight__undo_restarted(struct requests *requests, const struct restarted_call *call);
 /* Undoes and forgets the restarted system calls of a process that has exited. */
-void pending__end_restarts_of(struct requests *requests, const struct process *process);
+void inflight__end_restarts_of(struct requests *requests, const struct process *process);
 /* Records that the name which a request may have created must be removed, but proposes nothing.
  * Returns the slot of the record, or 0 if there is nothing to undo or no room. */
-uint32_t pending__remember_undo(struct requests *requests, struct request *request);
+uint32_t inflight__remember_undo(struct requests *requests, struct request *request);
 /* When the next session begins, proposes all undos that are not applied yet. */
-void pending__repeat_undos(struct requests *requests);
+void inflight__repeat_undos(struct requests *requests);
 /* Whether a link to this inode is being undone. */
-bool pending__undoes_link_to(const struct requests *requests, uint64_t id);
+bool inflight__undoes_link_to(const struct requests *requests, uint64_t id);
 /* Whether the name that the command `made_by` has created is being removed by an undo. */
-bool pending__undoes(const struct requests *requests, const struct undo_command *made_by);
-void pending__forget_undo(struct requests *requests, uint32_t slot);
+bool inflight__undoes(const struct requests *requests, const struct undo_command *made_by);
+void inflight__forget_undo(struct requests *requests, uint32_t slot);
 
 /* job_runs.c */
 /* Sets the token of the job run that is in progress under a handle, or 0 for none. While it is set,
  * log space is reserved for the END_RUN (rule C10). */
-void pending__set_run(struct requests *requests, struct handle *handle, uint64_t token);
+void inflight__set_run(struct requests *requests, struct handle *handle, uint64_t token);
 /* Proposes the END_RUN of a handle's run, if it has one. */
-void pending__propose_run_end(struct requests *requests, struct handle *handle,
-                              struct run_outcome outcome);
+void inflight__propose_run_end(struct requests *requests, struct handle *handle,
+                               struct run_outcome outcome);
 /* When a session ends, notes its unapplied END_RUN commands. For each unapplied BEGIN_RUN, it notes
  * an END_RUN with RUN_UNDONE. */
-void pending__remember_run_ends(struct requests *requests);
-/* When the next session begins, proposes the commands that pending__remember_run_ends() has
+void inflight__remember_run_ends(struct requests *requests);
+/* When the next session begins, proposes the commands that inflight__remember_run_ends() has
  * saved. */
-void pending__repeat_run_ends(struct requests *requests);
+void inflight__repeat_run_ends(struct requests *requests);
 
 /* submit.c */
-/* Copies the caller's identity into a command. pending__submit() does this itself if
+/* Copies the caller's identity into a command. inflight__submit() does this itself if
  * command_names_caller(). */
-void pending__name_caller(const struct node_request *from, struct command *command);
+void inflight__name_caller(const struct node_request *from, struct command *command);
 /* Proposes the command of a request, whose `struct request` then waits for the result. Returns 0,
  * or a negative errno with which the request must still be answered. */
-int pending__submit(struct requests *requests, const struct node_request *from,
-                    struct command *command, uint64_t handle, bool is_release);
+int inflight__submit(struct requests *requests, const struct node_request *from,
+                     struct command *command, uint64_t handle, bool is_release);
 /* Moves a request to REQUEST_FREE, and frees its resources. A reply must be sent next. */
-void pending__finish(struct requests *requests, struct request *request);
+void inflight__finish(struct requests *requests, struct request *request);
 /* Finishes a request, and answers it with a negative errno or, for 0, with NODE_REPLY_DONE. */
-void pending__conclude(struct requests *requests, struct request *request, int error);
+void inflight__conclude(struct requests *requests, struct request *request, int error);
 /* Finishes and answers a request whose command was not applied before its deadline, or before its
  * session ended. */
-void pending__give_up(struct requests *requests, struct request *request, int error);
-void pending__stop_deadline(struct requests *requests, struct request *request);
+void inflight__give_up(struct requests *requests, struct request *request, int error);
+void inflight__stop_deadline(struct requests *requests, struct request *request);
 /* Makes the request time out after --op-timeout, counted from now. */
-void pending__start_deadline(struct requests *requests, struct request *request);
+void inflight__start_deadline(struct requests *requests, struct request *request);
 
 /* leftover_fcntl_claims.c */
 /* Releases an owner's fcntl claims on a file that were never reported and that no request is
  * waiting for. Call it when a CANCEL is applied, and when a request with `keeps_leftover` finishes.
  */
-void pending__end_leftovers(struct requests *requests, uint32_t file, uint64_t owner);
+void inflight__end_leftovers(struct requests *requests, uint32_t file, uint64_t owner);
 /* Call this when a request in REQUEST_GRANTED is cancelled. It acts only if the grant has converted
  * older claims. The lease did not cover those either, so they were never reported or have been
  * lost. The new claim is released here if it is revoked, or if the handle is closed or has lost a
- * claim. Otherwise it is left to another request for its bytes, or to pending__end_leftovers(). */
-void pending__end_converted(struct requests *requests, const struct handle *handle,
-                            const struct request *request);
+ * claim. Otherwise it is left to another request for its bytes, or to inflight__end_leftovers(). */
+void inflight__end_converted(struct requests *requests, const struct handle *handle,
+                             const struct request *request);
 /* Proposes to end a claim that was never reported. `clean` means that no caller loses anything as a
  * result. */
-void pending__end_unreported(struct requests *requests, uint64_t token, bool clean);
+void inflight__end_unreported(struct requests *requests, uint64_t token, bool clean);
 
 /* queue_bypass.c */
 /* Whether a flock or fcntl request bypasses the queue (rule A2). It does if the caller or one of
  * its ancestors holds a compatible claim on the same resource. Otherwise there could be a deadlock:
  * a queued request waits for that claim, its holder waits for the caller, and the caller would be
  * queued after that request. */
-bool pending__bypasses_queue(const struct requests *requests, const struct node_request *request,
-                             const struct command *acquire);
-/* Whether pending__bypasses_queue() needs the ancestors of the caller. If not, the request does
+bool inflight__bypasses_queue(const struct requests *requests, const struct node_request *request,
+                              const struct command *acquire);
+/* Whether inflight__bypasses_queue() needs the ancestors of the caller. If not, the request does
  * not bypass the queue. */
-bool pending__may_bypass_queue(const struct requests *requests, const struct node_request *request);
+bool inflight__may_bypass_queue(const struct requests *requests,
+                                const struct node_request *request);
 /* Whether a request is queued for the file, or a blocking ACQUIRE for it is in flight. A release
  * must then be flushed at once. A wrong answer delays a waiter by at most LIMIT_DEFERRED_MS. */
-bool pending__is_awaited(const struct requests *requests, uint32_t inode);
+bool inflight__is_awaited(const struct requests *requests, uint32_t inode);
 /* Whether a blocking ACQUIRE is expected to be queued, and so is not urgent. A wrong answer delays
  * it by at most LIMIT_DEFERRED_MS. */
-bool pending__will_queue(const struct requests *requests, const struct command *acquire);
+bool inflight__will_queue(const struct requests *requests, const struct command *acquire);
 
 /* request_states.c */
 /* Proposes an urgent command to the session. With `is_release`, it may use the space reserved for
  * releases. Returns 0 or a negative errno. If the user's quota of commands is used up, it logs the
  * refusal and returns -ENOLCK. */
-int pending__propose(struct requests *requests, struct command *command, bool is_release);
-/* Like pending__propose(). A command that is not `urgent` may be held back for
+int inflight__propose(struct requests *requests, struct command *command, bool is_release);
+/* Like inflight__propose(). A command that is not `urgent` may be held back for
  * LIMIT_DEFERRED_MS. */
-int pending__propose_when(struct requests *requests, struct command *command, bool is_release,
-                          bool urgent);
+int inflight__propose_when(struct requests *requests, struct command *command, bool is_release,
+                           bool urgent);
 /* Changes the state of a request, along with its list and its reservations. Asserts that the
  * transition is allowed. */
-void pending__set_state(struct requests *requests, struct request *request,
-                        enum request_state state);
+void inflight__set_state(struct requests *requests, struct request *request,
+                         enum request_state state);
 /* Counts what a command reserves, when it is proposed (`change` is 1) and when it is applied (-1).
  * Returns the handle that the command keeps alive, or NULL. */
-struct handle *pending__count_command(struct requests *requests, const struct command *command,
-                                      int change);
+struct handle *inflight__count_command(struct requests *requests, const struct command *command,
+                                       int change);
 
 /* request_lookup.c */
 /* The request whose command has this number, or NULL if none waits for it. */
-struct request *pending__find_by_seq(const struct requests *requests, uint64_t seq);
+struct request *inflight__find_by_seq(const struct requests *requests, uint64_t seq);
 /* Whether a request creates a claim or a lock directory if it succeeds, so that giving it up
  * requires a CANCEL. */
-bool pending__may_become_claim(const struct request *request);
+bool inflight__may_become_claim(const struct request *request);
 /* Sets the owner and the bytes of an fcntl request, and adds it to `requests_by_owner`. */
-void pending__set_owner(struct requests *requests, struct request *request, uint64_t owner,
-                        uint64_t start, uint64_t end);
+void inflight__set_owner(struct requests *requests, struct request *request, uint64_t owner,
+                         uint64_t start, uint64_t end);
 /* The fcntl request of an owner on a file that follows `after`, or the first one if `after` is
  * NULL. Returns NULL at the end. */
-struct request *pending__next_of_owner(const struct requests *requests, uint32_t inode,
-                                       uint64_t owner, const struct request *after);
+struct request *inflight__next_of_owner(const struct requests *requests, uint32_t inode,
+                                        uint64_t owner, const struct request *after);
 
 #endif
