@@ -11,7 +11,7 @@
 
 #include "client-tools/base/tool.h"
 
-/* The service's configuration file. This must match fs/daemon/lockfsd.service. */
+/* The service's configuration file. This must match packaging/systemd/lockfsd.service. */
 #define SERVICE_CONFIG "/etc/lockfs/lockfsd.conf"
 
 enum {

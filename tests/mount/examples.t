@@ -74,7 +74,7 @@ def cron_without_daemon(node):
 
 def unit():
     """systemd's own check, of a copy that names the daemon which is here."""
-    with open(t.REPOSITORY + "/fs/daemon/lockfsd.service") as file:
+    with open(t.REPOSITORY + "/packaging/systemd/lockfsd.service") as file:
         text = file.read()
     t.same(text.count("ExecStart=lockfsd "), 1, "lockfsd.service starts lockfsd")
     copy = t.base() + "/lockfsd.service"
