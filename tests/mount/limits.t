@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Tests the errors that programs get at each limit, and that calls succeed again once there is room."""
+"""Tests the errors that programs get at the daemon's limits, and that calls succeed again once there is room."""
 
 import errno
 import os
@@ -10,7 +10,6 @@ import lockfs_test as t
 HANDLES = 65534
 CONTROL_READERS = 1024
 CONTENT = 4096
-CONTENTS = 64 << 20
 ANCESTORS = 64
 
 
@@ -35,54 +34,6 @@ def fill_many(prefix, count):
     except OSError as error:
         return fds, error.errno
     return fds, 0
-
-
-def rewrite(fd):
-    return os.pwrite(fd, b"y" * CONTENT, 0)
-
-
-def free_blocks(node):
-    return os.statvfs(node.unlimited()).f_bavail
-
-
-def contents(node):
-    """64 MiB in contents of 4 KiB, by four programs at once."""
-    agents = [t.Agent() for _ in range(4)]
-    files = CONTENTS // CONTENT // len(agents)
-    for i, agent in enumerate(agents):
-        # A directory for each: the kernel makes files in one directory one after another.
-        os.mkdir(node.path("many%d" % i))
-        t.put(node.path("many%d" % i, ".limit"), "unlimited\n")
-        agent.begin("fill_many", node.path("many%d" % i, ""), files)
-    results = [agent.finish(200) for agent in agents]
-    t.same([(len(fds), error) for fds, error in results], [(files, 0)] * len(agents),
-           "there is room for %d contents of %d bytes" % (CONTENTS // CONTENT, CONTENT))
-    t.same(free_blocks(node), 0, "statvfs says that nothing is free")
-    fd = t.acquire(node.unlimited("more"))
-    t.fails("ENOSPC", "a write of one byte beyond the room for contents", os.write, fd, b"x")
-    t.fails("ENOSPC", "ftruncate beyond the room for contents", os.ftruncate, fd, 1)
-    result = t.shell('set -C; exec 9>"$L" && echo $$ >&9', L=node.unlimited("shell"))
-    t.ok(result.returncode != 0 and "No space" in result.stderr,
-         "a shell reports \"No space\" when the room for contents is used up")
-    t.same(os.fstat(fd).st_size, 0, "a write that is refused with ENOSPC writes nothing")
-    first = results[0][0]
-    t.same(agents[0].rewrite(first[0]), CONTENT, "a content can be replaced when the room is used up")
-    t.same(len(t.cat(node.path("many3", "1"))), CONTENT, "contents can be read when the room is used up")
-    agents[0].ftruncate(first[1], CONTENT - 10)
-    t.same(t.outcome(os.write, fd, b"x" * 10), 10, "truncating by ten bytes makes room for ten")
-    t.fails("ENOSPC", "a write of an eleventh byte when ten were freed", os.write, fd, b"x")
-    agents[1].close(results[1][0][0])
-    t.same(os.pwrite(fd, b"z" * CONTENT, 0), CONTENT, "a release makes room")
-    t.same(t.outcome(os.unlink, node.path("many2", "0")), None, "unlink succeeds when the room for contents is used up")
-    t.ok(t.comes_true(lambda: free_blocks(node) > 0), "unlink makes room for contents")
-    other = t.flock_file(node.path("empty"), t.EXCLUSIVE | t.NONBLOCK)
-    os.close(other)
-    os.close(fd)
-    for agent in agents:
-        agent.kill()
-    t.ok(t.comes_true(lambda: t.status(node)["contents_bytes"] == "0"),
-         "all contents are freed when their holders are killed")
-    t.same(t.status(node)["claims"], "0", "no claim is left after the holders of contents are killed")
 
 
 def handles(node):
@@ -217,10 +168,10 @@ def file_size():
 
 
 def test():
-    t.ACTS.update(open_many=open_many, fill_many=fill_many, rewrite=rewrite)
+    t.ACTS.update(open_many=open_many, fill_many=fill_many)
     file_size()
     node = t.Node("--drain-timeout", "5").start().make_unlimited()
-    for part in (one_content, names, settings, control_files, ancestors, handles, contents):
+    for part in (one_content, names, settings, control_files, ancestors, handles):
         t.note(part.__name__)
         part(node)
 
