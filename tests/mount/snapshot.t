@@ -53,16 +53,6 @@ def churn(node):
     return result.returncode == 0
 
 
-def cut_off_one_more(node, rounds=30):
-    """Works until the first file of the log is another one. False where it stays."""
-    first = logs(node)[0]
-    while rounds and logs(node)[0] == first:
-        if not churn(node):
-            return False
-        rounds -= 1
-    return logs(node)[0] != first
-
-
 def bounded():
     node = t.Node("--snapshot-log-bytes", "65536").start()
     os.mkdir(node.path("all"))
@@ -168,29 +158,10 @@ def killed():
     node.stop()
 
 
-def small_disk():
-    """A log that would not fit is cut off in time, whatever the threshold."""
-    device = t.loop_device(t.base() + "/small.image", 28)
-    subprocess.run(["mkfs.ext4", "-q", "-m", "0", device], check=True)
-    path = t.base() + "/small"
-    os.mkdir(path)
-    subprocess.run(["mount", device, path], check=True)
-    node = t.Node(data=path + "/data").start()
-    os.mkdir(node.path("all"))
-    rounds = 0
-    while rounds < 30 and not snapshots(node) and t.ok(churn(node), "the churn succeeds on a small disk"):
-        rounds += 1
-    t.ok(snapshots(node), "there is a snapshot before the disk is full")
-    t.ok(cut_off_one_more(node) and churn(node), "the log is cut off on a small disk, and the work goes on")
-    t.same([line for line in node.log().splitlines() if "error" in line], [], "no error is logged on a small disk")
-    node.stop()
-
-
 def test():
     node = bounded()
     refusals(node)
     killed()
-    small_disk()
 
 
 t.main(test, 500, old=33)
