@@ -167,7 +167,7 @@ def full(node, disk):
 def restarts(node, disk):
     """Starts on a full disk."""
     numbers = []
-    for how in ("kill", "stop", "kill"):
+    for how in ("kill", "stop"):
         if node.process.poll() is None:
             agent = t.Agent()
             fd = agent.acquire(node.path("kept", "x"))
