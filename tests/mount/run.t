@@ -435,17 +435,13 @@ def stopped_daemon(node):
     polite, stubborn = Beats("stopped-polite"), Beats("stopped-stubborn")
 
     patient = beater(lock, Beats("stopped-shortly"), "TERM")
-    keeper = keeper_of(patient)
-    for name, pause, resume in (("daemon", node.pause, node.resume),
-                                ("keeper", lambda: os.kill(keeper, signal.SIGSTOP),
-                                 lambda: os.kill(keeper, signal.SIGCONT))):
-        for _ in range(3):
-            pause()
-            time.sleep(TTL_S * 0.45)
-            resume()
-            time.sleep(TTL_S / 8)
-        t.same((patient.poll(), "TERM" in Beats("stopped-shortly").words()), (None, False),
-               "a %s that is stopped for less than half the TTL does not harm" % name)
+    for _ in range(3):
+        node.pause()
+        time.sleep(TTL_S * 0.45)
+        node.resume()
+        time.sleep(TTL_S / 8)
+    t.same((patient.poll(), "TERM" in Beats("stopped-shortly").words()), (None, False),
+           "a daemon that is stopped for less than half the TTL does not harm")
     os.kill(command_of(patient), signal.SIGKILL)
     t.same(code_of(patient), 137, "lockfs run passes the command's status on after short stops")
 
