@@ -11,9 +11,10 @@ struct subcommand {
     const char *name;
     subcommand_main *main;
     const struct syntax *syntax;
-    const char *summary;  /* one line for the help; NULL for a hidden, older name */
-    const char *heading;  /* printed above this row in the help, to begin a group */
-    const char *synonyms; /* space-separated words for which this command is suggested */
+    const char *summary; /* one line for the help; NULL for a hidden, older name */
+    const char *heading; /* printed above this row in the help, to begin a group */
+    /* space-separated words; a user who types one as a command is asked "did you mean NAME?". */
+    const char *synonyms;
 };
 
 subcommand_main run_main, lock_main, unlock_main, wait_main, ls_main, status_main, top_main,

@@ -46,13 +46,13 @@
  * A flag to OR into the signal number of LOCKFS_IOC_ON_LOSS.
  *
  * Normally lockfsd neither pauses nor kills the holders of a handle that has a loss signal. This
- * flag declares that the processes that opened and locked the handle only supervise a command.
- * lockfsd then does pause and kill the children of the process that locked it or, after that
- * process has died, the opener's children that are younger than it. The request fails with
- * EOPNOTSUPP if fencing is off or cannot pause processes.
+ * flag declares that the processes that opened and locked the handle (the opener and the locker)
+ * only supervise a command. lockfsd then does pause and kill the locker's children or, after the
+ * locker has died, those children of the opener that started later than the locker. The request
+ * fails with EOPNOTSUPP if fencing is off or cannot pause processes.
  *
  * Such a handle may report EBUSY instead of ESTALE. This means that the claim is lost, but that
- * nobody else gets the lock until the handle is unlocked or the lease that it was promised ends.
+ * nobody else gets the lock until the handle is unlocked or its promised lease ends.
  */
 #define LOCKFS_ON_LOSS_PAUSE 0x100
 
@@ -161,7 +161,8 @@ struct lockfs_cron_run {
 
 #define LOCKFS_END_SIGNAL   0x100
 #define LOCKFS_END_OVERTIME 0x200 /* flag: the run took too long, so it counts as failed */
-#define LOCKFS_END_LOST     0x400 /* flag: stopped because the claim was about to be lost */
+/* Flag: the run was stopped because its claim was about to be lost. */
+#define LOCKFS_END_LOST 0x400
 
 /* Describes a manual claim, as taken by `lockfs lock`. Such a claim is not tied to a process or a
  * node. It belongs to the calling user and the name in `holder`. */
@@ -228,8 +229,9 @@ struct lockfs_nesting {
 
 #define LOCKFS_NESTING_SHARED 1 /* the request is for a shared claim */
 #define LOCKFS_NESTING_ALONE  2 /* the caller waits until nobody holds the lock */
-/* Tells the deadlock detector to assume that, while this handle later waits in flock(2), the
- * waiting ancestors keep their claims and the calling process gives up its own. */
+/* A flag for the deadlock detector. When this handle later waits in flock(2), the detector assumes
+ * that the ancestors counted in `generations` keep their claims during the wait, and that the
+ * calling process gives up its own claims. */
 #define LOCKFS_NESTING_DECLARE 4
 
 /* Fails with EDEADLK if a lock request on this handle could not be granted because of the claims on

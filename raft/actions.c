@@ -60,8 +60,8 @@ void raft__persist_state(struct raft *raft, struct raft_actions *actions)
     if (!raft->state_changed)
         return;
     raft->state_changed = false;
-    /* This write makes no further entries durable. The log in memory may already be longer, but the
-     * write for those entries comes next. */
+    /* Record that this write of term and vote makes no additional entries durable. The log in
+     * memory may already have new entries, but they get their own write afterwards. */
     raft->state_write = issue_write(raft, covered_by_all(raft));
     action = raft__add_action(actions, RAFT_ACTION_PERSIST_STATE);
     action->persist_state.write = raft->state_write;

@@ -23,8 +23,9 @@ bool raft_has_caught_up(const struct raft *raft, uint64_t id)
            (id == raft->id || has_caught_up(raft, peer));
 }
 
-/* A learner becomes a voter only when it has caught up. Otherwise the cluster could be unable to
- * commit until it has (thesis 4.2.1). */
+/* Checks whether a change is valid for the current members. A learner may become a voter only when
+ * it has caught up with the log, since commits could otherwise have to wait for it (thesis
+ * 4.2.1). */
 static enum raft_error check_change(struct raft *raft, const struct raft_change *change)
 {
     const struct raft__peer *peer = raft__peer(raft, change->id);
@@ -51,10 +52,14 @@ static enum raft_error check_change(struct raft *raft, const struct raft_change 
     return RAFT_ERR_MEMBER;
 }
 
-/* Two voters may need the consent of a former third for an election, unless they know that its vote
- * was taken away by a committed change (lost_tail.c). A restart makes them forget the commit index,
- * and a removed server may be gone for good. So one of three voters is demoted first. Its removal
- * is logged only once the demotion is committed, and is therefore a durable proof of that commit.
+/*
+ * Turns the removal of one of exactly three voters into a demotion, and returns any other change as
+ * it is.
+ *
+ * To elect a leader, the two remaining voters may need the third's consent, unless they know that
+ * the change is committed (lost_tail.c). But a restart makes them forget the commit index, and a
+ * removed server may be gone for good. With two steps, the removal is logged only once the demotion
+ * is committed, and so is a durable proof of that commit.
  */
 static struct raft_change first_step_of(struct raft *raft, const struct raft_change *change)
 {

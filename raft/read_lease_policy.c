@@ -153,21 +153,23 @@ static bool is_in_debt(const struct raft *raft, uint64_t paid_until_ms)
 
 uint64_t raft__affordable_until_ms(const struct raft *raft, const struct raft__peer *peer)
 {
-    /* What the server lacks must fit into one message, or commits would wait while it catches up.
-     */
+    /* Grant no lease unless the entries still to be sent to the peer fit into one message.
+     * Otherwise commits would wait while the peer catches up. */
     if (peer->progress != RAFT__REPLICATE || peer->next + RAFT_APPEND_ENTRIES_MAX <= raft->log.last)
         return 0;
     if (is_in_debt(raft, peer->read_lease.stalls_paid_until_ms))
         return 0;
     if (peer->read_lease.is_untrusted && is_in_debt(raft, raft->leases.stalls_paid_until_ms))
         return 0;
-    /* A server whose disk hangs keeps requesting read leases. Neither new entries nor entries that
-     * a probe resends may extend its lease, or it would block commits forever. */
+    /* Grant no lease until the peer has acknowledged what it was sent before replication fell back
+     * to probing, and count a lease from the oldest unacknowledged message. Otherwise a peer whose
+     * disk hangs could keep renewing its lease, and block commits forever. */
     if (peer->match < peer->read_lease.overdue)
         return 0;
     uint64_t from_ms = peer->sent_count > 0 ? raft__oldest_sent(raft, peer)->sent_ms : raft->now_ms;
-    /* A far server nearly always has unacknowledged entries, and few of them delay a commit, so
-     * they do not shorten its lease. */
+    /* Count a far server's lease from now, unless a message has been unacknowledged for a whole
+     * lease duration. Such a server nearly always has unacknowledged entries, and few of them delay
+     * a commit. */
     if (raft__is_far(raft, peer) && from_ms + raft__read_lease_ms(raft) > raft->now_ms)
         from_ms = raft->now_ms;
     /* If the peer is delaying a commit, count its lease from the start of that delay. This is

@@ -168,9 +168,9 @@ void raft__assume_read_leases(struct raft *raft)
             grant_whole(raft, &raft->peers[i], raft->now_ms + raft__read_lease_ms(raft));
 }
 
-/* An expired read lease keeps its `until_ms` until raft__end_read_leases() clears it. If this
- * function skipped expired leases, another event could advance the time past the deadline, and the
- * tick that commits the waiting entries would never come. */
+/* Returns when the leader must next check for expired read leases. Leases that have already expired
+ * count too, until raft__end_read_leases() clears them. Otherwise another event could advance the
+ * time past the deadline, and the tick that commits the waiting entries would never come. */
 uint64_t raft__read_leases_deadline_ms(const struct raft *raft)
 {
     uint64_t deadline_ms = raft->leases.until_ms;
@@ -205,7 +205,7 @@ void raft__end_read_leases(struct raft *raft)
     }
     struct raft__peer *transferee = raft__peer(raft, raft->transfer_to);
     if (transferee != NULL && !raft__has_leased(raft))
-        transferee->beat_due = true; /* its heartbeat reply resumes the transfer */
+        transferee->beat_due = true; /* the target's reply resumes the leadership transfer */
 }
 
 /* The leaseholder's side */

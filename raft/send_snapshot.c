@@ -67,9 +67,9 @@ void raft__send_chunk(struct raft *raft, struct raft__peer *peer, struct raft_ac
     }
 }
 
-/* Adjusts the window after a full one was acknowledged in `took_ms`. It grows gradually, because a
- * link may carry a short burst faster than a long one. A receiver that keeps discarding the
- * snapshot, perhaps for lack of space, gets one chunk at a time. */
+/* Adjusts the window size after a full window of chunks was acknowledged in `took_ms`. The window
+ * grows gradually, because a link may carry a short burst faster than a long one. A receiver that
+ * keeps discarding the snapshot, perhaps for lack of space, gets one chunk at a time. */
 static void resize_window(const struct raft *raft, struct raft__outgoing *outgoing,
                           uint64_t took_ms)
 {
@@ -96,9 +96,9 @@ void raft__on_chunk_answered(const struct raft *raft, struct raft__peer *peer,
 
     if (outgoing->index != message->snapshot_reply.index)
         return;
-    /* A reply to a heartbeat that was sent after the last chunk shows that no chunk is in flight
-     * any more. Only such a reply may lower the acknowledged offset, because any other may be
-     * outdated. */
+    /* If this reply answers a heartbeat that was sent after the last chunk, no chunk is in flight
+     * any more, so resend whatever the receiver still lacks. Only such a reply may lower the
+     * acknowledged offset, because any other may be outdated. */
     if (message->snapshot_reply.round > outgoing->round && needed < outgoing->next) {
         if (needed < outgoing->offset && outgoing->setbacks < RAFT_SETBACKS_MAX)
             outgoing->setbacks++;
@@ -107,8 +107,9 @@ void raft__on_chunk_answered(const struct raft *raft, struct raft__peer *peer,
     }
     if (needed < outgoing->offset)
         return;
-    /* The receiver rejects all chunks after a lost one. The first rejection shrinks the window to
-     * 1, so the following ones do not restart the transfer again. */
+    /* Continue at the receiver's offset if it is ahead or has rejected a chunk. After a lost chunk
+     * it rejects all later ones, but only the first rejection causes a resend, because resume_at()
+     * shrinks the window to 1. */
     if (needed > outgoing->next || (message->snapshot_reply.rejected && outgoing->window > 1)) {
         resume_at(outgoing, needed);
         return;

@@ -15,7 +15,8 @@ struct words {
     char text[48];
 };
 
-/* Formats for display_time(). The zone distinguishes the hour that repeats in autumn. */
+/* Formats for display_time(). Times include the zone (such as CEST or CET), so that they are
+ * unambiguous in the hour that repeats when daylight saving time ends. */
 #define DISPLAY_DATE   "%Y-%m-%d"
 #define DISPLAY_MINUTE "%Y-%m-%d %H:%M %Z"
 #define DISPLAY_SECOND "%Y-%m-%d %H:%M:%S %Z"

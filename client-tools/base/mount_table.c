@@ -15,7 +15,8 @@
 #include "fs/io/os/compat.h"
 #include "tool.h"
 
-/* Calls on a mount without a daemon fail immediately, so a mount that blocks this long has one. */
+/* How long is_dead() waits for a mount to answer. Calls fail immediately if the daemon has exited,
+ * so a mount that blocks this long counts as alive. */
 enum { PROBE_MS = 1000 };
 
 /* Returns the next mount below `parent` that a lookup of `path` enters, or the outermost one if
@@ -112,8 +113,9 @@ const char *location_top(const struct location *location)
     return location->whole[0] != '\0' ? location->whole : location->point;
 }
 
-/* The kernel does not learn of renames on other nodes, so the name that it lists as the root of a
- * bind mount may now belong to a different file. The inode numbers are compared to detect that. */
+/* Compares inode numbers to verify that the translated path leads to the same file. The kernel does
+ * not learn of renames on other nodes, so the path that mountinfo lists as the root of a bind mount
+ * may now belong to a different file. */
 bool path_in_whole(const char *path, char ret_path[PATH_MAX])
 {
     struct location location;
@@ -174,8 +176,9 @@ static bool is_dead(const char *point)
 
 bool mount_is_stale(const struct mount_table *table, const struct mount_line *mount)
 {
-    /* A mount on top of a guard (the placeholder that lockfsd leaves on its mount point) is the
-     * daemon's own, and that daemon may be about to restart. */
+    /* Never report the daemon's own mount as stale, because the daemon may be about to restart.
+     * That mount is recognized by the guard underneath it: the placeholder mount that lockfsd
+     * leaves on its mount point. */
     const struct mount_line *parent = mountinfo_find(table, mount->parent);
 
     return (parent == NULL || strcmp(parent->source, GUARD_SOURCE) != 0) && is_dead(mount->point);

@@ -15,8 +15,9 @@
 /* Returns the mount that contains `path`, which must be free of symbolic links. Never returns
  * NULL. */
 const struct mount_line *mount_table_find(const struct mount_table *table, const char *path);
-/* Among the mounts of the same filesystem as `mount`, returns the one that shows the most of it, or
- * NULL if all are hidden under other mounts. */
+/* Searches all mounts of the same filesystem as `mount`, and returns the most useful: preferably an
+ * accessible, writable mount of the whole tree. Returns NULL if all are hidden under other
+ * mounts. */
 const struct mount_line *mount_table_best(const struct mount_table *table,
                                           const struct mount_line *mount);
 

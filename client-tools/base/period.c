@@ -13,8 +13,8 @@ enum {
     HOUR_S = 3600,
     DAY_S = 24 * HOUR_S,
     FIRST_MONDAY_S = 4 * DAY_S, /* 5 January 1970, from which weeks are counted */
-    /* A job that starts early counts for the next period if that is at most EARLY_S seconds and
-     * 1/EARLY_PARTS of a period away. */
+    /* A job that starts just before a period counts for that period if it is early by at most
+     * EARLY_S seconds, and by at most 1/EARLY_PARTS of a period. */
     EARLY_S = 5,
     EARLY_PARTS = 20,
 };
@@ -194,10 +194,12 @@ static bool begins_at(const struct period *period, time_t at)
     return on_local_clock(period, local).begin == local;
 }
 
-/* A job with a fixed time is due when the clock first shows that time or a later one. */
+/* Returns the period that contains `at`, for a crontab expression with a fixed hour and minute.
+ * Such a job is due when the local clock first shows that time or a later one. */
 static struct interval around_fixed_time(const struct crontab *crontab, time_t at)
 {
-    /* If the clock was recently set back, it has already shown a later time than it does now. */
+    /* If the clock was set back within the last day, it may already have shown a later time than it
+     * does now. So search backwards from the time that it would show without that change. */
     const time_t unchanged = at + offset_at(at - DAY_S);
     time_t last =
         crontab_seek(crontab, unchanged > local_of(at) ? unchanged : local_of(at), BACKWARD);
@@ -251,7 +253,8 @@ struct interval period_around(const struct period *period, time_t at)
         return found;
     }
     struct interval local = on_local_clock(period, local_of(at));
-    /* The clock may have been set back into a period that had ended. */
+    /* Skip periods that have already ended. The local clock can show a time in such a period after
+     * it was set back. */
     while (first_time_at(local.end) <= at)
         local = on_local_clock(period, local.end);
     return (struct interval){first_time_at(local.begin), first_time_at(local.end)};
@@ -269,7 +272,8 @@ time_t period_due(const struct period *period, time_t now)
 
 bool period_ignores_time_zone(const struct period *period)
 {
-    /* The offsets of all time zones are multiples of 15 minutes. */
+    /* All UTC offsets are multiples of 15 minutes, so a period that divides 15 minutes has the same
+     * bounds everywhere. */
     return period->seconds != 0 && HOUR_S / 4 % period->seconds == 0;
 }
 

@@ -10,7 +10,8 @@
 #include "crontab.h"
 #include "fs/base/limits.h"
 
-/* A period is given by one of a number of months, a number of seconds, or a crontab expression. */
+/* A period has one of three forms: a number of months, a number of seconds, or a crontab
+ * expression. */
 struct period {
     int months;
     time_t seconds;
@@ -24,7 +25,8 @@ bool period_parse(const char *text, struct period *ret_period);
 /* Explains why period_parse() rejects `text`, as a phrase to print after it ("is not ..."). The
  * result is valid until the next call. */
 const char *period_problem(const char *text);
-/* Whether a text means this period, however it is spelled. */
+/* Whether `text` describes `period`, in any spelling. For example, "hour" and "60m" are the
+ * same. */
 bool period_is(const struct period *period, const char *text);
 bool period_has_expression(const struct period *period);
 
@@ -52,9 +54,9 @@ struct interval {
  * the clock always skips that, the period ends at PERIOD_NEVER.
  */
 struct interval period_around(const struct period *period, time_t at);
-/* Returns the time that determines to which period a job started at `now` belongs. This is normally
- * `now`. If the next period is only a moment away, it is the beginning of that period, because a
- * scheduler's clock may be slightly ahead of the machine on which it starts the job. */
+/* Returns the time to pass to period_around() for a job that was started at `now`. This is normally
+ * `now`. If the next period is only a moment away, the result is the beginning of that period,
+ * because a scheduler's clock may be slightly ahead of the machine on which it starts the job. */
 time_t period_due(const struct period *period, time_t now);
 /* Whether the period is the same in all time zones. */
 bool period_ignores_time_zone(const struct period *period);

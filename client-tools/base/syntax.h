@@ -51,7 +51,8 @@ struct syntax {
     const struct option_row *options; /* ends with a row of zeros; NULL if there are none */
     const char *notes;                /* what --help prints below the options */
     bool options_come_first;          /* option parsing stops at the first other argument */
-    /* If the subcommand takes one argument at most: what messages call it, such as "lock". */
+    /* For a subcommand that takes at most one argument: the name of that argument in error
+     * messages, such as "lock". Otherwise NULL. */
     const char *argument;
     bool argument_is_optional;
     /* Arguments that --help lists and completion offers. The subcommand parses them itself. */

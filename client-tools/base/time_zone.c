@@ -17,8 +17,9 @@ struct zone_file {
     char bytes[16384]; /* as of 2025, the largest zone file is under 4 KiB */
 };
 
-/* UTC is recognized by name, because its zone file can be wrong: in a container, /etc/localtime is
- * a link to that file, so bind-mounting the host's /etc/localtime covers it. */
+/* Recognizes UTC by its name, without reading its zone file. In a container that file may contain
+ * the host's zone: /etc/localtime is a link to the UTC file, so a bind mount of the host's
+ * /etc/localtime ends up on top of the UTC file. */
 static bool is_utc(const char *time_zone)
 {
     return strcmp(time_zone, "UTC") == 0 || strcmp(time_zone, "Etc/UTC") == 0 ||
@@ -157,8 +158,8 @@ bool time_zone_of_machine(const char *etc, char *ret_time_zone, size_t size)
     const char *name = name_in(path) != NULL ? name_in(path) : name_in(target);
     if (name != NULL && !is_utc(name))
         return copy_zone(name, ret_time_zone, size);
-    /* The UTC zone file may really contain another zone (see is_utc()), which cron and date then
-     * use. */
+    /* Identify the zone by the file's contents, even if the file is named UTC. In a container it
+     * may really contain another zone (see is_utc()), which cron and date then use. */
     return zone_of_copy(etc, path, ret_time_zone, size) ||
            (name != NULL && copy_zone(name, ret_time_zone, size));
 }

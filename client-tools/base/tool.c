@@ -21,8 +21,8 @@
 #include "fs/io/os/compat.h"
 #include "fs/lockfs.h"
 
-/* A long reply is read in parts of this size, each of which shows that the daemon is still
- * working. */
+/* A long reply is read in parts of this size. Each part shows that the daemon is still working, and
+ * extends the watchdog's deadline. */
 enum { PART_BYTES = 64 << 10 };
 
 enum { MESSAGE_BYTES = sizeof((struct failure *)NULL)->text + PATH_MAX };

@@ -35,7 +35,8 @@ __attribute__((format(printf, 1, 2))) void print_message(const char *format, ...
 /* Prints the message that ends a subcommand, like print_message(), and returns the exit `code`. */
 __attribute__((format(printf, 2, 3))) int print_fatal(int code, const char *format, ...);
 
-/* The errno for a control file that lies outside the mounted part of its lockfs. */
+/* The errno for a control file that is unreachable because only a subtree of its lockfs is mounted
+ * here. */
 #define PART_ONLY_ERROR EREMOTE
 
 /* Translate the (positive) errno of an operation on a lock into an exit code and a message. */
@@ -90,8 +91,9 @@ const char *user_name(uid_t uid);
 bool path_is_within(const char *path, const char *directory);
 
 /* Like fstatat(2) with AT_SYMLINK_NOFOLLOW, but only yields the type, owner, device and inode
- * number. It saves a request to the daemon by using the kernel's cached attributes, which for an
- * ordinary file come from this very lookup of `path`. An empty path means `directory` itself. */
+ * number. It uses the kernel's cached attributes, which saves a request to the daemon. For an
+ * ordinary file they are still fresh, because the kernel fetches them while it looks up `path`. An
+ * empty path means `directory` itself. */
 int stat_by_lookup(int directory, const char *path, struct stat *ret_status);
 
 /* Reads a whole file of at most `size` - 1 bytes, and appends a NUL. Returns the length or a

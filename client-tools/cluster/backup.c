@@ -33,9 +33,9 @@ const struct syntax backup_syntax = {
 };
 
 /* Waits until this node is up to date, because `.lockfs/backup` contains only what the node knows.
- * The first read of `.lockfs/jobs` achieves that: it waits until all earlier commits are applied,
- * whereas a lookup would wait only for those that affect its name (rule C12). Returns 0 or a
- * negative errno. */
+ * To do so it reads from `.lockfs/jobs`, whose first read blocks until the node has applied all
+ * earlier commits. A path lookup would not be enough, since it waits only for the commits that
+ * affect that name (rule C12). Returns 0 or a negative errno. */
 static int catch_up(const char *mount)
 {
     static const char stale[] = "{\"kind\":\"stale\"";

@@ -52,15 +52,16 @@ struct mount_facts {
     bool is_read_only;
     bool is_subdirectory; /* only a subdirectory is bind-mounted, so there is no `.lockfs` */
     bool is_of_service;   /* this is the mount point of the system service */
-    int service_pid;      /* the worker's PID, or 0; set only for MOUNT_NOT_WANTED */
+    int service_pid; /* the PID of lockfsd's worker process, or 0; set only for MOUNT_NOT_WANTED */
     bool lacks_systemd;
     /* Systemd is running, but neither the service nor fstab would mount lockfs at boot. */
     bool is_off_at_boot;
     bool daemon_is_remote; /* lockfsd is in another PID namespace, e.g. outside our container */
-    int pid_outside_unit;  /* the worker's PID if it runs outside the installed unit, else 0 */
+    /* The PID of lockfsd's worker process if it runs outside the installed systemd unit, else 0. */
+    int pid_outside_unit;
     bool default_port_is_taken;
-    /* Whether lockfsd's blocking flock on directories works. Without it, the kernel would grant
-     * flock(2) of a directory locally. */
+    /* Whether lockfsd succeeds in blocking flock(2) on directories. If not, the kernel grants such
+     * a lock locally, and it does not exclude other nodes. */
     enum { BLOCKER_UNKNOWN, BLOCKER_WORKS, BLOCKER_MISSING, BLOCKER_HANGS } blocker;
     char directory_waiter[64]; /* a process that is blocked in flock of a directory, or "" */
 };
@@ -171,8 +172,8 @@ struct verdicts {
     struct verdict items[VERDICTS_MAX];
     size_t count;
     enum severity worst;
-    /* The verdicts are ones that a healthy cluster also gets briefly, during a start, a join or an
-     * election. */
+    /* The problems found may go away by themselves: a healthy cluster also shows them briefly
+     * during a start, a join or an election. */
     bool may_be_transient;
 };
 

@@ -45,7 +45,8 @@
 
 enum {
     STEP_MS = 4000,
-    /* Without a leader, a lookup of `.lockfs` waits for --op-timeout, whose default is 5 s. */
+    /* The timeout for reading the control files. It is long because, without a leader, a lookup of
+     * `.lockfs` blocks for --op-timeout (5 s by default). */
     CONTROL_FILES_MS = 12000,
     /* Enough to probe seven voters and this node. */
     PORT_PROBES_MAX = 8,
@@ -272,7 +273,8 @@ static void examine_working_directory(struct facts *facts, size_t row)
 
 static bool lies_above(const struct mount_line *mount, const char *point)
 {
-    /* A FUSE server that shows a directory also shows the mounts below it. */
+    /* A FUSE filesystem that re-exports a directory above `point` also counts as a layer, because
+     * it shows the mounts below that directory too. */
     const bool shows_parent = strncmp(mount->type, "fuse", 4) == 0 && mount->source[0] == '/' &&
                               path_is_within(point, mount->source) &&
                               !path_is_within(point, mount->point);
@@ -578,9 +580,9 @@ static bool is_data_lock(void *context, uint32_t pid, const char *name)
     return proc_read_link(pid, name, target) && strcmp(base_name(target), "lock") == 0;
 }
 
-/* Locates the data directory through the worker's open descriptor for the file `lock` in it. This
- * works regardless of the daemon's options and mount namespace, but only for root and the daemon's
- * own user. */
+/* Locates the data directory by searching the daemon's open descriptors in /proc for
+ * DATA_DIRECTORY/lock. This works regardless of the daemon's options and mount namespace, but only
+ * for root and the daemon's own user. */
 static bool find_data_lock(struct facts *facts, char ret_link[PATH_MAX])
 {
     char target[PATH_MAX] = "";
@@ -684,7 +686,8 @@ static void probe_ports(struct facts *facts)
         finish_step(probes[i], deadline_ms);
 }
 
-/* In /proc/net/tcp, a listening socket has the state 0A and an all-zero remote address. */
+/* Whether a program listens on lockfsd's default port. In /proc/net/tcp, a listening socket has the
+ * state 0A and an all-zero remote address. */
 static bool default_port_is_taken(void)
 {
     char v4[64];

@@ -21,11 +21,11 @@
 
 enum {
     MIB = 1024 * 1024,
-    /* The memory that must be available under strict overcommit. A forked child writes each
-     * snapshot, and the kernel charges it as much as the worker. */
+    /* The memory that must be available under strict overcommit. lockfsd forks a child to write
+     * each snapshot, and the kernel reserves as much memory for the child as for its parent. */
     COMMIT_ROOM_MIB_MIN = 200,
-    /* Warn about larger clock offsets than this, which is what `lockfs run --once-per` tolerates
-     * from a scheduler. */
+    /* Warn if this machine's clock differs from a voter's by more seconds than this. `lockfs run
+     * --once-per` tolerates a scheduler that is early by the same amount. */
     DATE_OFFSET_S_MAX = 5,
     /* The minimum free disk space: by default, the log grows by this much between two snapshots. */
     DISK_ROOM_MIB_MIN = 64,
@@ -36,7 +36,8 @@ enum {
     AREA_VERDICTS_MAX = VERDICTS_MAX / (AREA_LAYERS + 1),
 };
 
-/* This must be one of the bucket bounds of the metric lockfs_log_sync_seconds. */
+/* A sync of the log that takes more seconds than this counts as slow. The value must be one of the
+ * bucket bounds of the metric lockfs_log_sync_seconds. */
 #define SLOW_SYNC_S "0.2"
 
 /* The suggested command selects by tag, so that it also finds the log of a lockfsd that runs
@@ -487,8 +488,8 @@ static void judge_filesystem(struct judge *judge)
     switch (disk->type) {
     case TMPFS_MAGIC:
     case RAMFS_MAGIC:
-        /* An ephemeral learner may lose its data: it simply joins again, and has no vote to
-         * forget. */
+        /* Data in memory is no fault if this node is an ephemeral learner. Such a node never votes,
+         * and simply joins again if it loses its data. */
         for (size_t i = 0; i < judge->facts->members.count; i++)
             if (is_self(&judge->facts->members.rows[i]) &&
                 judge->facts->members.rows[i].role == ROLE_EPHEMERAL)
@@ -949,8 +950,8 @@ static void judge_layers(struct judge *judge)
             "gVisor grants locks by itself, and they do not exclude other nodes\n"
             "run this container with another runtime, such as runc");
     judge_paths(judge);
-    /* A bind mount of the mount point includes the lockfs, but not the guard mount that lockfsd
-     * keeps underneath it. */
+    /* Detect a bind mount of the mount point by its missing guard. The guard is a placeholder mount
+     * that lockfsd keeps underneath the lockfs, and a bind mount does not include it. */
     if (mount->state == MOUNT_DEAD && !mount->has_guard)
         add(judge, SEVERITY_FAULT,
             "%s %s a stale bind mount, which stays dead when lockfsd starts again\n"
@@ -982,7 +983,8 @@ static void judge_layers(struct judge *judge)
 #define KILLS_INSTEAD ", so a short outage kills programs instead of pausing them\n"
 #define SHARE_PIDS    "a container of lockfsd needs --pid=host, or hostPID in Kubernetes"
 
-/* `fencer` is the daemon's list of the privileges and features that it lacks for fencing. */
+/* Warns about anything that keeps lockfsd from pausing or killing programs whose locks are at risk.
+ * `fencer` is the daemon's own list of the privileges and features that it lacks. */
 static void judge_fencer(struct judge *judge, const char *fencer)
 {
     const int scope = judge->facts->kernel.ptrace_scope;
@@ -1002,8 +1004,8 @@ static void judge_fencer(struct judge *judge, const char *fencer)
             "Yama forbids ptrace without CAP_SYS_PTRACE" KILLS_INSTEAD
             "%s: sysctl kernel.yama.ptrace_scope=0",
             is_personal ? "accept that, or ask root for" : "give lockfsd that capability, or");
-    /* Missing capabilities do not matter in a personal mount, where no other user can take
-     * locks. */
+    /* Warn about missing capabilities, except in a personal mount, where only the daemon's own user
+     * can take locks. */
     if (strstr(fencer, "CAP_") != NULL && !is_personal)
         add(judge, SEVERITY_WARNING,
             "lockfsd lacks some root privileges (%s), so it can pause only programs of its own "

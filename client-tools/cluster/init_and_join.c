@@ -96,9 +96,10 @@ static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
     return local_daemon_worker(daemon) != 0;
 }
 
-/* Makes sure that a daemon without a mount is running. It has no status file, so the only sign that
- * one was waiting is that it now locks the data directory. A new daemon is started only if that
- * does not happen in time. */
+/* Makes sure that a daemon with the option no-mount is running, and prints the outcome. Such a
+ * daemon has no status file, so it counts as running once it has locked the data directory. Unless
+ * systemd manages it, a daemon that may already be waiting gets time to do that before a new one is
+ * started. */
 static int finish_without_mount(const struct local_daemon *daemon, const char *outcome)
 {
     if (daemon->is_service || !takes_data(daemon, DAEMON_NOTICE_MS))
@@ -179,8 +180,8 @@ static const char *why_cluster_stays(const struct local_daemon *daemon)
     if (member_list_read(daemon->mount, &members) != 0)
         return "cannot read the list of members from lockfsd; run 'lockfs doctor'";
     const bool is_alone = members.count <= 1;
-    /* Check both sources: the member's row includes lockfiles, and the status includes manual
-     * claims. */
+    /* Look for held locks in two places: the count in the member list includes lockfiles, and the
+     * count in the status (below) includes manual claims. */
     const bool holds = members.count > 0 && members.rows[0].claims != 0;
     free(members.text);
     if (!is_alone)
@@ -317,7 +318,8 @@ static int join(const struct local_daemon *daemon, const char *join_token, int64
     return finish_output();
 }
 
-/* A forced join that is repeated after its success must not give up the new membership. */
+/* Returns true, with a message, if this node is already a working member of the join token's
+ * cluster. Repeating a successful `lockfs join --force` then changes nothing. */
 static bool keeps_membership(const struct local_daemon *daemon, const char *join_token)
 {
     if (daemon->state == DAEMON_ABSENT || !is_member(daemon, join_token) ||
@@ -336,7 +338,7 @@ static int join_by_force(struct local_daemon *daemon, const char *join_token,
         return finish_output();
     if (replace_data_ask(daemon, join_token, options->is_confirmed) != 0)
         return EXIT_UNAVAILABLE;
-    /* Another command may have joined while the confirmation prompt was open. */
+    /* Check again, since another command may have joined while the confirmation prompt was open. */
     if (!options->is_confirmed && keeps_membership(daemon, join_token))
         return finish_output();
     if (!replace_data_begin(daemon) || join(daemon, join_token, options->timeout_ms) != 0)

@@ -205,8 +205,8 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
     char service_mount[PATH_MAX];
     struct statfs filesystem;
 
-    /* If something is mounted, do not treat the daemon as absent. It may have locks, which stopping
-     * it would end. */
+    /* Fail if a FUSE filesystem is mounted there, even though its status is unreadable. Treating
+     * the daemon as absent could lead to stopping it, which would end its locks. */
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type == FUSE_SUPER_MAGIC)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s is mounted, but its .lockfs/status cannot be read", daemon->mount);
@@ -376,8 +376,9 @@ static bool stop_worker(const struct local_daemon *daemon)
         if (status.pid <= 0)
             continue;
         seen_ms = now_ms();
-        /* Without a leader the holders are paused and cannot finish. A second signal tells the
-         * worker not to wait for them. */
+        /* Signal each worker once, which lets it wait for the lock holders to finish. If there is
+         * no leader, the holders are paused and cannot finish, so send a second SIGTERM at
+         * `insist_ms` to end that wait. */
         if (status.pid == stopped && (status.leader[0] || seen_ms < insist_ms))
             continue;
         if (kill((pid_t)status.pid, SIGTERM) < 0 && errno != ESRCH)
@@ -392,7 +393,7 @@ bool local_daemon_make_wait(const struct local_daemon *daemon)
 {
     struct node_status status;
 
-    /* The state may have changed while the confirmation prompt was open. */
+    /* Read the state again, since it may have changed while the user was asked for confirmation. */
     read_state(daemon, &status);
     if (daemon->state == DAEMON_WAITS && status.join == NODE_JOIN_REPLACING)
         reload(status.pid); /* stops the daemon's own attempts to join */
@@ -433,8 +434,9 @@ int local_daemon_report_absence(const struct local_daemon *daemon, const char *w
     struct statfs filesystem;
 
     print_message("%s, but lockfsd does not serve %s; see its log", what, daemon->mount);
-    /* lockfsd does not put its guard mount over a non-empty directory, so locks there would be
-     * local. */
+    /* Warn if the mount point is a plain writable directory, in which locks would only be local.
+     * lockfsd normally prevents that with a placeholder mount (the guard), but not on a non-empty
+     * directory. */
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
         access(daemon->mount, W_OK) == 0)
         print_message("%s is a plain directory: locks in it do not exclude other machines",

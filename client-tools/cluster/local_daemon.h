@@ -68,7 +68,8 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
  * really uses. If not, prints a message and returns false. */
 bool local_daemon_check_data(struct local_daemon *daemon);
 
-/* Returns the PID of the worker that has locked `daemon->data`, or 0 if there is none. */
+/* Returns the PID of the lockfsd process (the worker) that has locked the data directory
+ * `daemon->data`, or 0 if there is none. */
 pid_t local_daemon_worker(const struct local_daemon *daemon);
 
 /* Runs `lockfsd --prepare STEP` with the daemon's options, and with `input` as its standard input.

@@ -28,7 +28,8 @@ enum { CHANGE_MS = 20000, CLAIMS_NAMED = 20 };
 
 enum { POLL_MS = 50 };
 
-/* How long an IP address is expected to stay valid. A day is a common length of a DHCP lease. */
+/* How long an IP address in a join token is expected to stay valid. A day is a common length of a
+ * DHCP lease. */
 enum { ADDRESS_LIFE_MS = 24 * 3600 * 1000 };
 
 struct options {
@@ -61,7 +62,8 @@ static int await_removal(const struct options *options, const char *answer);
 static int await_leader(const struct options *options, const char *answer);
 static int print_rekeyed(const struct options *options, const char *answer);
 
-enum { SEVERAL = 3, ANY }; /* argument counts: one or more, and zero or more */
+/* Special values of `arguments` below: SEVERAL is one or more, ANY is zero or more. */
+enum { SEVERAL = 3, ANY };
 
 static const struct action {
     const char *verb;
@@ -400,7 +402,8 @@ static void print_advice(const struct member_list *members)
         printf("Only %s votes, and its failure stops all locking. To add a third node: lockfs "
                "member add\n",
                voter);
-    else if (voters == 2 && !(has_leaving && spares)) /* a spare may get the vote next */
+    /* No warning if a spare may soon get the vote of a leaving member. */
+    else if (voters == 2 && !(has_leaving && spares))
         puts("With two voters, the failure of either stops all locking. To add a third: lockfs "
              "member add");
 }
@@ -468,7 +471,7 @@ static int show(const struct options *options)
     table.out = stdout;
     list_members(&table, &members);
     print_advice(&members);
-    if (status.leader[0]) /* removing them needs a quorum */
+    if (status.leader[0]) /* suggest removals only with a leader: they need a quorum */
         print_absent_spares(&members);
     print_zone_loss(&status);
     free(members.text);
@@ -550,7 +553,8 @@ static uint64_t id_of(const char *join_token)
     return id;
 }
 
-/* A join token has the form HOST:PORT,HOST:PORT/CODE. */
+/* Whether any address in the join token is a DNS name rather than an IP address. A join token has
+ * the form HOST:PORT,HOST:PORT/CODE. */
 static bool has_host_name(const char *join_token)
 {
     for (;;) {
@@ -767,8 +771,9 @@ static struct progress check_removal(const struct options *options,
         progress.leaving = *name;
         if (options->force || row->claims == 0)
             continue;
-        /* Do not report the claims of a member that is down right away: the leader removes it
-         * immediately, unless its lockfiles must expire first. */
+        /* If the member is down, ignore its claims at first, and for as long as there is no leader.
+         * A leader removes such a member immediately, unless the member's lockfiles must expire
+         * first. */
         if (member_is_down(row) && (waited_ms < CHANGE_MS / 2 || row->leads == LEADS_NO_LEADER))
             continue;
         progress.has_claims = true;
@@ -797,8 +802,8 @@ static int await_removal(const struct options *options, const char *answer)
             end_ms = now_ms() + CHANGE_MS;
         pause_for(POLL_MS);
     }
-    /* Our daemon exits when its own node is removed, and can then no longer report on the
-     * others. */
+    /* A read error is expected if this node is among those being removed, because its daemon then
+     * exits. The other nodes are reported as they were last seen. */
     const bool has_ended = error != 0 && options->removes_self;
     for (char *const *name = options->names; *name != NULL && (error == 0 || has_ended); name++) {
         const bool is_self = strcmp(*name, options->self) == 0;
@@ -821,8 +826,9 @@ static int await_removal(const struct options *options, const char *answer)
     return finish_output();
 }
 
-/* Records the roles of the nodes to remove, which the list no longer shows once they are leaving.
- * Errors are ignored here, because the removal request reports them. */
+/* Notes whether the nodes to remove include this node, or a node with the cluster key. This is done
+ * in advance, because the member list no longer shows a node's role once it is leaving. Errors are
+ * ignored here, because the removal request reports them. */
 static void prepare_removal(struct options *options)
 {
     struct member_list members = {.text = NULL};

@@ -13,8 +13,8 @@ int64_t cluster_date_ahead_ms(const char *mount);
  * read, as in a bind mount of a subtree. */
 bool cluster_date_may_be_unknown(const struct lock_path *lock_path);
 /* Returns false and fills in `ret_failure` if this machine's date is wrong, or if the voters
- * disagree about the date. Unless the date is known to be right, first waits for the next round of
- * pings. */
+ * disagree about the date. If the date is in doubt, first waits until the nodes have pinged each
+ * other again, which updates the comparison. */
 bool cluster_date_check(const struct lock_path *lock_path, const char *path,
                         struct failure *ret_failure);
 

@@ -75,8 +75,8 @@ bool jobs_parse(char *text, const char *path, const char *other_path, struct job
         if (!has_line)
             break;
         const bool is_job = fields_has(&fields, "kind", "job");
-        /* A damaged line that is not a run may have started another job, so the runs after it
-         * cannot be attributed. */
+        /* A run belongs to the last job line before it. If there is none, or a damaged line may
+         * have been a job line, collect the run under a placeholder job with an unknown path. */
         const bool is_orphan = ret_jobs->count == 0 || lines->damaged_others > damaged_others;
         if ((is_job || is_orphan) && !add_job(ret_jobs, is_job ? &fields : &no_line))
             return false;

@@ -26,8 +26,8 @@ struct jobs {
 bool jobs_parse(char *text, const char *path, const char *other_path, struct jobs *ret_jobs);
 void jobs_free(struct jobs *jobs);
 const struct job *jobs_find(const struct jobs *jobs, const char *path);
-/* Whether the record stems from root trying out a job that another user normally runs. No further
- * run of it is expected. */
+/* Whether the job is only a trial: root has tried out a command that another user normally runs. A
+ * trial is not expected to run again. */
 bool job_is_trial(const struct job *job);
 
 enum job_state {

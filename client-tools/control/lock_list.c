@@ -17,8 +17,8 @@ static void take_line(struct lock_list *list, const char *word, char *path, char
     const bool is_lock = strcmp(word, "lock") == 0;
     const bool waits = strcmp(word, "waiter") == 0;
 
-    /* Holders are listed before waiters, so a holder after a waiter means that the lock was removed
-     * and recreated. */
+    /* Start a new entry for each lock. Also do so if a holder follows a waiter of the same path:
+     * holders are listed first, so the lock must have been removed and recreated. */
     if (is_lock || last == NULL || strcmp(last->path, path) != 0 ||
         (!waits && last->waiters.count > 0)) {
         last = &list->locks[list->count++];

@@ -9,8 +9,8 @@
 
 struct listed_lock {
     char *path; /* relative to the mount point, such as "/" or "/a/b"; with \ooo escapes */
-    /* NULL if the daemon lists the lock's contents. If it withholds them, a key that is equal for
-     * all locks with the same owner, group and mode. */
+    /* NULL if the daemon lists the lock's holders and waiters. If it hides them from this user,
+     * `closed` is a string that is the same for all locks with the same owner, group and mode. */
     const char *closed;
     bool is_unlimited;
     struct rows holders; /* this and `waiters` point into the list's `rows` */

@@ -123,8 +123,9 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
         ret_failure->error = ENOTTY;
         return NO_SETTINGS;
     }
-    /* Skip reading the root's `.limit`, which is fixed and may cost a round trip. If the lookup has
-     * failed, though, the read below finds out why. */
+    /* For a file in the root of the lockfs, skip reading `.limit`: it is always "unlimited" there,
+     * and the read may cost a round trip. Do read it if the lookup of the path has failed, to find
+     * out why. */
     lock_path->is_in_root = lock_path->was_looked_up && lock_path->file[0] != '\0' &&
                             is_lockfs_root(lock_path->directory);
     if (lock_path->is_in_root) {
@@ -135,7 +136,9 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
         return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     int fd = open(limit_path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (fd < 0 && errno == EACCES)
-        return 0; /* locking needs no read permission, and does its own check for a lockfs */
+        /* Not an error: locking needs no read permission, and the locking code checks again that
+         * the file is on a lockfs. */
+        return 0;
     if (fd < 0 && errno == ENOENT && is_of_node(lock_path))
         return fail(ret_failure, EXIT_NO_LOCK,
                     "%s: not a lock: .lockfs holds the control files of the node and the cluster",
@@ -195,8 +198,10 @@ static int split(const char *path, struct lock_path *lock_path, struct failure *
     lock_path->was_looked_up = error == 0 || error == ENOENT;
     if (error == ENOTCONN || error == ECONNABORTED)
         return fail_by_errno(ret_failure, path, error);
-    /* With fs.protected_symlinks the kernel refuses to follow another user's link in a sticky
-     * directory, even for root. After a final slash, even the first lookup follows the link. */
+    /* Report a symbolic link that may not be followed as a permission error. With
+     * fs.protected_symlinks, the kernel refuses to follow another user's link in a sticky
+     * directory, even for root. If the path ends in a slash, the first lookup above has already
+     * failed that way, so `is_link` is false. */
     if (error == EACCES && (is_link || path[strlen(path) - 1] == '/'))
         return fail(ret_failure, EXIT_NO_PERMISSION, "%s: %s", path, strerror(error));
     if (error == 0 && S_ISDIR(status.st_mode)) {
@@ -221,14 +226,14 @@ static int find_directly(const char *path, struct lock_path *ret_lock_path,
 
     if (code == 0)
         code = read_limit(path, &lock_path, ret_failure);
-    /* A directory without `.limit` may be an ordinary one. Its control files are then in an
-     * ancestor, which lists its files by relative path. */
+    /* If the directory has no `.limit`, search upwards. It may be an ordinary directory, whose
+     * locks are listed by relative path in the control files of an ancestor. */
     struct failure failure;
     int above = code;
     while (may_have_lock_above(above) && step_up(&lock_path))
         above = read_limit(path, &lock_path, &failure);
-    /* The ordinary directory may have been removed meanwhile. In that case, its name is the
-     * lock. */
+    /* If `path` named an ordinary directory that has just been removed, resolve it again as the
+     * name of a file. */
     if (above == EXIT_NO_LOCK && split_file(path, &lock_path, &failure) == 0)
         above = read_limit(path, &lock_path, &failure);
     if (above == 0 && lock_path.unlimited && !lock_path_is_reserved(&lock_path))
@@ -260,7 +265,8 @@ int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct fai
     char whole[PATH_MAX];
     const int code = find_directly(path, ret_lock_path, ret_failure);
 
-    /* Do not retry after other failures, since each attempt may have waited for a quorum. */
+    /* Go on to check for a bind mount only if `.limit` was missing. Other failures are final, since
+     * each attempt may block while it waits for a quorum. */
     if (code != NO_SETTINGS)
         return code;
     if (split(path, &lock_path, &failure) != 0 ||
@@ -272,8 +278,8 @@ int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct fai
             return ret_failure->code;
         lock_path.route = ROUTE_BY_WHOLE;
     } else if (!is_in_ordinary_part(lock_path.directory)) {
-        /* Without its directory, we could not verify that the file still has the name that others
-         * lock. */
+        /* Refuse a bind mount of a single file. Without access to its directory, we could not
+         * verify that the file still has the name that others lock. */
         return fail(
             ret_failure, EXIT_UNAVAILABLE,
             "%s: only this one file of a lockfs is mounted here; mount its directory instead",
@@ -402,7 +408,8 @@ int lock_path_read_status(const struct lock_path *lock_path, struct node_status 
         node_status_parse("", ret_status);
         return -PART_ONLY_ERROR;
     }
-    /* Without /proc the root of the mount must be searched for. */
+    /* Search upwards for `.lockfs/status`, because the mount point is unknown if /proc is
+     * missing. */
     for (;;) {
         const int error = node_status_read(above, ret_status);
         char *slash = strrchr(above, '/');

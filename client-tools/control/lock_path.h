@@ -9,8 +9,10 @@
  * include the control files (such as `holders`) for the locks in it. */
 enum lock_path_route {
     ROUTE_DIRECT,
-    ROUTE_BY_WHOLE, /* the path was translated from such a mount to one of the whole tree */
-    ROUTE_IN_PART,  /* there is only such a mount: locking works, listing holders does not */
+    /* The path was in such a bind mount, and was translated to a mount of the whole tree. */
+    ROUTE_BY_WHOLE,
+    /* Only such a bind mount is available: locking works, but listing the holders does not. */
+    ROUTE_IN_PART,
 };
 
 /* The location of a lock: either a lock directory with a numeric limit, or a file in a

@@ -48,7 +48,7 @@ struct member {
     uint64_t claims;
     uint64_t silent_s;
     int64_t clock_permille;
-    /* Each of these is NULL if the member has none. */
+    /* Each of these is NULL if its column in the list is "-". */
     const char *version, *zone, *only, *refusal;
     const char *columns[MEMBER_COLUMNS]; /* the unparsed columns, for printing */
 };

@@ -48,7 +48,8 @@ bool mount_path_follow(const char *name, struct location *ret_location)
         rest = step(path, rest);
         if (!location_find(path, ret_location) && realpath(path, real) != NULL &&
             strcmp(path, real) != 0 && strlen(real) + strlen(rest) + 2 <= sizeof real) {
-            /* The link may lead deep into a lockfs, so its target is walked from the root. */
+            /* `path` is a symbolic link. Start over with its target, which may lie deep inside a
+             * lockfs. */
             sprintf(real + strlen(real), "/%s", rest);
             return mount_path_follow(real, ret_location);
         }
@@ -62,8 +63,8 @@ int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure)
 
     if (mount[0] == '\0' && lock_path_find_mount(mount, PATH_MAX, ret_failure) != 0)
         return ret_failure->code;
-    /* This is not a lockfs. The caller's attempt to read from it will give the best error
-     * message. */
+    /* If the path is not on a lockfs, leave it unchanged and succeed. The caller's attempt to read
+     * from it will give the best error message. */
     if (!mount_path_follow(mount, &location))
         return 0;
     if (location.whole[0] == '\0')

@@ -12,8 +12,9 @@
 struct mount_path {
     char mount[PATH_MAX]; /* a mount point of the whole tree */
     char path[PATH_MAX];  /* begins with a slash, which stands for the mount point */
-    /* A second interpretation of a relative name such as "a/b": relative to the mount point, as
-     * `lockfs jobs` lists it. For "/locks/a/b", or "./b" inside a lockfs, this equals `path`. */
+    /* The name taken as relative to the mount point instead of the working directory, since that is
+     * how `lockfs jobs` lists names such as "a/b". For "/locks/a/b", or "./b" inside a lockfs, this
+     * equals `path`. */
     char listed[PATH_MAX];
 };
 

@@ -29,10 +29,13 @@
 enum { CHILDREN_MAX = 256 };
 
 struct inquiry {
-    /* A `lockfs run` that has just been forked, or is about to release its lock, looks like one
-     * that is waiting. It may therefore count as waiting only in a check that is repeated. */
+    /* True if a second check must confirm the result, as in nesting_check(). Only then may another
+     * `lockfs run` count as waiting, because it looks the same for a moment after it is forked, and
+     * just before it releases its lock. */
     bool is_repeated;
-    uint64_t idle_sum; /* the sum of the idle PIDs, which changes while a script makes progress */
+    /* The sum of the PIDs of idle siblings and their descendants; if it differs between two checks,
+     * the script is making progress. */
+    uint64_t idle_sum;
 };
 
 struct children {
@@ -163,7 +166,8 @@ static bool has_keeper(uint32_t pid)
 }
 
 /* Whether a process is evidently running, or sleeping on a timer, rather than waiting for a child.
- * Programs other than shells start background children without marking them in any way. */
+ * This test is needed for parents other than shells, whose background children look just like
+ * foreground ones. */
 static bool goes_on_by_itself(const struct proc_stat *process)
 {
     return process->threads == 1 && (process->state == 'R' || process->state == 'D' ||
@@ -179,8 +183,9 @@ static bool is_awaited(const struct proc_stat *child, const struct proc_stat *pa
 
     if (is_keeper(child))
         return true;
-    /* The first child of a keeper is the command, and the others are adopted orphans. `lockfs run`
-     * outlives its command, and so waits for those, only with --wait-all. */
+    /* A keeper always waits for its first child, the command. Its other children are adopted
+     * orphans, which count as awaited only if the keeper is still there after the command has
+     * exited, as with --wait-all. */
     if (is_keeper(parent))
         add_children(&children, pid);
     if (children.count > 0 && proc_read_stat(children.pids[0], &command) == 0)
@@ -224,8 +229,9 @@ static bool is_kept_out(const struct nesting *nesting, uint32_t generations, uin
     return ioctl(nesting->fd, LOCKFS_IOC_NESTING, &asked) != 0 && errno == EDEADLK;
 }
 
-/* If an ancestor itself blocks the lock, declare no waiting ancestors. nesting_check() aborts such
- * a wait if it is endless, and otherwise it is not a deadlock. */
+/* If one of the waiting ancestors holds the requested lock itself, the second call withdraws the
+ * declaration. That case is left to nesting_check(), which detects whether the wait really is a
+ * deadlock. */
 void nesting_declare(const struct nesting *nesting)
 {
     const uint32_t generations =
@@ -276,10 +282,10 @@ static bool does_nothing_but_wait(const struct proc_stat *process)
             !proc_read_link(pid, "exe", program));
 }
 
-/* Whether the ancestor's claim may end before the waiting process does. `lockfs run` keeps its
- * claim until its command has exited. Any other ancestor may unlock while it works or at its next
- * event. It may also have closed the file and left the claim to a child, which lockfsd cannot
- * know. */
+/* Whether the ancestor that holds the lock may release it while our process is still waiting.
+ * `lockfs run` does not: it keeps its claim until its command has exited. Any other ancestor may
+ * unlock, unless it is only waiting for a child or a pipe. It may also have closed the file and
+ * left the claim to a child, which lockfsd cannot know. */
 static bool may_claim_end(const struct nesting *nesting, uint32_t generations)
 {
     struct proc_stat caller = {.parent = (uint32_t)nesting->process};

@@ -35,8 +35,8 @@ struct nesting {
     uint64_t idle_sum;
 };
 
-/* Reports to lockfsd's deadlock detector which ancestors will be waiting, with their claims, while
- * this process is blocked in flock(2) on the file. */
+/* Tells lockfsd which ancestors will be waiting for this process while it is blocked in flock(2) on
+ * `fd`. The deadlock detector can then take the locks of those ancestors into account. */
 void nesting_declare(const struct nesting *nesting);
 /* Call this repeatedly while waiting. An ancestor counts as waiting for the process only if two
  * checks in a row agree. */

@@ -8,8 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The mode for --group. The set-group-ID bit means that the group also shares the lock's job (rule
- * C25). */
+/* The mode for --group. The set-group-ID bit tells lockfsd that the group's members also share the
+ * record of the job that runs under this lock (rule C25). */
 enum { MODE_OF_GROUP = 03775 };
 
 static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure)
@@ -35,8 +35,9 @@ static int set_all(const struct new_lock *options, gid_t group, struct failure *
     return code;
 }
 
-/* Resolves the value of --group, which requires root. If a group member owned the lock, the others
- * could not tell it from one that was created to deceive them. */
+/* Resolves the value of --group to a GID, and checks that the caller is root. A shared lock must
+ * belong to root, since an ordinary owner could make the other members' commands run twice or not
+ * at all. */
 static int find_group(const char *name, gid_t *ret_group, struct failure *ret_failure)
 {
     const struct group *entry = getgrnam(name);
@@ -54,8 +55,8 @@ static int find_group(const char *name, gid_t *ret_group, struct failure *ret_fa
     return 0;
 }
 
-/* Removes a lock whose setup has failed. A directory for files must first be turned back into a
- * lock directory. */
+/* Removes a lock whose setup has failed. A directory of ordinary files (release=never) refuses
+ * rmdir(2), so it is first set back to release=close. */
 static void remove_again(const char *path)
 {
     struct failure ignored;

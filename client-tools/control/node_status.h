@@ -77,7 +77,9 @@ struct node_status {
     char wrong_dates[LIMIT_WRONG_DATES_SHOWN * (LIMIT_MEMBER_NAME_BYTES + 1)];
 
     enum zone_loss zone_loss;
-    char critical_zone[128]; /* the zone whose loss is fatal; "" may mean nodes without a zone */
+    /* With ZONE_LOSS_FATAL: the zone whose failure would stop all locking, or "" for the nodes
+     * without a zone. */
+    char critical_zone[128];
 };
 
 void node_status_parse(const char *text, struct node_status *ret_status);

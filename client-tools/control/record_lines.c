@@ -64,7 +64,7 @@ bool record_lines_next(struct record_lines *lines, struct fields *ret_fields)
     while (lines->rest != NULL && lines->rest[0] != '\0') {
         char *line = strsep(&lines->rest, "\n");
         const bool is_run = strncmp(line, run, strlen(run)) == 0;
-        /* A last line without a newline was cut off. */
+        /* Treat a last line without a newline as damaged, since it was cut off. */
         const bool is_parsed = lines->rest != NULL && record_parse(line, ret_fields) &&
                                fields_text(ret_fields, "kind", NULL) != NULL;
         const struct record_kind *kind = lines->kinds;

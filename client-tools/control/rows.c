@@ -263,7 +263,8 @@ bool row_is_of(const struct row *row, const struct lock_path *lock_path)
 {
     char name[ROW_FILE_BYTES];
 
-    /* A delay that names no file covers the whole lock. */
+    /* A delay row (the lock is unavailable after a lost holder) applies to every file if it names
+     * none. */
     return lock_path->file[0] == '\0' || strcmp(row_decode_file(row, name), lock_path->file) == 0 ||
            (row->kind == ROW_DELAY && strcmp(name, "-") == 0);
 }
@@ -382,7 +383,8 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
     const struct row *row = lasting != NULL ? lasting : holders->rows;
     bool deadlock = false;
 
-    /* The lock is only described as expired if all its claims are. */
+    /* Prefer a claim that has not expired, so that the lock is described as expired only if all its
+     * claims are. */
     for (size_t i = 1; i < holders->count && row->expired; i++)
         row = holders->rows[i].expired ? row : &holders->rows[i];
     if (holders->count == 0) {

@@ -59,7 +59,7 @@ struct row {
     const char *holder;          /* the printable holder name of a manual claim, else NULL */
     uint64_t slot;               /* a manual claim's slot number in a lock with a limit, or 0 */
     uint64_t left_s;             /* seconds until a manual claim expires; 0 means never */
-    bool deadlock;               /* a waiter that closes a cycle of waits */
+    bool deadlock;               /* a waiter that is part of a deadlock */
     bool standby;                /* a waiter that is expected to wait for a long time */
     bool expired;                /* a claim whose node has been down for longer than the TTL */
     bool ended;                  /* the holder's process has exited */

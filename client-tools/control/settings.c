@@ -55,8 +55,9 @@ int setting_write(const struct lock_path *lock_path, const char *name, const cha
                         ? ". The limit cannot drop below the number of holders, or change to or "
                           "from unlimited while the lock is in use"
                         : "");
-    /* A caller without write permission already fails in open(2). So EPERM here means either that
-     * the lock is the root directory, or that this node is a learner. */
+    /* Give a specific message for the root directory, whose limit is fixed. The only other cause of
+     * EPERM is that this node is a learner, since missing write permission already fails in
+     * open(2). */
     if (error == -EPERM && strcmp(name, "limit") == 0 && lock_path_is_root(lock_path))
         return fail(ret_failure, EXIT_NO_PERMISSION,
                     "limit=%s: %s is the top directory, whose limit is fixed; create a lock in it "

@@ -25,15 +25,16 @@ static int find_holders(const struct lock_path *lock_path, char *ret_text, size_
     struct rows waiters;
 
     if (!lock.unlimited)
-        lock.file[0] = '\0'; /* claims on any file count against the limit */
+        lock.file[0] = '\0'; /* read the whole lock: claims on all files count against its limit */
     const int error = rows_read_both(&lock, &holders, &waiters);
     if (error == 0) {
         struct presence presence = {.type = NULL};
         if (holders.count == 0)
             presence = lock_path_presence(&lock);
         rows_describe(&holders, &waiters, &presence, ret_text, size);
-        /* Only refer to `lockfs status`: searching all descriptors of a busy machine takes longer
-         * than `lockfs run` waits for this message. */
+        /* If the holder has exited, refer the user to `lockfs status` instead of searching for the
+         * processes that still have the file open. On a busy machine, that search takes longer than
+         * `lockfs run` waits for this message. */
         size_t used = strlen(ret_text);
         if (holders.count > 0 && holders.rows[0].ended && !row_is_lockfile(holders.rows))
             snprintf(ret_text + used, size - used, "; 'lockfs status' shows who has the file open");

@@ -12,8 +12,9 @@
 #define REPORT_FIRST_MS 1000
 #define REPORT_AGAIN_MS 60000
 
-/* Without a terminal, only obstacles that may last for days are printed: a manual claim, a lockfile
- * whose holder has ended, or a node that grants no locks. */
+/* Which holders to print. WHO_ALL prints any holder. The other two values, for use without a
+ * terminal, print only obstacles that may last for days: a manual claim, a lockfile whose holder
+ * has ended, or a node that grants no locks. */
 enum who_detail {
     WHO_ALL,
     WHO_LASTING,

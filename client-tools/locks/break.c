@@ -44,7 +44,7 @@ static const struct option_row option_rows[] = {
      "declare the holder's machine dead, and free the lock at once. If it is in fact running, the "
      "lock will have two holders. Needs root on a voter or a spare",
      SETS_FLAG(struct options, dead)},
-    {"force", SETS_FLAG(struct options, force)}, /* the older `lockfs release` needs it */
+    {"force", SETS_FLAG(struct options, force)}, /* only for the older `lockfs release --force` */
     {0},
 };
 
@@ -336,7 +336,8 @@ static uint64_t longest_wait_ms(const struct breaking *breaking)
     char text[32];
     uint64_t delay_ms;
 
-    /* For a lockfile, `ttl_ms` already includes the delay. */
+    /* Add the lock's delay to the TTL, except for a lockfile, whose `ttl_ms` already includes
+     * it. */
     if (breaking->lockfile != 0 ||
         setting_read(&breaking->lock_path, "delay", text, sizeof text) != 0 ||
         !text_parse_duration((struct span){text, strlen(text)}, &delay_ms))

@@ -56,8 +56,8 @@ void break_report_begin(const char *name, const struct lock_path *lock_path,
     free(text);
 }
 
-/* Sets how long to wait for the report, based on how long the revocation took. A slow cluster needs
- * about the same time to log each of them. */
+/* Sets how long to wait for the events about killed processes. The wait grows with the time that
+ * the revocation took, because a slow cluster needs about as long again to log an event. */
 void break_report_revoked(struct break_report *report)
 {
     report->wait_ms = WAIT_MS + 2 * (now_ms() - report->began_ms);
@@ -115,7 +115,8 @@ void break_report_print(struct break_report *report, size_t holders, const uint6
                 !(is_about_path(report, &event) || is_among(token, tokens, token_count)))
                 continue;
             print_event(report, &event);
-            reported += token != last_token; /* one holder can have both kinds of event */
+            /* Count a holder once, even if it has both a "killed" and a "spared" event. */
+            reported += token != last_token;
             last_token = token;
         }
         free(text);

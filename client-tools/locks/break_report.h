@@ -20,9 +20,9 @@ struct break_report {
 void break_report_begin(const char *name, const struct lock_path *lock_path,
                         struct break_report *ret_report);
 void break_report_revoked(struct break_report *report);
-/* Prints the report, after the holders have lost the lock. Waits briefly until events about
- * `holders` holders have arrived. `tokens` identify the claims in case their file has been
- * renamed. */
+/* Prints the report. Call this after the holders have lost the lock. `holders` is their number, and
+ * the function waits briefly until each has an event in the history. `tokens` identify the claims
+ * in case their file has been renamed. */
 void break_report_print(struct break_report *report, size_t holders, const uint64_t *tokens,
                         size_t token_count);
 

@@ -19,10 +19,10 @@ const struct syntax check_syntax = {
              "unavailable, 77 permission denied.\n",
 };
 
-/* Checks that the token belongs to a claim on this particular file. Where each file is a separate
- * lock, the directory's `token` file accepts the tokens of all of them. A token never moves to
- * another file, so the two checks cannot race. Returns 0, -ESTALE if there is no such claim, or
- * another negative errno. */
+/* Checks that the token belongs to a claim on this particular file. The write to the directory's
+ * `token` file is not enough where each file is a separate lock, since it accepts the token of any
+ * file. A token never moves to another file, so there is no race between this check and that write.
+ * Returns 0, -ESTALE if there is no such claim, or another negative errno. */
 static int find_claim(const struct lock_path *lock_path, uint64_t token)
 {
     struct rows rows;

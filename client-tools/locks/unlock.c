@@ -139,8 +139,9 @@ static int unlock(const char *path, const struct lock_path *lock_path,
      * with a limit disappears when it is closed. */
     manual_name_file(claim, &named);
     int error = give_back(&named, *claim, lock_path->unlimited ? 0 : O_CREAT);
-    /* `holders` is only a fallback, because locking does not require read permission. It also helps
-     * after ENOSPC: with a full disk, a node can only release a claim that it knows about. */
+    /* After these three errors, look the claim up in `holders` and release it by its token. This is
+     * only a fallback, because a user who may lock need not be allowed to read `holders`. It helps
+     * after ENOSPC because a node with a full disk can only release a claim that it knows about. */
     if (error != ENODATA && error != ENOSPC && error != EACCES)
         return error == 0 ? 0 : print_error(path, error);
     error = -rows_read_holders(lock_path, &holders);

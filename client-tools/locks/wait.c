@@ -33,8 +33,9 @@ const struct syntax wait_syntax = {
  * limit. */
 enum { PAUSE_MS_MIN = 20, PAUSE_MS_MAX = 500 };
 
-/* When a node is down, its claim on an ordinary file remains beyond the TTL until somebody asks for
- * the lock. F_GETLK counts as asking. */
+/* Calls F_GETLK on the file, to make the cluster drop an expired claim. When a node is down, its
+ * claim on an ordinary file remains beyond the TTL until somebody asks for the lock, and F_GETLK
+ * counts as asking. */
 static void ask_for(const char *path)
 {
     struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};

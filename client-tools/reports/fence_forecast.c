@@ -68,8 +68,8 @@ char *forecast_read(const struct lock_path *lock_path)
         }
         text = grown;
         text[len + got] = '\0';
-        /* Find the name of the next page. Quotes in file names are escaped, so only the key can
-         * match. */
+        /* The daemon returns the text in pages, and "next" names the attribute with the following
+         * page. A plain string search is safe, because quotes in file names are escaped. */
         const char *next = strstr(text + len, ",\"next\":\"");
         if (next == NULL ||
             sscanf(next, ",\"next\":\"%30[^\"]", name + strlen(NAMES_XATTR_FENCES)) != 1)
@@ -112,7 +112,9 @@ static bool describes(const struct fields *line, const struct row *row)
 /* The search for the holders' process trees. A fence's `id` is the index of its holder plus one. */
 struct search {
     struct rows *holders;
-    size_t last_holder; /* the daemon's lines come in the order of the holders */
+    /* The index in `holders` at which to continue matching, since the daemon's lines come in the
+     * same order. */
+    size_t last_holder;
     bool sees_processes;
     bool daemon_is_root, daemon_lacks_kill;
     struct finder_tree *trees;
@@ -151,7 +153,7 @@ static void take_result(const struct finder_tree *tree, struct forecast *forecas
                                          [SPARED_SYSTEM] = "system"};
 
     *forecast = (struct forecast){.count = tree->count, .named = tree->named};
-    if (tree->why_spared == SPARED_HIDDEN) { /* the daemon may see more processes than we do */
+    if (tree->why_spared == SPARED_HIDDEN) { /* list none: the daemon may see more than we do */
         forecast->count = forecast->named = 0;
         set_reason(forecast, "hidden");
         return;

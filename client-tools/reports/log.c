@@ -92,8 +92,8 @@ static bool pause_while_read(void)
     return poll(&output, 1, FOLLOW_EVERY_MS) <= 0;
 }
 
-/* Returns the time of event 1, which every user may see and which identifies a history, or 0 if
- * that event was dropped. */
+/* Returns the time of the event with sequence number 1, or 0 if it was dropped. Every user may see
+ * that event, so its time serves to tell one cluster's history from another's. */
 static int64_t origin_of(const struct log_reading *whole)
 {
     return whole->first_seq == 1 ? whole->first_ms : 0;
@@ -112,9 +112,10 @@ static bool is_another(const struct log_reading *whole, const struct log_reading
            (geteuid() == 0 && !may_be_dropped);
 }
 
-/* Rereads the last known event, and prints the events after it. If it is gone, its sequence number
- * may stem from another cluster, so the whole history is read. The file is reopened each time, so
- * that it does not keep the mount busy and always belongs to the current daemon. */
+/* Prints the events that are new since the last poll. The read starts at the last known event, to
+ * verify that this is still the same history. If that event is gone, the cluster may have been
+ * replaced, so the whole history is read. The file is reopened each time, so that it does not keep
+ * the mount busy and always belongs to the current daemon. */
 static int read_events(const char *mount, struct log_reader *reader, struct log_reading *last,
                        int64_t *origin_ms, struct log_reading *ret_reading)
 {
@@ -130,7 +131,8 @@ static int read_events(const char *mount, struct log_reader *reader, struct log_
         if ((error = fetch(mount, 0, &text, ret_reading)) != 0)
             return error;
     }
-    /* A node without a quorum may lack the event only because it is lagging. */
+    /* Ignore this read if the last known event is missing and the node has no quorum, since the
+     * node may merely be lagging. */
     const bool is_usable = continues || !ret_reading->lines.is_stale;
     if (!continues && is_usable && is_another(ret_reading, last, *origin_ms)) {
         print_message(
@@ -166,8 +168,9 @@ static int follow(const char *mount, struct log_reader *reader, struct log_readi
     while (code == 0 && pause_while_read()) {
         struct log_reading next;
         const int64_t now = clock_wall_ms();
-        /* For ordinary users, use the time of the last poll: the latest event that they may see can
-         * be much older. */
+        /* The time up to which we have missed no events. For root, that is the time of the latest
+         * event read. Other users see only some events, the latest of which can be much older, so
+         * use the time of the last poll. */
         const int64_t known_ms = geteuid() == 0 ? reader->time_ms : asked_ms;
         const int error = read_events(mount, reader, &last, &origin_ms, &next);
         code = finish_output();
@@ -252,7 +255,8 @@ int log_main(int argc, char *argv[])
     reader.adds_words = options.for_web;
     if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
         return failure_print(&failure);
-    /* Parse again, relative to the cluster's clock, which dates events. */
+    /* Parse --since again now that the mount is known, relative to the cluster's clock, since the
+     * timestamps of events come from that clock. */
     if (options.since != NULL)
         log_parse_since(options.since, clock_wall_ms() - cluster_date_ahead_ms(where.mount),
                         &reader.since_ms);

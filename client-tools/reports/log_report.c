@@ -59,8 +59,8 @@ static bool time_of(const struct tm *wanted, const char *zone, time_t *ret_time)
             (zone[0] == '\0' || strcmp(zone, tried.tm_zone) == 0))
             return true;
     }
-    /* Daylight saving time has skipped this time. The last offset tried yields a slightly earlier
-     * one. */
+    /* No offset fits, as when the change to daylight saving time skips the wanted time. Unless a
+     * zone was given, accept the last result, which is slightly earlier. */
     return zone[0] == '\0';
 }
 
@@ -180,8 +180,8 @@ static bool print_actor(FILE *out, const struct fields *event, const char *prefi
         snprintf(key, sizeof key, "%s%s", prefix, keys[i]);
         values[i] = fields_text(event, key, "");
     }
-    /* If the action was done with `lockfs` itself, its name and PID say nothing about who did
-     * it. */
+    /* If the action was done with the `lockfs` tool, omit the command and PID, which say nothing
+     * about who did it. */
     if (prefix[0] != '\0' && strcmp(values[COMMAND], "lockfs") == 0)
         values[COMMAND] = values[PID] = "";
     const char *name = values[HOLDER][0] != '\0' ? values[HOLDER] : values[COMMAND];
@@ -377,8 +377,9 @@ static bool is_selected(const struct fields *event, const char *selected)
 
     if (strcmp(selected, "/") == 0 || lock == NULL)
         return strcmp(selected, "/") == 0;
-    /* Match a lockfile that was set aside by its new name alone. That name is unique, and its
-     * directory may have been renamed. */
+    /* The cluster may have renamed a lost holder's lockfile to keep its data. Match that event by
+     * the new file name alone, because the name is unique and its directory may have been renamed
+     * since. */
     if (fields_has(event, "event", "lockfile_removed") &&
         fields_has(event, "value", strrchr(selected, '/') + 1))
         return true;
@@ -387,7 +388,8 @@ static bool is_selected(const struct fields *event, const char *selected)
     if (known > LIMIT_FENCE_PATH_BYTES && strcmp(lock + known - 3, "...") == 0 &&
         strncmp(lock, selected, known - 3) == 0)
         return true;
-    /* The selection may also name a claim's file within its lock directory. */
+    /* Append the event's file name, because the user may have selected one file within a lock
+     * directory. */
     snprintf(path, sizeof path, "%s/%s", lock[1] != '\0' ? lock : "",
              fields_text(event, "file", ""));
     return path_is_within(path, selected);

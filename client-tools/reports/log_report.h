@@ -38,8 +38,8 @@ struct log_reading {
     int64_t first_ms;
     uint64_t last_seq;
     int64_t last_ms;
-    /* The times since which the history is complete: for grants and releases, and (`notable_ms`)
-     * for losses, breaks and changes. 0 if nothing was dropped. */
+    /* Old events get dropped from the history. It has all grants and releases since `plain_ms`, and
+     * all losses, breaks and changes since `notable_ms`. Each is 0 if nothing was dropped. */
     int64_t plain_ms;
     int64_t notable_ms;
 };

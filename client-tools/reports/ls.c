@@ -165,7 +165,7 @@ static void list_below(struct listing *listing, const char *directory)
         char path[PATH_MAX];
         int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
         free(entries[i]);
-        if (length < (int)sizeof path) /* no lock has a longer path */
+        if (length < (int)sizeof path) /* skip a path that is too long to be a lock */
             list_directory(listing, path);
     }
     if (count >= 0)
@@ -241,9 +241,10 @@ static int compare_locks(const void *a_lock, const void *b_lock)
     return rank_of(*a) - rank_of(*b);
 }
 
-/* Prints the locks from `.lockfs/locks`. The daemon does not know about capabilities, so the kernel
- * may let us read a lock that the daemon has withheld (`closed`). Such a lock is tried directly,
- * unless one with the same owner, group and mode was just refused. */
+/* Prints the locks from `.lockfs/locks`. The daemon hides the contents of locks that it thinks we
+ * may not read (`closed`), but it does not know about capabilities, so the kernel may still allow
+ * access. Such a lock is therefore read through its own control files, unless access to a lock with
+ * the same owner, group and mode was just refused. */
 static void list_tree(struct listing *listing, const struct lock_path *top, struct lock_list *tree)
 {
     const char *above = strcmp(top->directory, "/") == 0 ? "" : top->directory;

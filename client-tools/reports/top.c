@@ -88,7 +88,8 @@ bool top_read(struct top *ret_top, struct top_texts *texts, const struct top *be
     member_list_describe(&members, top.members, sizeof top.members);
     for (size_t i = 0; i < TOP_COUNTERS; i++) {
         top.counters[i] = metric_sum(texts->of[TOP_METRICS], names[i]);
-        /* A counter goes down only when the daemon has restarted. */
+        /* Show no rate (-1) if a counter has gone down, which means that the daemon has
+         * restarted. */
         top.rates[i] =
             before != NULL && elapsed_ms > 0 && top.counters[i] >= before->counters[i]
                 ? (double)(top.counters[i] - before->counters[i]) * 1000 / (double)elapsed_ms
@@ -495,8 +496,8 @@ enum top_action top_press(const struct top *top, struct top_view *view, int key)
     case 'b':
         view->asked = lock != NULL ? lock->token : 0;
         view->asking = view->asked != 0;
-        /* A lockfile has no token to identify it, so breaking it from here might hit a newer one
-         * than that on the screen. */
+        /* Do not offer to break a lockfile. It has no token to identify it, so we might break a
+         * newer lockfile than the one on the screen. */
         if (lock != NULL && row_is_lockfile(row_at(lock, 0)))
             snprintf(view->message, sizeof view->message,
                      "This is a lockfile: remove it with 'lockfs break'");

@@ -70,7 +70,8 @@ static int read_texts(const char *mount, struct top_texts *ret_texts)
     *ret_texts = (struct top_texts){.of = {NULL}};
     for (size_t i = 0; i < TOP_FILES && error == 0; i++)
         error = control_file_read(mount, names[i], &ret_texts->of[i]);
-    /* The root is always listed, unless this user may not read it. */
+    /* Return -EACCES if the list lacks the root directory, which the daemon omits only if this user
+     * may not read it. */
     return error == 0 && strstr(ret_texts->of[TOP_LOCKS], "\nlock / ") == NULL ? -EACCES : error;
 }
 
@@ -285,7 +286,8 @@ static int run_screen(struct reader *reader, struct top *top)
 
     if (error != 0)
         return print_fatal(EXIT_SYSTEM, "cannot start a process: %s", strerror(error));
-    /* curses only shows UTF-8 in a UTF-8 locale, and the user's locale may not be installed. */
+    /* Fall back to C.UTF-8 if the user's locale is not installed, since curses shows UTF-8 only in
+     * a UTF-8 locale. */
     if (setlocale(LC_CTYPE, "") == NULL)
         setlocale(LC_CTYPE, "C.UTF-8");
     if (!open_terminal())

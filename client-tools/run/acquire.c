@@ -99,7 +99,8 @@ static const struct lock_path *awaited_lock_path(const struct acquisition *acqui
     return number == 0 ? &acquisition->lock_path : &acquisition->also.lock_paths[number - 1];
 }
 
-/* Prints who holds the lock that this process waits for. Unless `verbose`, it is called once. */
+/* Prints who holds the lock that this process waits for. With `verbose`, also schedules the next
+ * such message. Without it, only a holder that may last for days is printed. */
 static void warn_of_waiting(struct acquisition *acquisition, bool verbose)
 {
     char words[PATH_MAX + 32];
@@ -247,9 +248,9 @@ static int begin(struct acquisition *acquisition, struct keeper_message *ret_mes
     return code;
 }
 
-/* Waits for the period to begin. A job started just before a period counts for that period, so its
- * command must not run earlier, or it would repeat the work of the previous date. Returns whether
- * it waited. */
+/* If the job was started just before the period that it counts for, waits for that period to begin.
+ * A command that ran earlier would repeat the work of the previous date. Returns whether it
+ * waited. */
 static bool await_period(struct acquisition *acquisition, time_t begin)
 {
     const int64_t from_ms = now_ms();
@@ -276,17 +277,17 @@ static int open_as_allowed(const char *path, int flags, mode_t mode)
     return fd < 0 && errno == EACCES ? open(path, flags | O_RDONLY, mode) : fd;
 }
 
-/* Also tries without O_CREAT, because with fs.protected_regular the kernel refuses that flag on
- * another user's file, even to root. */
+/* Opens the file, and creates it if necessary. Opening is also tried without O_CREAT, because with
+ * fs.protected_regular the kernel refuses that flag on another user's file, even to root. */
 static int open_or_create(const char *path, bool may_exist, mode_t mode)
 {
     int fd = may_exist ? open_as_allowed(path, 0, 0) : -1;
 
     if (fd >= 0 || (may_exist && errno != ENOENT))
         return fd;
-    /* In the top directory of the mount, LOCKFS_O_UNNAMED creates the file without a name. If we
-     * failed and left a named file behind, it would block programs that use the name as a
-     * lockfile. */
+    /* In the top directory of the mount, LOCKFS_O_UNNAMED keeps the new file out of the directory
+     * until we have the lock. Otherwise a failed attempt would leave a file behind, and block
+     * programs that use the same name for a lockfile. */
     fd = may_exist ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
                    : open_as_allowed(path, O_CREAT, mode);
     if (fd >= 0 || errno != EACCES)
@@ -421,7 +422,7 @@ static int acquire_by_keeper(struct acquisition *acquisition, struct failure *re
      * answered, so a hang is unlikely. */
     if (open_claim(acquisition, &fd, ret_failure) != 0)
         return ret_failure->code;
-    ioctl(fd, LOCKFS_IOC_LABEL, &options->label); /* an error here recurs in flock(2) */
+    ioctl(fd, LOCKFS_IOC_LABEL, &options->label); /* on an error, flock(2) will fail too */
     bool sent = keeper_lock(&acquisition->keeper, fd);
     close(fd);
     if (!sent || next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
@@ -527,9 +528,10 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
         failure_print(failure);
         return options->wait_ms == WAIT_FOREVER ? failure->code : options->held_code;
     }
-    /* Name a long-lived holder in two more cases. A permission error may be due to a file that
-     * exists only for another user's manual claim. And an unlimited wait is refused by a lockfile,
-     * whose holder may have exited. */
+    /* Two errors may be caused by a long-lived holder, so print that holder first:
+     * - Permission was denied: the file may exist only for another user's manual claim.
+     * - A wait without a timeout was refused: a lockfile is in the way, and its holder may have
+     *   exited. */
     if (awaited_lock_path(acquisition)->unlimited &&
         (failure->code == EXIT_NO_PERMISSION ||
          (failure->code == EXIT_NOT_ACQUIRED && options->wait_ms == WAIT_FOREVER)))
@@ -572,8 +574,8 @@ static void warn_of_sleep(struct acquisition *acquisition, enum once_per_reason 
             acquisition->options.lock, acquisition->job->state.attempt,
             acquisition->job->state.rules.attempts,
             display_duration(decision->sleep_ms + 500).text);
-    /* Check on a lockfile even without --verbose, because it stays forever if its holder has
-     * exited. */
+    /* If a lockfile is in the way, watch it even without --verbose, and warn if its holder has
+     * exited. The lockfile would then stay forever. */
     else if (decision->reason != REASON_NONE &&
              (verbose || acquisition->job->report.facts.holder == HOLDER_LOCKFILE))
         warn_of_waiting(acquisition, verbose);
@@ -662,7 +664,8 @@ static int acquire_with_retries(struct acquisition *acquisition)
         if (options->verbose && strcmp(printed, failure.text) != 0)
             print_message("%s; retrying", failure.text);
         strcpy(printed, failure.text);
-        /* A lockfile is in the way. Warn if its holder exits, because it then stays forever. */
+        /* A lockfile is in the way. Start a child that warns if the holder exits, because the
+         * lockfile would then stay forever. */
         if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
             acquisition->reporter == 0)
             warn_of_waiting(acquisition, false);
@@ -673,9 +676,10 @@ static int acquire_with_retries(struct acquisition *acquisition)
     }
 }
 
-/* Root may be trying out a user's command line, and that user must later be able to lock the file
- * that root leaves behind. In such a possible trial, the new file is made readable by all. Root's
- * umask is kept with --slots, and in a script or service that records no job. */
+/* Relaxes root's umask while acquiring, so that a newly created file is readable by all. Root may
+ * be trying out a user's command line, and that user must later be able to lock the file that root
+ * leaves behind. This applies to recorded jobs, manual locks and runs from a terminal, but never
+ * with --slots. */
 int acquire_or_retry(struct acquisition *acquisition)
 {
     const struct options *options = &acquisition->options;

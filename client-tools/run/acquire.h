@@ -26,7 +26,7 @@ struct also_claims {
     uint64_t tokens[KEEPER_ALSO_MAX];
 };
 
-/* The state of acquiring one lock, with those of --also. The caller fills in the first four
+/* The state of acquiring the main lock and any --also locks. The caller fills in the first four
  * members. */
 struct acquisition {
     struct options options;

@@ -59,8 +59,8 @@ static void add(void *context, uint32_t pid)
     found->pids[found->count++] = (pid_t)pid;
 }
 
-/* Adds a child that was listed by the /proc of an outer PID namespace, by its PID in our
- * namespace. */
+/* Adds a child when /proc belongs to an outer PID namespace. `shown` is the child's PID in that
+ * namespace, and is translated into ours. */
 static void translate(void *context, uint32_t shown)
 {
     struct search *search = context;
@@ -165,7 +165,8 @@ bool descendants_reap(pid_t after)
     for (size_t i = 0; i < search.found.count; i++)
         reaped += waitpid(search.found.pids[i], NULL, WNOHANG | __WALL) > 0;
     free(search.found.pids);
-    /* A child that has ended during the search may have left children of its own. */
+    /* If all children were reaped, search again: a child that exited during the search may have
+     * left orphans, which are now our children. */
     return reaped < search.found.count || (reaped > 0 && descendants_reap(after));
 }
 

@@ -29,12 +29,12 @@ bool descendants_include(const struct descendants *descendants, pid_t pid);
 /* Lists the descendants of the calling process. If `skips` is not NULL, processes for which it
  * returns true are omitted with their subtrees. The caller frees `pids`. */
 struct descendants descendants_find(bool (*skips)(pid_t pid));
-/* Whether `pid` is a helper process (keeper or signal probe) of a nested `lockfs run`. Helpers get
- * no signals from us, since that run forwards signals itself, and its keeper must hold the lock
- * until its command is gone. */
+/* Whether `pid` is a helper process of a nested `lockfs run`: the keeper, which holds its lock, or
+ * its signal probe. We send no signals to helpers, since the nested run forwards signals itself,
+ * and its keeper must hold the lock until its command is gone. */
 bool descendant_is_helper(pid_t pid);
-/* Sends SIGKILL to all descendants of `ancestor` except such helpers. Call this repeatedly, since
- * they may fork meanwhile. */
+/* Sends SIGKILL to all descendants of `ancestor`, except the helper processes of a nested `lockfs
+ * run`. Call this repeatedly, since the descendants may fork meanwhile. */
 void descendants_kill(pid_t ancestor, pid_t after);
 /* Reaps the children that have ended, and returns whether any is left. */
 bool descendants_reap(pid_t after);
@@ -42,12 +42,13 @@ bool descendants_reap(pid_t after);
 /* Describes the descendants of `ancestor`, as in "2 processes, such as git (1234)". */
 void descendants_describe(pid_t ancestor, pid_t after, char *ret_text, size_t size);
 
-/* How far lockfsd's fencer has got with pausing the descendants of the calling process. */
+/* The fencer is the process of lockfsd that pauses holders whose lease is running out. This enum
+ * says how far it has got with pausing the descendants of the calling process. */
 enum pause_state {
     PAUSE_NOT_BEGUN,
     PAUSE_BEGUN, /* the fencer of lockfsd has paused some threads */
     PAUSE_COMPLETE,
-    PAUSE_IMPOSSIBLE, /* the fencer would skip or fail on a process, or we cannot see one */
+    PAUSE_IMPOSSIBLE, /* some process is hidden from us, or the fencer would not pause it */
 };
 
 enum pause_state descendants_pause_state(void);

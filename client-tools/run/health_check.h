@@ -41,8 +41,8 @@ struct health_check {
 /* Returns whether the command has been found unhealthy, and starts a checker if none is running.
  * Call this after each SIGCHLD, which must be blocked, and when `is_paused` changes. */
 bool health_check_finds_unhealthy(struct health_check *check, bool is_paused);
-/* Stops the checks without waiting. Call this when terminating the command, which would then fail
- * them. */
+/* Stops the checks without waiting. Call this when terminating the main command, since the checks
+ * would otherwise start to fail. */
 void health_check_stop(struct health_check *check);
 /* Ends the checks, and waits until their processes are gone. */
 void health_check_end(struct health_check *check);

@@ -68,15 +68,16 @@ bool job_start_is_outage(const struct job_start *job, const struct options *opti
     case ENOLCK:
     case ESTALE:
         return true;
-    case ENOTTY: /* a daemon with --unguarded leaves an ordinary directory when it stops */
+    case ENOTTY: /* not a lockfs, perhaps only because a daemon with --unguarded has stopped */
         return job->state.period.end != 0 || options->retry_ms != 0;
     default:
         return failure->code == EXIT_UNAVAILABLE && options->retry_ms != 0;
     }
 }
 
-/* The exit statuses 75 and 80 mean that the job was skipped and nothing is wrong, so a command that
- * fails with one of them is reported as 76. With -E, they are free for the command to use. */
+/* `lockfs run` exits with 75 or 80 to say that the job was skipped and nothing is wrong. If the
+ * command itself fails with 75 or 80, report 76 instead, unless -E has chosen another status for
+ * skipped jobs. */
 void job_start_note_failure(struct job_start *job, const struct options *options, int status)
 {
     const bool is_ambiguous = options->held_code == EXIT_NOT_ACQUIRED &&

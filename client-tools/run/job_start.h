@@ -23,8 +23,8 @@ struct job_start job_start_begin(const struct options *options);
 bool job_start_decides(struct job_start *job, enum once_per_event event,
                        enum once_per_action action);
 
-/* After the first report, prints a notice if the run counts for a different period than the user
- * may expect. */
+/* Prints a notice if the run counts for a different period than the user may expect. Does nothing
+ * once a decision has been made on `job->report`, so the notice appears only once. */
 void job_start_explain_period(const struct job_start *job, const struct options *options);
 bool job_start_may_queue(const struct job_start *job);
 /* Whether a failure is temporary, as opposed to a wrong path or a machine without a cluster. */

@@ -54,8 +54,8 @@ static void unpin(struct keeper *keeper)
         munmap(keeper->pins[--keeper->pin_count], 1);
 }
 
-/* The launcher dies with the keeper, and `run` adopts it. Either may hang in the mount, so the wait
- * for them is limited. */
+/* Killing the keeper also kills the launcher, which becomes a child of `run`. Both are reaped here,
+ * but with a timeout, because either may hang in the mount. */
 void keeper_stop(struct keeper *keeper)
 {
     const int64_t end_ms = now_ms() + 1000;
@@ -114,7 +114,9 @@ bool keeper_begin(const struct keeper *keeper)
 
 void keeper_start_command(const struct keeper *keeper, const char *override)
 {
-    kill(keeper->command, SIGCONT); /* in case the group was stopped and only we were continued */
+    /* Wake the launcher, in case the whole process group was stopped and only `run` was
+     * continued. */
+    kill(keeper->command, SIGCONT);
     if (order(keeper, (struct order){.type = ORDER_START}))
         launcher_start(keeper->launcher, override);
 }

@@ -62,7 +62,9 @@ struct keeper_signal {
 
 /* What `lockfs lock` does if the lock is already held under the same holder name. */
 enum renewal {
-    RENEWAL_NEVER,   /* wait, since two CI pipelines on one machine share the default name */
+    /* Wait for the lock: the holder may be another CI pipeline on this machine, which has the same
+     * default name. */
+    RENEWAL_NEVER,
     RENEWAL_ALLOWED, /* renew the existing claim (--holder was given) */
     RENEWAL_ONLY,    /* renew it, and never take a new one (--renew) */
 };
@@ -123,8 +125,8 @@ struct keeper_request {
     const struct options *options;
     const struct launch *launch; /* the command to run; NULL for `lockfs lock` */
     int flock_operation;         /* LOCK_EX or LOCK_SH, possibly with LOCK_NB */
-    /* For the main lock, the next three members equal those in `options`. A lock of --also has its
-     * own. */
+    /* The next three members describe one lock. For the main lock they are copied from `options`,
+     * and for each --also lock they are set separately. */
     const char *path;
     uint64_t slots; /* if not 0, the lock is a directory with this limit, created if missing */
     const struct schedule_request *schedule;

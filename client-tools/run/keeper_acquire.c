@@ -23,16 +23,18 @@
 #include "keeper_internal.h"
 #include "trusted_owners.h"
 
-/* An ENOLCK after a wait this long is retried, because lockfsd ends waits before the kernel's
- * request timeout. If it had another cause, the retry fails at once. */
+/* If flock(2) fails with ENOLCK after waiting at least this long, it is called again: lockfsd ends
+ * long waits with that error to stay within the kernel's request timeout. If the error had another
+ * cause, the retry fails at once. */
 #define ASK_AGAIN_MS 5000
 /* A waiting `lockfs lock` polls whether another request with the same holder name has got the lock.
  * Each poll costs a round trip, so the interval doubles between these bounds. */
 #define POLL_MS_MIN 20
 #define POLL_MS_MAX 1000
 
-/* Refuses a request that is bound to fail, before it creates a file. Outside the root, a new
- * ordinary file gets its name at once, and removing it again could lead to two holders. */
+/* Refuses a request that is bound to fail, so that `run` does not create a file for it. Outside the
+ * root, a new ordinary file is visible to others at once, and removing it again could lead to two
+ * holders. */
 static int refuse_early(const struct keeper_request *request, const struct lock_path *lock_path,
                         struct failure *ret_failure)
 {
@@ -184,8 +186,8 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
     exit_with(watch, &message);
 }
 
-/* Whether the file was created with LOCKFS_O_UNNAMED and still locks its name without appearing in
- * the directory. The answer is at least as recent as the grant. */
+/* Whether our file is still "unnamed": it was created with LOCKFS_O_UNNAMED, and so locks its name
+ * without appearing in the directory. The answer is at least as recent as the grant. */
 static bool is_unnamed(const struct watch *watch)
 {
     uint32_t role = LOCKFS_ROLE_OTHER;
@@ -205,9 +207,9 @@ void keeper__give_name(const struct watch *watch)
         close(fd);
 }
 
-/* Whether the file at `path` was recreated, has inherited the lock of our open file (rule C22), and
- * is not a lockfile. We can then keep the lock, instead of starting over at the end of the
- * queue. */
+/* Whether our claim also covers the new file at `path`. A file that is removed and recreated can
+ * inherit the old file's lock (rule C22), and then shows the same token. Unless the new file is a
+ * lockfile, we can keep the lock instead of starting over at the end of the queue. */
 static bool has_same_lock(const struct watch *watch, const char *path)
 {
     static const char attribute[] = "user.lockfs.token";
@@ -230,7 +232,8 @@ static void check_name(const struct watch *watch)
     if (!watch->lock_path.unlimited || is_unnamed(watch) ||
         !lock_path_join(&watch->lock_path, watch->lock_path.file, path, sizeof path))
         return;
-    /* A cheap lookup is enough only in the root. Elsewhere the kernel may have cached the name. */
+    /* Compare the file at the path with our open file. In the root, the cheaper stat_by_lookup() is
+     * enough. Elsewhere the kernel may have cached the name, so use lstat(2). */
     const bool are_found = watch->lock_path.is_in_root
                                ? stat_by_lookup(AT_FDCWD, path, &named) == 0 &&
                                      stat_by_lookup(watch->lock, "", &opened) == 0
@@ -243,8 +246,8 @@ static void check_name(const struct watch *watch)
     keeper__begin_again(watch);
 }
 
-/* An ordinary file also reports ESTALE if its name now belongs to another file. In that case `run`
- * starts over instead of failing. */
+/* Reports `error` to `run`, and exits. On an ordinary file, ESTALE may only mean that the file was
+ * replaced. check_name() detects that, and makes `run` start over instead of failing. */
 _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error)
 {
     if (error == ESTALE &&
@@ -253,8 +256,9 @@ _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path,
     fail_to_acquire(watch, path, error);
 }
 
-/* Asks the local node first. The extended attribute costs a round trip, and is read only to confirm
- * that the file is still a lockfile. */
+/* Whether the open file `lock` is a lockfile. The ioctl asks only the local node, so it comes
+ * first. The extended attribute costs a round trip, and is read only if the ioctl says yes or
+ * fails. */
 static bool is_lockfile(int lock)
 {
     uint32_t role = LOCKFS_ROLE_OTHER;
@@ -285,8 +289,8 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
     keeper__fail_to_lock(watch, request->path, errno);
 }
 
-/* Marks the wait as one that is expected to be long. That includes a job with a period, which waits
- * only to take over from another node. */
+/* Tells lockfsd that this wait is expected to be long. That applies to --standby, and to a job with
+ * a period, which waits only to take over from another node. */
 static void mark_standby(const struct watch *watch, const struct keeper_request *request)
 {
     const uint32_t is_standby = 1;
@@ -322,8 +326,9 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
         request->path, (unsigned long long)request->slots);
 }
 
-/* Adds the job's record to `message` and sends it. Exits if the record cannot be read, since
- * nothing else distinguishes this job from another one on the same lock. */
+/* Adds the job's record to `message`, and sends it to `run`. If the record cannot be read, reports
+ * a failure and exits, since `run` needs the record to tell this job from another job on the same
+ * lock. */
 static void report_grant(const struct watch *watch, struct keeper_message *message)
 {
     const int code =
@@ -397,11 +402,12 @@ static void check_file(const struct watch *watch, const char *path)
 {
     uint64_t token;
 
-    /* Only an unlocked file on a lockfs answers ENODATA. On another filesystem flock would be
-     * local. */
+    /* Verify that the file is on a lockfs, where this ioctl fails with ENODATA on a descriptor that
+     * holds no lock yet. On another filesystem, flock(2) would only lock locally. */
     if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &token) == 0 || errno != ENODATA)
         keeper__fail_to_lock(watch, path, errno == ENOSYS || errno == EINVAL ? ENOTTY : errno);
-    /* The creator of a lockfile holds the name without flock(2), so our flock would succeed. */
+    /* Refuse a lockfile. Its creator holds the lock through the file's existence, not through
+     * flock(2), so our flock would succeed although the lock is taken. */
     if (watch->lock_path.unlimited && is_lockfile(watch->lock))
         keeper__refuse(watch, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
 }
@@ -470,12 +476,13 @@ static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_even
     exit_with(watch, &message);
 }
 
-/* Only the thread that holds this mutex may exit the keeper, so that it never exits while a message
- * from `run` is unread. */
+/* Keeps the thread in await_same_holder() from exiting the keeper while a message from `run` is
+ * unread. The main thread takes this mutex for good once it has the lock. */
 static pthread_mutex_t deciding = PTHREAD_MUTEX_INITIALIZER;
 
-/* The lock's queue knows nothing about holder names. This thread therefore ends our wait if another
- * `lockfs lock` with the same holder name gets the lock first. */
+/* A thread that polls whether another `lockfs lock` with the same holder name has got the lock
+ * first. If so, it renews that claim and exits the keeper. Polling is needed because the lock's
+ * queue knows nothing about holder names. */
 static void *await_same_holder(void *context)
 {
     const struct watch *watch = context;
@@ -564,8 +571,8 @@ void keeper__prepare(const struct watch *watch, const struct keeper_request *req
     choose_ttl(watch, request);
     mark_standby(watch, request);
     keeper__declare(watch, request);
-    /* Request the loss signal before the grant, so that lockfsd never pauses or kills the keeper
-     * itself. */
+    /* Ask lockfsd to send a signal if the lock is lost, instead of pausing or killing the keeper.
+     * Doing so before the grant leaves no moment in which the keeper is unprotected. */
     keeper__ask_for_signal(watch->lock, 0);
 }
 
@@ -588,8 +595,9 @@ void keeper__grant(struct watch *watch, const struct keeper_request *request,
     if (error != 0)
         fail_to_acquire(watch, request->path, error);
 
-    /* From now on the keeper must survive its parent, in order to kill the command first. It
-     * notices the parent's exit on the socket. */
+    /* Cancel the parent-death signal: if `run` dies from now on, the keeper must survive to kill
+     * the command before the lock is released. The keeper notices the exit of `run` on the
+     * socket. */
     prctl(PR_SET_PDEATHSIG, 0);
     if (getppid() != watch->run)
         _exit(0);

@@ -87,8 +87,8 @@ static void identify(struct member *member)
         (lock_path->unlimited && fstat(member->watch->lock, &file) != 0))
         keeper__fail_to_lock(member->watch, member->request.path, errno);
     const char *name = slash != NULL ? slash + 1 : lock_path->file;
-    /* Fold the inode numbers to 32 bits, so that a node whose mount shows full IDs uses the same
-     * order. */
+    /* Fold the inode numbers to 32 bits. Some mounts show them folded and others in full, and all
+     * nodes must sort the locks in the same order. */
     member->identity = (struct identity){.device = directory.st_dev,
                                          .directory = ino_of_id(directory.st_ino),
                                          .name = lock_path->unlimited ? name : "",
@@ -96,8 +96,9 @@ static void identify(struct member *member)
                                          .has_links = file.st_nlink > 1};
 }
 
-/* The locking order. Files are ordered by name unless they have several, because a file can be
- * recreated with a new inode number and keep its lock. */
+/* Defines the order in which locks are taken. Files are sorted by directory and name, because a
+ * file can be recreated with a new inode number and keep its lock. Files with several hard links
+ * have no unique name, so they come last, sorted by inode number. */
 static int compare(const void *first, const void *second)
 {
     const struct identity *a = &(*(struct member *const *)first)->identity;
@@ -208,7 +209,7 @@ void keeper__lock_all(struct keeper_message *ret_grant)
     for (int64_t hold_ms = HOLD_MS_FIRST; !run_round(sorted, count, hold_ms);)
         hold_ms *= HOLD_GROWTH;
     for (size_t i = 0; i < count; i++) {
-        /* A lock may have been lost during the wait for a later one. */
+        /* Start over if this lock was lost while we waited for another. */
         if (count > 1 && ioctl(sorted[i]->watch->lock, LOCKFS_IOC_TOKEN, &sorted[i]->token) != 0 &&
             errno == ESTALE)
             keeper__begin_again(watch);

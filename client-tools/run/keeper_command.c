@@ -14,10 +14,14 @@
 static struct keeper_signal latest;
 static struct descendants signalled;
 
-/* Whether the keeper should send `signal` to `pid`. While CMD runs, a signal for the process group
- * of `run` must not reach a daemon that CMD has started: Ctrl-C may only be meant to interrupt a
- * query. But CMD itself may have created a new group, as timeout(1) does, and would then miss the
- * signal. */
+/*
+ * Whether the keeper should send `signal` to `pid`.
+ *
+ * If the signal was sent to the process group of `run`, the processes in that group already have
+ * it. While CMD runs, such a signal (other than SIGTERM) is forwarded only to CMD's own group, in
+ * case CMD has created one, as timeout(1) does. It must not reach a daemon that CMD has started,
+ * since Ctrl-C may only be meant to interrupt a query.
+ */
 static bool is_addressed(const struct watch *watch, struct keeper_signal signal, pid_t pid)
 {
     const bool runs = watch->progress == COMMAND_RUNS;
@@ -25,8 +29,8 @@ static bool is_addressed(const struct watch *watch, struct keeper_signal signal,
 
     if (signal.was_for_group && getpgid(pid) == watch->caller_group)
         return false;
-    /* Once a service has forked into the background, its main process is an adopted child of the
-     * keeper. */
+    /* The main process is CMD while that runs. Once a service has forked into the background and
+     * CMD has exited, signal the children that the keeper has adopted instead. */
     if (signal.is_for_main_process)
         return runs ? pid == watch->child
                     : proc_read_status((uint32_t)pid, &status) != 0 ||

@@ -35,9 +35,10 @@ enum phase {
 
 /* What the keeper knows about lockfsd pausing CMD (rule C30). Each lease renewal resets this. */
 struct pause {
-    bool has_begun;      /* a thread has been seen paused */
-    int64_t safe_ms;     /* until this time, CMD is either paused or covered by a new lease */
-    int64_t catch_up_ms; /* after stalling itself, the keeper waits until this time for a lease */
+    bool has_begun;  /* a thread has been seen paused */
+    int64_t safe_ms; /* until this time, CMD is either paused or covered by a new lease */
+    /* If the keeper itself has stalled, it waits until this time for fresh news of the lease. */
+    int64_t catch_up_ms;
 };
 
 /* The state of the keeper. */
@@ -129,8 +130,9 @@ void keeper__kill_command(struct watch *watch, int64_t end_ms);
 /* Resolves the lock's path, determines the job's period, and sends KEEPER_FOUND. */
 void keeper__find(struct watch *watch, const struct keeper_request *request);
 uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_request *request);
-/* Releases the locks and exits if `run` is suspended, as by Ctrl-Z. It would not start CMD, and
- * would keep everybody else waiting. `run` requests the locks again when it is continued. */
+/* Releases the locks and exits if `run` is suspended, as by Ctrl-Z. A suspended `run` cannot start
+ * CMD, so holding the locks would only keep others waiting. `run` requests them again when it is
+ * continued. */
 void keeper__pass_if_suspended(const struct watch *watch);
 /* Records the beginning of a job's run. */
 void keeper__begin_run(struct watch *watch);

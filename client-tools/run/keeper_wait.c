@@ -14,8 +14,8 @@
 #include "client-tools/control/nesting.h"
 #include "keeper_internal.h"
 
-/* Report a wait for an ancestor only after this many checks. A script whose last action is to start
- * its successor in the background has exited by then. */
+/* Tell the user that an ancestor holds the lock only after this many checks. This avoids a needless
+ * message when a script starts its successor in the background and then exits. */
 #define REPORT_AFTER_CHECKS 10
 #define NESTING_WAITS       "waiting for a process that started this command to release the lock"
 

@@ -36,7 +36,7 @@ int notify_relay_open(void)
     if (getenv("NOTIFY_SOCKET") == NULL)
         return -1;
     const int relay = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    /* For an address without a name, the kernel chooses an abstract one. */
+    /* Bind without a name, so that the kernel chooses an unused abstract address. */
     if (relay >= 0 &&
         (setsockopt(relay, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) != 0 ||
          bind(relay, (const struct sockaddr *)&address, sizeof address.sun_family) != 0)) {

@@ -75,9 +75,9 @@ static bool is_over(const struct once_per *start, struct moment now)
     return start->period.end != 0 && now.wall_ms >= ms_of(start->period.end);
 }
 
-/* Every start leaves the queue when its period ends, so a waiter with our label that is seen after
- * that belongs to a later period. A run with --by-hand is exempt, since it may be for a past
- * period. */
+/* A start may queue only until its timeout or the end of its period. As all starts obey this, any
+ * start of the job that is still queued after our period must belong to a later period. A run with
+ * --by-hand may queue after its period, since it may be making up for a past one. */
 bool once_per_may_queue(const struct once_per *start, struct moment now)
 {
     return now.steady_ms < start->timeout_ms && (start->rules.is_by_hand || !is_over(start, now));
@@ -123,8 +123,9 @@ static struct decision give_up(const struct once_per *start, enum once_per_reaso
                              .is_silent = is_silent && !start->rules.is_by_hand};
 }
 
-/* Gives up for `reason`, leaving the work to the recorded run. If that run belongs to a different
- * job, reports this instead. */
+/* Gives up for `reason`, because the run in the cluster's record does the work or has done it. If
+ * that run has a different period length or command, gives up with a reason that reports the
+ * mismatch instead. */
 static struct decision rely_on_record(const struct once_per *start, const struct job_facts *facts,
                                       enum once_per_reason reason)
 {
@@ -150,8 +151,9 @@ static struct decision after_outage(const struct once_per *start, struct moment 
     return sleep_for(retry_ms, REASON_OUTAGE);
 }
 
-/* Extends the deadline. Once the period has had an attempt, a start may take over even after the
- * period's end. Without news of that attempt, it stays for one more period. */
+/* Lets this start stay for at least one more pause and one more period from now. This is called
+ * when an attempt is seen running or ending, so that the start can take over from a failed attempt
+ * even after the period's end. */
 static void extend_deadline(struct once_per *start, struct moment now)
 {
     start->last_chance_ms =
@@ -191,7 +193,8 @@ static const struct job_record *own_record(const struct job_facts *facts)
 static void take_facts(struct once_per *start, const struct job_facts *facts, struct moment now)
 {
     const struct job_record *record = own_record(facts);
-    /* Our period can also change later, if another node sets the job's time zone. */
+    /* Reset the state at the first facts, and whenever our period changes, which can happen if
+     * another node sets the job's time zone. */
     const bool is_first =
         start->period.begin != facts->period.begin || start->period.end != facts->period.end;
 
@@ -241,8 +244,8 @@ static struct decision check_lateness(struct once_per *start, const struct job_f
                                       struct moment now)
 {
     const struct job_record *record = &facts->record;
-    /* A later start must be seen waiting twice, because our own cancelled request may still be
-     * listed once. */
+    /* Give way to a start of a later period only after seeing it in the queue twice in a row. The
+     * first time, the waiter may be our own cancelled request. */
     const bool is_replaced = start->saw_successor && facts->same_job_waits;
 
     start->saw_successor = facts->same_job_waits;

@@ -42,11 +42,13 @@ struct job_record {
     bool is_done;
     bool is_done_early;    /* the current period was recorded as done before it began */
     bool has_other_length; /* the record is for a different value of --once-per */
-    bool is_foreign;       /* another user's record, which only the lock table can evaluate */
+    /* The record belongs to another user, so only the cluster can tell whether it counts for this
+     * start. */
+    bool is_foreign;
 };
 
-/* Who holds the job's lock. HOLDER_SAME_JOB has the same label as we do, so it is probably another
- * start of this job. */
+/* Who holds the job's lock. HOLDER_SAME_JOB has the same label (the program's name, or --label) as
+ * we do, so it is probably another start of this job. */
 enum job_holder {
     HOLDER_UNKNOWN, /* nobody holds the lock, or the holders were not read */
     HOLDER_SAME_JOB,
@@ -121,10 +123,10 @@ struct moment {
 struct once_per {
     struct once_per_rules rules;
     struct interval period; /* zero until the first facts arrive */
-    int64_t last_chance_ms; /* on the wall clock; no attempt begins later */
+    int64_t last_chance_ms; /* the wall-clock time after which this start begins no attempt */
     int64_t timeout_ms;     /* the --timeout deadline on the monotonic clock, or INT64_MAX */
-    /* Until this time on the monotonic clock, we wait for a holder with our label to record its
-     * run. 0 if not set. */
+    /* Another start of this job may hold the lock without having recorded its run yet. We wait for
+     * that record until this time on the monotonic clock. 0 if not set. */
     int64_t settled_ms;
     uint32_t attempts_begun; /* attempts in our period, as far as we have seen */
     uint32_t attempts_ended;

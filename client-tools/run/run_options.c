@@ -242,7 +242,7 @@ static const struct option_row option_rows[] = {
     {"conflict-exit-code", 0, "STATUS", .take = take_held_code},
     {"exclusive", 'x', .take = take_exclusive},
     {NULL, 'e', .take = take_exclusive},
-    {"close", 'o', .take = NULL}, /* the command never inherits the lock's descriptor */
+    {"close", 'o', .take = NULL}, /* no effect: the command never inherits the lock anyway */
     {0},
 };
 
@@ -300,8 +300,9 @@ const char *run_options_clash(const struct options *options)
     return NULL;
 }
 
-/* Arguments may hold secrets, so the label is only the base name. A label must be plain text: other
- * characters become '?', and a long name is cut between two characters. */
+/* Sets the label, which others see as the lock's holder, to the program's base name. The arguments
+ * are left out, since they may contain secrets. Control characters and invalid UTF-8 become '?',
+ * and a long name is truncated at a character boundary. */
 static void label_by_program(const char *program, struct lockfs_label *label)
 {
     size_t used = 0;
@@ -350,8 +351,9 @@ static bool is_shell_option(const char *word)
     return strcmp(word, "-c") == 0 || strcmp(word, "--command") == 0;
 }
 
-/* getopt(3) consumes a "--" that comes before the lock. The next word still counts as the lock if a
- * command follows it. */
+/* Whether the command line lacks the lock, as in `lockfs run -- cmd`. getopt(3) has consumed such a
+ * leading "--". The word after it still counts as the lock if a command follows, as in `lockfs run
+ * -- LOCK cmd`. */
 static bool is_lock_missing(int argc, char *argv[])
 {
     if (optind == argc || strcmp(argv[optind - 1], "--") != 0)

@@ -13,8 +13,8 @@ enum wait_limit {
 };
 
 #define GRACE_NOT_GIVEN (-1)
-/* The default of --grace, the time from SIGTERM to SIGKILL. It applies while the lock is held, and
- * with `--on-loss stop`. */
+/* The default of --grace, the time from SIGTERM to SIGKILL. If the command is stopped because its
+ * lock is lost, this default applies only with `--on-loss stop`. */
 #define DEFAULT_GRACE_MS 10000
 
 struct options {
@@ -36,7 +36,8 @@ struct options {
     int64_t retry_ms; /* --retry-every; 0 means no retries */
     int64_t max_ms;   /* --max-time; 0 means no limit */
     int64_t grace_ms; /* from SIGTERM to SIGKILL, or GRACE_NOT_GIVEN */
-    /* Like `grace_ms`, when the lock is lost. Only `--on-loss stop` gives it a default. */
+    /* The time from SIGTERM to SIGKILL when the lock is lost. It equals `grace_ms`, except that
+     * `--on-loss stop` replaces GRACE_NOT_GIVEN by DEFAULT_GRACE_MS. */
     int64_t loss_grace_ms;
     int64_t ttl_ms; /* --ttl; 0 means the lock's own TTL */
     uint64_t slots; /* --slots; 0 accepts whatever limit the lock has */

@@ -94,7 +94,8 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
              schedule->any_owner ? NAMES_XATTR_JOB : NAMES_XATTR_OWN_JOB, name);
     *name = '\0';
     const ssize_t length = getxattr(path, attribute, line, sizeof line - 1);
-    /* ERANGE means that the file name is too long to be part of an attribute name. */
+    /* Treat a missing or unreadable attribute as an empty record. The same goes for ERANGE, which
+     * means that the file name is too long to be part of an attribute name. */
     if (length < 0)
         return errno == ENODATA || errno == EACCES || errno == ERANGE ? 0 : errno;
     line[length] = '\0';
@@ -284,9 +285,9 @@ int schedule_report(const struct schedule *schedule, enum lock_state lock,
     return 0;
 }
 
-/* Refuses --by-hand from root if the job belongs to another user. The run would not count for that
- * job, and would turn root's trial run into a second job that soon becomes overdue. Returns 0 or an
- * exit code. */
+/* Refuses --by-hand from root if the job belongs to another user. Root's run would not count for
+ * that user's job. If root has tried the command out before, the record of that trial would also
+ * become a second job, which would soon be overdue. Returns 0 or an exit code. */
 static int refuse_users_job(const struct schedule *schedule, const struct record *own,
                             struct failure *ret_failure)
 {
@@ -361,8 +362,8 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   (request->is_by_hand ? LOCKFS_RUN_BY_HAND : 0);
     period_write(&schedule->period, run->period, sizeof run->period);
     *ret_job = (struct job_report){.facts.holder = HOLDER_UNKNOWN};
-    /* If the period is already over, the decision also needs the holders, and a record that was
-     * read after them. */
+    /* If the period is already over, once_per_decide() also needs to know the lock's holders.
+     * schedule_report() reads them, and then reads the record again. */
     if (!is_over(schedule))
         report_record(schedule, &record, ret_job);
     else if (schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job, ret_failure) != 0)

@@ -47,8 +47,8 @@ struct job_report {
     /* The label of the period's successful run, or "" if unknown. */
     char done_by[sizeof((struct lockfs_label *)NULL)->command];
     bool shares_directory; /* the path names a file in a lock that is a directory */
-    /* The job is due now in this machine's time zone, but not in its own. Only schedule_plan() sets
-     * this. */
+    /* The job is due now in this machine's time zone, but not in the job's time zone. Only
+     * schedule_plan() sets this. */
     bool is_due_in_other_time_zone;
 };
 
@@ -70,8 +70,9 @@ enum lock_state {
  * Returns 0 or an exit code. */
 int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   struct failure *ret_failure);
-/* Reads the job's record again. Without a period the report is empty, except that it has the holder
- * of a refused --also lock. Returns 0, or an exit code if the record cannot be read. */
+/* Reads the job's record again, into `ret_job`. For a lock without a period the report stays empty,
+ * with one exception: if a job's --also lock was refused, `facts.holder` says who holds it. Returns
+ * 0, or an exit code if the record cannot be read. */
 int schedule_report(const struct schedule *schedule, enum lock_state lock,
                     struct job_report *ret_job, struct failure *ret_failure);
 /* Asks the cluster to begin the run under the claim of `fd`. */

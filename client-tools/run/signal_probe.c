@@ -44,13 +44,14 @@ struct signal_probe signal_probe_start(void)
     return (struct signal_probe){.pid = pid > 0 ? pid : 0, .socket = sockets[0]};
 }
 
-/* Linux signals the newest member of a process group first, so the probe receives a signal before
- * we do. */
+/* Asks the probe whether it has received signal `number`. There is no race: Linux signals the
+ * newest member of a process group first, so the probe receives a signal before we do. */
 static bool ask(const struct signal_probe *signal_probe, int number)
 {
     bool has_got = false;
 
-    kill(signal_probe->pid, SIGCONT); /* in case the group was stopped and only we were continued */
+    /* Wake the probe, in case the whole process group was stopped and only `run` was continued. */
+    kill(signal_probe->pid, SIGCONT);
     return send(signal_probe->socket, &number, sizeof number, MSG_NOSIGNAL) > 0 &&
            read(signal_probe->socket, &has_got, sizeof has_got) > 0 && has_got;
 }
@@ -59,8 +60,9 @@ bool signal_probe_saw(const struct signal_probe *signal_probe, int number)
 {
     if (signal_probe->pid == 0 || !ask(signal_probe, number))
         return false;
-    /* If the signal has arrived again meanwhile, the probe may have seen both as one, so merge them
-     * here too. */
+    /* Discard repeats of the signal that have arrived meanwhile, both here and in the probe. The
+     * probe may have seen two as one, and the second would then seem to be meant for `run`
+     * alone. */
     while (signal_take_pending(number))
         ask(signal_probe, number);
     return true;

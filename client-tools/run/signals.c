@@ -141,5 +141,6 @@ _Noreturn void end_by_signal(int number)
     signal(number, SIG_DFL);
     raise(number);
     sigprocmask(SIG_UNBLOCK, &set, NULL);
-    exit(EXIT_SIGNAL_BASE + number); /* PID 1 of a container survives the signal */
+    /* Reached only as PID 1 of a container, which survives the signal. */
+    exit(EXIT_SIGNAL_BASE + number);
 }

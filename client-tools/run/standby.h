@@ -35,8 +35,8 @@ struct standby {
     struct service_status status; /* the last STATUS=, which is restored after a pause */
 };
 
-/* Call this before the lock is requested. Without --standby, none of these functions has an effect.
- */
+/* Call this before the lock is requested. Without --standby, this and the next two functions have
+ * no effect. */
 struct standby standby_begin(const struct options *options);
 /* Call this when the lock is held and the command is about to start. */
 void standby_end(struct standby *standby, const struct options *options, uint64_t token);

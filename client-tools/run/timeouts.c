@@ -18,8 +18,8 @@
 #include "client-tools/base/tool.h"
 #include "fs/io/os/compat.h"
 
-/* A probe starts after 1/PROBE_PARTS of the time for which the node may be unresponsive, and has
- * the rest of it to get a reply. */
+/* A probe starts when the node has not answered for 1/PROBE_PARTS of `timeout_ms`. That leaves the
+ * rest of the timeout for the probe to get a reply. */
 enum { PROBE_PARTS = 3 };
 
 /* Sends a cheap request to the top of the mount. `path` is followed only until it enters a lockfs,

@@ -25,13 +25,14 @@ struct walk {
     char rest[PATH_MAX];
     int links;
     enum trust trust;
-    /* The top directory of the lockfs if the kernel's cached owner for it is fresh from looking up
-     * the lock, and otherwise NULL. */
+    /* The top directory of the lockfs if the lock is a file directly in it, and otherwise NULL. Its
+     * owner can then be taken from the kernel's cache, which the lookup of the lock has
+     * refreshed. */
     const char *root;
     dev_t device;     /* the device number of the lockfs */
     bool has_entered; /* the walk has reached the lockfs */
-    /* The owner of the lockfs once it is entered. Before that it is the owner of "/", which is how
-     * root appears in a user namespace. */
+    /* A user who is trusted like root: the owner of the lockfs, once the walk has reached it. Until
+     * then it is the owner of "/", since root may appear under another UID in a user namespace. */
     uid_t administrator;
 };
 
@@ -133,8 +134,9 @@ static int fail_as_replaced(const char *path, struct failure *ret_failure)
                 "%s: was removed or replaced while it was being locked", path);
 }
 
-/* Gets the file's owner. For a held file in the top directory the kernel's cache is enough, because
- * the caller has just looked its name up, unless the file was created without a name. */
+/* Gets the file's owner, through `held` unless that is -1. For a held file in the top directory the
+ * kernel's cached attributes are enough, because the caller has either just looked the file up, or
+ * created it without a name. */
 static int stat_file(const char *file, const struct lock_path *lock_path, int held,
                      struct stat *ret_status)
 {
@@ -154,8 +156,9 @@ static int check_file(const struct walk *walk, const char *file, const struct lo
     if (!lock_path->is_in_root && lock_path->route != ROUTE_IN_PART &&
         strchr(lock_path->file, '/') == NULL) {
         const bool is_known = setting_read(lock_path, "release", release, sizeof release) == 0;
-        /* If we may not read the setting, check the owner only once we hold the lock, when no other
-         * claim is left. */
+        /* Skip the check unless the directory contains ordinary files (release=never). If that
+         * setting is unreadable, put the check off until we hold the lock, when the file can no
+         * longer represent another user's claim. */
         if (is_known ? strcmp(release, "never") != 0 : held < 0)
             return 0;
     }

@@ -22,9 +22,9 @@ enum trust {
  * Checks the lock that lock_path_find() has found at the absolute `path`. Returns 0 or an exit
  * code.
  *
- * `held` is the descriptor by which the caller holds the lock, or -1. The caller has checked that
- * its file still has the name. Only a check with `held` is conclusive, since another user can
- * create a lock under a free name between an earlier check and the grant.
+ * `held` is the descriptor by which the caller holds the lock, or -1. The caller must have verified
+ * that the held file was not removed or replaced. Only a check with `held` is conclusive, since
+ * another user can create a lock under a free name between an earlier check and the grant.
  */
 int trust_check(enum trust trust, const char *path, const struct lock_path *lock_path, int held,
                 struct failure *ret_failure);

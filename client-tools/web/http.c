@@ -112,7 +112,7 @@ static enum encoding encoding_of(struct MHD_Connection *connection)
 
 static enum MHD_Result send_state(struct http *http, struct MHD_Connection *connection)
 {
-    /* JSON escaping can turn one byte into six. */
+    /* The buffer allows for JSON escaping, which can turn one byte into six. */
     static char buffer[6 * (SOURCE_COUNT * WEB_MESSAGE_BYTES + PATH_MAX) + 4096];
     struct json json = {.text = {buffer, sizeof buffer, 0}};
 
@@ -238,7 +238,8 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
 }
 
 /* libmicrohttpd calls this for the header of a request, for each part of its body, and at its end.
- * If we reply to the first call, it closes the connection afterwards. */
+ * A reply to the first call makes it close the connection, so only refusals are sent then, and
+ * valid requests are answered at the last call. */
 static enum MHD_Result on_request(void *context, struct MHD_Connection *connection, const char *url,
                                   const char *method, const char *version, const char *upload,
                                   size_t *upload_size, void **request)

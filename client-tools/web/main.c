@@ -50,7 +50,7 @@ static int watch_children(void)
 {
     sigset_t signals;
 
-    signal(SIGCHLD, SIG_DFL); /* if it were ignored, no exit status would be kept */
+    signal(SIGCHLD, SIG_DFL); /* if SIGCHLD were ignored, exit statuses would be lost */
     sigemptyset(&signals);
     sigaddset(&signals, SIGCHLD);
     sigprocmask(SIG_BLOCK, &signals, NULL);

@@ -22,8 +22,8 @@ enum {
 
     /* The maximum size of a subcommand's output. */
     WEB_OUTPUT_BYTES = 256 << 20,
-    /* When the buffered history reaches this size, it is read again from the start, which drops the
-     * events that the cluster has dropped. */
+    /* When the buffered history reaches this size, the server discards it and reads it again. That
+     * frees the old events that the cluster itself no longer keeps. */
     WEB_HISTORY_BYTES = 64 << 20,
     /* The maximum amount of history in one HTTP response. */
     WEB_HISTORY_CHUNK_BYTES = 1 << 20,

@@ -175,8 +175,8 @@ struct checkpoint_array *checkpoint_add_array(struct checkpoint *checkpoint, con
 void checkpoint_add_slab(struct checkpoint *checkpoint, const char *name, struct slab *slab,
                          const struct checkpoint_member *members)
 {
-    /* The first four bytes of a free item link it into the free list, so a member must cover
-     * them. */
+    /* Require a registered member to cover an item's first four bytes. A free item keeps its
+     * free-list link there, and only registered members are loaded. */
     assert(!members || (members->offset == 0 && members->bytes >= sizeof slab->free_head));
     slab->checkpointed = checkpoint_add_array(checkpoint, name, slab->items, slab->item_bytes,
                                               slab->capacity + 1, members);
@@ -296,8 +296,9 @@ static inline void store(const struct checkpoint *checkpoint, volatile uint64_t 
         checkpoint->wrote(checkpoint->context);
 }
 
-/* The checksum is the sum of all words, each multiplied by an odd weight. So a commit updates it
- * without reading other words, and any change of one word changes it. */
+/* Returns the odd weight of the word at position `at`, or 0 for the checksum itself. The checksum
+ * is the weighted sum of all words, so a commit can update it without reading other words, and any
+ * change of a single word changes the checksum. */
 static uint64_t weight_of(uint64_t at)
 {
     return at == SUM_AT ? 0 : (2 * at + 1) * UINT64_C(0x9e3779b97f4a7c15);
@@ -424,7 +425,8 @@ bool checkpoint_can_load(const struct checkpoint *checkpoint, const struct check
             return false;
         if (ours->array == ARRAYS)
             continue;
-        /* The first member must remain first, because it holds the link of a slab's free list. */
+        /* Refuse the image if its array is larger than ours, or if its first struct member is not
+         * first in this build. That member holds the link of a slab's free list. */
         if ((theirs->offset == 0 && ours->offset != 0) ||
             checkpoint->layout.arrays[ours->array].count <
                 image->layout.arrays[theirs->array].count)

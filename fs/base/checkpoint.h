@@ -76,7 +76,8 @@ void checkpoint_add_constant(struct checkpoint *checkpoint, uint64_t number);
 size_t checkpoint_image_size(const struct checkpoint *checkpoint);
 /* Copies all changes to the image. Every call must pass the same image, which is initially zeroed
  * and becomes valid when the first commit returns. A commit that changes more than
- * LIMIT_CHECKPOINT_UNDO_WORDS words cannot be undone, so the image is invalid until it returns. */
+ * LIMIT_CHECKPOINT_UNDO_WORDS words cannot be undone, so the image is invalid until that commit has
+ * finished. */
 void checkpoint_commit(struct checkpoint *checkpoint, struct checkpoint_image *image);
 /* For tests: `wrote` is called after each single write to a valid image, and need not return. */
 void checkpoint_observe(struct checkpoint *checkpoint, void (*wrote)(void *context), void *context);

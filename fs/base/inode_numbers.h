@@ -13,9 +13,11 @@
 #define INO_FOLDED   UINT64_C(0x40000000) /* locks and ordinary files with large IDs */
 #define INO_NAMES    UINT64_C(0x80000000) /* files in lock directories */
 #define INO_CONTROLS UINT64_C(0xc0000000) /* control files */
-#define INO_REPLACED UINT64_C(0xe0000000) /* files in locks whose name was claimed again */
-#define INO_MASKED   UINT64_C(0xf0000000) /* lockfiles disguised from their own programs */
-#define INO_END      UINT64_C(0xffffffff)
+/* Files in a lock directory whose name now belongs to another claim. */
+#define INO_REPLACED UINT64_C(0xe0000000)
+/* Fake numbers, which keep a program from recognizing a lockfile as its own. */
+#define INO_MASKED UINT64_C(0xf0000000)
+#define INO_END    UINT64_C(0xffffffff)
 
 /* Maps `value` into the range from `first` to just below `end`. */
 static inline uint64_t ino_within(uint64_t first, uint64_t end, uint64_t value)

@@ -77,8 +77,8 @@ static inline bool names_is_holders(enum control control)
 
 /* The prefix of the extended attributes of lockfs. */
 #define NAMES_XATTR_PREFIX "user.lockfs."
-/* The job of the entry NAME in a directory is shown in the directory's extended attribute with this
- * prefix followed by NAME. The name "." selects the directory's own job. */
+/* The extended attribute "user.lockfs.job.NAME" of a directory describes the job (the recorded runs
+ * of `lockfs run`) of the directory's entry NAME. The name "." selects the directory's own job. */
 #define NAMES_XATTR_JOB NAMES_XATTR_PREFIX "job."
 /* Like NAMES_XATTR_JOB, for a caller that does not accept another user's job (no
  * LOCKFS_RUN_ANY_OWNER). */

@@ -37,7 +37,8 @@ struct fencer_link {
     uv_timer_t timer;
     int64_t timer_at_ms; /* when the timer is due, by clock_ms() */
     bool is_watching;    /* a fencer is running, so the timer fires regularly */
-    int64_t heard_ms;    /* time from which the leases count; 0 until the node has published one */
+    /* The time from which the holders' leases are counted; 0 until the node has reported it. */
+    int64_t heard_ms;
     uint32_t outcomes_delivered;
 
     struct runner *saver; /* saves on a thread, so that a hung disk cannot block the event loop */
@@ -55,8 +56,8 @@ struct fencer_link {
 
 /* Saving the table to the file */
 
-/* Exits because the file can be neither updated nor deleted. If it stayed without a new promise,
- * the next daemon could end a claim before the promised lease expires. */
+/* Exits because the file `holders` can be neither updated nor deleted. The stale file would lack
+ * new promises, so the next daemon could end a claim before its promised lease expires. */
 static _Noreturn void exit_for_stale_file(const char *data, int error)
 {
     report_error("%s/holders can be neither written nor removed: %s", data, strerror(-error));
@@ -79,8 +80,8 @@ static void begin_urgent_save(struct fencer_link *self)
     self->is_urgent = false;
     self->is_saving = true;
     self->saves_promises = self->counts->promises_queued;
-    /* The thread may save a fence that begin_save() has not seen yet, so assume that the file has
-     * fences. */
+    /* Assume from now on that the file contains fences, because the saving thread may write a fence
+     * that begin_save() has not seen yet. */
     if (self->save_at_ms && self->saved == SAVED_NOTHING)
         self->saved = SAVED_CLAIMS;
     runner_begin(self->saver);
@@ -182,8 +183,8 @@ static void set_timer(struct fencer_link *self, uint64_t now_ms)
         wait_ms = MIN(wait_ms, LIMIT_FENCER_TICK_MS);
     if (self->save_at_ms)
         wait_ms = MIN(wait_ms, self->save_at_ms - (int64_t)now_ms);
-    /* Keep the timer if it will fire soon enough. It can be overdue, because libuv's clock stops
-     * while the machine is suspended. */
+    /* Leave the timer alone if it will fire soon enough and is not overdue. It can be overdue
+     * because libuv's clock stops while the machine is suspended. */
     if ((int64_t)now_ms + wait_ms >= self->timer_at_ms && (int64_t)now_ms <= self->timer_at_ms)
         return;
     self->timer_at_ms = MIN(self->timer_at_ms, (int64_t)now_ms + wait_ms);
@@ -239,7 +240,8 @@ static void note_urgently(struct fencer_link *self, const struct node_action *ac
     } else if (action->type == NODE_ACTION_FORGET_REMOVALS) {
         table->removals_begin = table->removals_end;
     } else {
-        /* The previous worker may not have finished a save. */
+        /* This worker has taken over in a live restart. The table is saved at once in this case
+         * too, because the previous worker may not have finished its last save. */
         assert(action->type == NODE_ACTION_TOOK_OVER);
         fence_table_begin_rebuild(table);
         self->outcomes_delivered = 0;
@@ -255,7 +257,7 @@ void fencer_link_carry_out(struct fencer_link *self, const struct node_action *a
         fence_table_put(table, action->fence.row, action->fence.fence);
         if (table->rebuilds % 2)
             repeat_outcome(table, action->fence.row, action->fence.fence);
-        /* The save in progress may include this fence. */
+        /* The save in progress may pick up this fence, so assume that the file contains fences. */
         if (self->is_saving && self->saved == SAVED_NOTHING)
             self->saved = SAVED_CLAIMS;
         want_save(self);
@@ -334,8 +336,8 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
                        error == -EFBIG ? "the file size limit is too low (ulimit -f)"
                                        : strerror(-error));
         free(self.file);
-        /* The next worker inherits the table, and must know that this worker's promises are missing
-         * from it. */
+        /* Mark the table's promises as incomplete. This worker will record none, and the next
+         * worker inherits the table. */
         if (self.watch.table)
             self.watch.table->has_all_promises = false;
         /* Delete the file. The next daemon then honors every lease, so requests need not wait for
@@ -345,8 +347,8 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
         counts->promises_written = UINT64_MAX;
         return NULL;
     }
-    /* Start the counter of a new table from the clock. A worker may take over without its
-     * predecessor's table, and its promise numbers must still be higher. */
+    /* Start the promise counter of a new table from the clock, so that its numbers exceed the
+     * previous worker's even if this worker took over without that worker's table. */
     if (!self.watch.table->id)
         self.watch.table->promises_queued = clock_ns();
     counts->promises_queued = self.watch.table->promises_queued;
@@ -374,7 +376,8 @@ void fencer_link_end_last_mount(struct fencer_link *self)
         table->has_all_promises = false;
     name_table(table);
     if (table->rows_end)
-        /* Tells the previous daemon's fencer that this daemon now handles the lockfiles. */
+        /* Save the file with this table's ID, from which the previous daemon's fencer learns that
+         * this daemon now handles the lockfiles. */
         save(self);
     fencer_watch_end_mount(&self->watch, FENCE_DAEMON_DIED);
 }

@@ -1,14 +1,15 @@
 /*
- * The worker's part of fencing. It maintains the shared table of lock holders
+ * The worker's part of fencing, in which the fencer process pauses or kills lock holders whose
+ * locks are in doubt. This module maintains the shared table with one "fence" per holder
  * (fs/daemon/fencer/fence_table.h), saves it to the file `holders` on a background thread, and
- * passes the fencer process's reports to the node. Every function that takes a struct fencer_link
- * accepts NULL.
+ * passes the fencer's reports to the node. Every function that takes a struct fencer_link accepts
+ * NULL.
  *
  * The table also records promises, which are leases guaranteed to programs through
  * LOCKFS_IOC_LEASE. A promise must be in the file before anybody relies on it. This module
  * therefore counts the queued and the written promises in struct node_io_counts, and the node
  * defers a request until its promise is written. Nothing waits for the record of a deferred
- * lockfile removal, because losing it in a crash only makes the lockfile stay longer.
+ * lockfile removal, because losing that record in a crash only makes the lockfile stay longer.
  */
 #ifndef FS_DAEMON_FENCER_LINK_H
 #define FS_DAEMON_FENCER_LINK_H

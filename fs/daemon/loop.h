@@ -10,8 +10,9 @@
 
 #include "fs/daemon/config/config.h"
 
-/* loop_run() returns this if the node was removed or rolled back, and another start can repair
- * that. loop_prepare() returns it if no member has answered during CONFIG_STEP_TRY. */
+/* An exit status that asks for another attempt. loop_run() returns it if the node was removed or
+ * its data was rolled back, and starting again can solve the problem. loop_prepare() returns it if
+ * no member has answered an attempt to join (CONFIG_STEP_TRY). */
 #define LOOP_TRY_AGAIN EXIT_NOT_ACQUIRED
 
 /* Runs a node until it is asked to stop or fails. Calls `ready` once the mount is serving. Logs all

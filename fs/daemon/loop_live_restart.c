@@ -105,8 +105,8 @@ void loop__on_leave(uv_signal_t *handle, int number)
 {
     struct daemon *daemon = handle->data;
     struct node_event event = {.type = NODE_EVENT_HAND_OVER};
-    /* A node without a mount has nothing to hand over, but exits in the same way so that it keeps
-     * its vote. */
+    /* Exit for a live restart. A node without a mount has nothing to hand over, but takes this path
+     * too, so that it remains a voter. */
     if (daemon->sharing == SHARING_OWN ||
         (daemon->config->no_mount && daemon->serves && !daemon->config->alone)) {
         daemon->leaves = true;
@@ -114,7 +114,8 @@ void loop__on_leave(uv_signal_t *handle, int number)
         daemon->urgent = true;
         loop__end_turn(daemon);
     } else if (daemon->inherits) {
-        /* The inherited checkpoint is untouched, so the next worker can use it. */
+        /* This worker has not taken over yet, so it just stops. The inherited checkpoint is
+         * untouched, and the next worker can use it. */
         daemon->leaves = true;
         loop__stop(daemon, EXIT_DONE);
     } else {

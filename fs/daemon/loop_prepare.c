@@ -80,7 +80,8 @@ static int prepare_leave(struct daemon *daemon)
     if (error != -ENOENT)
         return error;
     if (daemon->data_dir.is_invited)
-        /* Already marked for a join, and another attempt may be holding the directory's lock. */
+        /* The data directory is already marked for a join. Return without locking it, because
+         * another join attempt may be holding the lock. */
         return 0;
     error = loop__lock_data(daemon);
     if (error)
@@ -128,7 +129,8 @@ static int prepare_join(struct daemon *daemon)
     if (daemon->data_dir.is_replacing && only_tries)
         return -EHOSTUNREACH;
     if (daemon->data_dir.is_replacing) {
-        /* A forced join skips `--prepare leave`, which normally sets this. */
+        /* Note that a join has begun. `--prepare leave` normally does so, but `lockfs join --force`
+         * skips that step. */
         daemon->data_dir.is_invited = true;
         fencer_link_end_old_cluster(daemon->config, daemon->data_dir.directory);
     }
@@ -154,6 +156,7 @@ enum exit_code loop_prepare(const struct config *config)
         data_dir_close(&daemon->data_dir);
     if (error == -EHOSTUNREACH)
         return LOOP_TRY_AGAIN;
-    /* A node that was admitted is a member, even if a later check has failed. */
+    /* Report success if the node was admitted, even if a later check has failed: it is a member
+     * now. */
     return error && !membership_has_joined(daemon->membership) ? EXIT_UNAVAILABLE : EXIT_DONE;
 }

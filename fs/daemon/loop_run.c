@@ -72,13 +72,15 @@ static enum exit_code end(struct daemon *daemon, enum exit_code code)
 
 enum exit_code loop_run(const struct config *config, void (*ready)(void *context), void *context)
 {
-    /* Static because libuv's threads can outlive this call, which each process makes only once. */
+    /* `daemon` is static because libuv's threads can outlive this function. Each process calls the
+     * function only once. */
     static struct daemon daemon;
     assert(!daemon.config);
     daemon.config = config;
     daemon.exit_code = EXIT_DONE;
     signal(SIGPIPE, SIG_IGN);
-    /* An inherited SIG_IGN would discard the snapshot child's exit status. */
+    /* Reset SIGCHLD, because an inherited SIG_IGN would discard the exit status of the child that
+     * writes a snapshot. */
     signal(SIGCHLD, SIG_DFL);
     proc_reader_enable();
     daemon.inherits = supervised_inherited(&daemon.inherited.fuse, &daemon.inherited.shared,

@@ -172,8 +172,8 @@ static bool has_chunk(const struct raft_message *message)
     return message->type == RAFT_MESSAGE_SNAPSHOT && message->snapshot.bytes > 0;
 }
 
-/* Fills in a queued message. For a snapshot chunk, this fails if the offset is beyond the end or a
- * newer snapshot exists. The node then asks to send the newer one. */
+/* Fills in a queued message. For a snapshot chunk, this fails if the offset is beyond the end, or
+ * if a newer snapshot exists, which the node will then ask to send instead. */
 static bool prepare(const struct daemon *daemon, struct raft_message message, uint64_t on_disk,
                     struct queued_message *queued)
 {

@@ -184,8 +184,8 @@ static uint64_t check_pause(const struct daemon *daemon)
  * and then sends the replies. */
 static void commit_step(struct daemon *daemon)
 {
-    /* The supervisor learns the lease before the replies go out, so it knows the lease of every
-     * claim that a caller holds. */
+    /* Publish the lease before the replies are sent, so that no caller ever holds a claim whose
+     * lease the supervisor does not know. */
     if (daemon->sharing != SHARING_INHERITED) {
         const struct node_lease lease = node_lease(daemon->node);
         supervised_lease(&lease);
@@ -303,8 +303,8 @@ void loop__end_turn(struct daemon *daemon)
         struct node_event event = {.type = NODE_EVENT_TURN_END};
         loop__step(daemon, &event);
     }
-    /* Messages go out before the local write, because the followers' writes begin later and the
-     * commit waits for them. */
+    /* Send the messages before writing the local log. The followers cannot start their own writes
+     * until the messages arrive, and the commit waits for those writes. */
     if (daemon->peers)
         peers_flush(daemon->peers);
     if (daemon->urgent)

@@ -51,7 +51,8 @@ static bool refresh(struct metrics_server *server)
 {
     struct pollfd written = {.fd = server->written, .events = POLLIN};
     eventfd_t count;
-    /* An answer that came too late for the last client is too old for this one. */
+    /* Discard a report that arrived after the previous client had timed out. It is too old for the
+     * current client. */
     if (server->asked && eventfd_read(server->written, &count) == 0)
         server->asked = false;
     /* The read above may have consumed the one wakeup that metrics_server_close() sends, so check
@@ -76,13 +77,13 @@ static bool refresh(struct metrics_server *server)
 static enum MHD_Result answer(struct MHD_Connection *connection, unsigned status, const char *type,
                               const char *text, size_t len)
 {
-    /* Older versions of the library take a pointer that is not const. */
+    /* Cast away the const, because older versions of libmicrohttpd take a non-const pointer. */
     struct MHD_Response *response =
         MHD_create_response_from_buffer(len, (void *)(uintptr_t)text, MHD_RESPMEM_MUST_COPY);
     if (!response)
         return MHD_NO;
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONTENT_TYPE, type);
-    /* Without keep-alive, an idle client cannot occupy one of the few connections. */
+    /* Disable keep-alive, so that an idle client cannot occupy one of the few connections. */
     MHD_add_response_header(response, MHD_HTTP_HEADER_CONNECTION, "close");
     if (status == MHD_HTTP_METHOD_NOT_ALLOWED)
         MHD_add_response_header(response, MHD_HTTP_HEADER_ALLOW, "GET, HEAD");

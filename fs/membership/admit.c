@@ -10,7 +10,9 @@
 
 #include "membership_internal.h"
 
-/* The answer lists the voters and this node. The new member finds all others in the log. */
+/* Welcomes a new member, and sends it its id, its keys and the cluster's settings. Of the existing
+ * members, the answer lists only the voters and this node; the new member finds the others in the
+ * log. */
 static void answer_with_cluster(struct membership *membership, const struct member_view *record,
                                 struct peer_answer *answer)
 {
@@ -27,7 +29,7 @@ static void answer_with_cluster(struct membership *membership, const struct memb
         .id = record->id, .identity = record->identity, .learner = record->learner};
     if (record->learner && !peer_keys_of_learner(&ours->keys, record->id,
                                                  membership->io->derive_learner_key, &theirs->keys))
-        return; /* the node will ask again */
+        return; /* the joining node will ask again */
     answer->refusal = PEER_WELCOME;
     answer->welcome.identity = data_of(membership).identity;
     answer->welcome.carried =
@@ -35,8 +37,9 @@ static void answer_with_cluster(struct membership *membership, const struct memb
                       cluster_encode(theirs, membership->carried, sizeof membership->carried)};
 }
 
-/* A member that has never run may ask again with the same join token, because the first answer may
- * have been lost. If a member that has run asks again, it has lost its log and its votes. */
+/* Whether the member has ever run in the cluster. If not, it may repeat its join with the same join
+ * token, because the first answer may have been lost. A member that has run and asks to join again
+ * has lost its log and its votes. */
 static bool has_run(const struct membership *membership, uint64_t id)
 {
     const struct cluster_member *known = cluster_member(&membership->cluster, id);
@@ -75,8 +78,8 @@ static void probe_port(const struct membership *membership, const struct peer_he
         membership->io->send_probe(membership->context, address, hello->identity);
 }
 
-/* A member that has never run can repeat its request at will, so repeated log messages are
- * rate-limited. */
+/* Logs that a node joins. A member that has never run can repeat its join request at will, so
+ * repeats of this message are rate-limited. */
 static void report_admission(struct membership *membership, uint64_t id, const char *address)
 {
     uint64_t left_out;
@@ -101,7 +104,7 @@ static void admit(struct membership *membership, const char *from, const struct 
     answer->refusal = PEER_REFUSED_YET;
     snprintf(answer->reason, sizeof answer->reason, "%s", problem ? problem : "");
     if (problem)
-        return; /* this node's lock table may be out of date */
+        return; /* do not decide from a lock table that may be out of date */
     snprintf(address, sizeof address, "%.*s", (int)hello->carried.len, hello->carried.data);
     int error = lock_table_check_join(table, hello->credential, hello->identity,
                                       node_date_ms(membership->node, read_clock_ms(membership)));

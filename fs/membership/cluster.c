@@ -15,8 +15,8 @@
 #include "fs/wire/flat_codec.h"
 #include "lockfs.pb.h"
 
-/* Each member and each name is preceded by 3 bytes of tag and length. No other field takes twice as
- * much space encoded as in memory. */
+/* Checks that any encoded cluster fits into CLUSTER_BYTES. Each member and each name is preceded by
+ * 3 bytes of tag and length. Every other field needs less than twice its size in memory. */
 static_assert(lockfs_ClusterMember_size + 3 + lockfs_MemberName_size + 3 <= CLUSTER_MEMBER_BYTES &&
                   2 * sizeof(lockfs_Cluster) + (size_t)LIMIT_MEMBERS * CLUSTER_MEMBER_BYTES <=
                       CLUSTER_BYTES,

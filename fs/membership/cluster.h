@@ -57,7 +57,7 @@ struct cluster_member {
     /* The highest log position that the member has reported, kept to detect a rollback of its disk
      * (rule C33). */
     struct log_position progress;
-    bool learner;                        /* it never votes, and nobody connects to it */
+    bool learner;                        /* the member never votes, and no node connects to it */
     char address[CLUSTER_ADDRESS_BYTES]; /* for a learner, the host from which it connects */
 };
 
@@ -125,7 +125,7 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster);
  * This is false for a learner without a log, because that learner has only just joined. */
 bool cluster_can_be_left(const struct cluster *cluster);
 
-/* The index of the first member whose id is not below this one. */
+/* Returns the index of the first member whose id is at least `id`. */
 size_t cluster_lower_bound(const struct cluster *cluster, uint64_t id);
 /* The index of a member, which must exist. */
 size_t cluster_index(const struct cluster *cluster, uint64_t id);
@@ -147,9 +147,11 @@ size_t cluster_encode_hello(struct cluster *scratch, const struct cluster *clust
 
 enum cluster_verdict {
     CLUSTER_FINE = 1,
-    /* The other node belongs to another cluster, or one of the two has another data directory than
-     * the member whose id it uses, or both are copies. A learner also refuses a clone with a new
-     * generation. */
+    /* The hello is refused for one of these reasons:
+     * - The other node belongs to another cluster.
+     * - Either node uses a member's id without having that member's data directory.
+     * - Both nodes are clones.
+     * - This node is a learner, and the other is a clone with a new generation. */
     CLUSTER_REFUSED,
     /* The other node's data directory is outdated. The refusal must say so, because that node may
      * have no other way to find out. */

@@ -85,8 +85,8 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
                  its.text);
         return CLUSTER_REFUSED_OUTDATED;
     }
-    /* Clones cannot vouch for each other: two that were made at the same moment agree however old
-     * they are. */
+    /* Refuse a connection between two clones. Neither can tell whether the other is outdated:
+     * copies that were made at the same moment agree with each other, however old they are. */
     if (cluster->is_clone && theirs->is_clone) {
         snprintf(message, size,
                  "the data directories of nodes %s and %s are both copies, and may be out of date; "
@@ -94,14 +94,16 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
                  own.text, its.text);
         return CLUSTER_REFUSED;
     }
-    /* A clone and its original have the same start count, and would keep displacing each other's
-     * connections. */
+    /* Refuse a clone while its original is running. The two have the same start count, and would
+     * keep displacing each other's connections. */
     if (theirs->is_clone && original_runs) {
         snprintf(message, size, "node %s is still running, so its clone is refused", its.text);
         return CLUSTER_REFUSED_CLONE;
     }
-    /* The clone may still fail. A learner that had stored its generation would then refuse the
-     * original for ever, and no leader yields to a learner. The clone needs only the voters. */
+    /* A learner refuses a clone that announces a new generation (the number by which a clone
+     * supersedes its original). The clone needs only the voters' consent, and may still fail. A
+     * learner that had stored the generation would then refuse the original forever, and if the
+     * original is the leader, it would not step down for a learner. */
     const struct cluster_member *known = cluster_member(cluster, from);
     if (theirs->is_clone && self->learner && known && other->generation != known->generation) {
         snprintf(message, size, "node %s is a clone that has not replaced its original yet",

@@ -4,8 +4,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* The step is random, so that two members that create keys at the same time get different
- * numbers. */
+/* The key number grows by a random amount, so that two members that create keys at the same time
+ * get different numbers. */
 struct peer_key peer_key_after(uint64_t after, struct peer_key random)
 {
     random.number = after + 1 + random.number % PEER_KEY_STEP_MAX;

@@ -80,8 +80,8 @@ void membership__begin_join(struct membership *membership)
      * machine that comes and goes. */
     inquiry->discards_old_data =
         membership->cluster.number == membership->config.join_token->cluster;
-    /* A learner that seemed locked out may have a valid key after all. Only its next start can find
-     * that out, so this attempt has a time limit. */
+    /* Limit the time for which a learner tries to rejoin after its key was refused. The key may be
+     * valid after all, and only the next start tests it again. */
     if (inquiry->discards_old_data && !membership->cluster.removed)
         inquiry->end_ms = read_clock_ms(membership) + RECORD_WAIT_MS;
     choose_entries(membership);
@@ -259,9 +259,9 @@ void membership__make_question(struct membership *membership, struct peer_hello 
     hello->was_reached = listens && membership->io->was_probed(membership->context);
 }
 
-/* Replaces the known address of the member by the dialled one, which works even if the operator had
- * to correct it. If both are host names, the known name stays, since a name may later resolve
- * differently. */
+/* Stores in `known` the address at which this node has just reached the member. That address is
+ * certain to work, even if the operator had to correct it. But if both the entry being tried and
+ * `known` are host names, `known` is kept, since a name may later resolve differently. */
 static void correct_address(const struct inquiry *inquiry, char known[CLUSTER_ADDRESS_BYTES])
 {
     struct peer_address address;

@@ -15,16 +15,16 @@ struct peer_key membership__offer_for(const struct membership *membership, const
     if (to->stored->learner)
         return membership->io->derive_learner_key(&membership->rekey.key, to->id, &offer) ? offer
                                                                                           : none;
-    /* A member that was removed stays connected for a moment, and must not learn a new key then. */
+    /* Offer no key to a member that has been removed, although it stays connected for a moment. */
     return lock_table_get_member(node_table(membership->node), to->id, &record) && record.leaves
                ? none
                : offer;
 }
 
-/* Whether the voter that offered this key may be using it, or may still switch to it. A ping
- * without the offer shows that the voter has given up, because it would otherwise name the key as
- * the one in use. A key stored before this daemon started may come from any voter that has not
- * pinged since. */
+/* Whether the voter that offered this key may be using it, or may still switch to it. If the
+ * voter's pings neither offer the key any more nor name it as current, the voter has abandoned it.
+ * A key that was stored before this daemon started counts as possibly used until every voter and
+ * spare has pinged. */
 static bool may_be_used(const struct membership *membership, uint64_t number)
 {
     const bool is_from_earlier_start = !membership->first_offer || number < membership->first_offer;
@@ -36,9 +36,9 @@ static bool may_be_used(const struct membership *membership, uint64_t number)
     return number == membership->rekey.key.number;
 }
 
-/* Returns the index of an offered key that can be dropped to make room, or 0 if there is none. A
- * learner always drops one, because key changes do not wait for it and it would be locked out
- * without the newest key. */
+/* Returns the index of an offered key that can be dropped to make room, or 0 if there is none. On a
+ * learner this always finds a key to drop: key changes do not wait for learners, and a learner
+ * without the newest key would be locked out. */
 static size_t spare_offer(const struct membership *membership)
 {
     const struct peer_keys *keys = &membership->cluster.keys;

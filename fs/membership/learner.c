@@ -13,9 +13,9 @@
  */
 #include "membership_internal.h"
 
-/* The time since a peer's last heartbeat counts from when a connection is first expected. Learners
- * connect only to voters, so a newly promoted spare would otherwise think that they have all been
- * down for long. */
+/* Starts to count the time since a peer's last heartbeat when a connection to it is first expected,
+ * and stops when there is none and none is expected. Learners connect only to voters, so a newly
+ * promoted spare would otherwise think that all learners have been down for a long time. */
 static void expect(struct node_io_peer *peer, bool is_expected, uint64_t now_ms)
 {
     if (is_expected && !peer->heard_ms)
@@ -28,7 +28,8 @@ void membership__choose_connections(struct membership *membership)
 {
     const uint64_t now_ms = read_clock_ms(membership);
     const bool is_learner = cluster_is_learner(&membership->cluster);
-    /* A learner that has just joined has no log yet. */
+    /* A learner that has just joined has no log that lists the voters, so it connects to all
+     * members that it knows. */
     const bool wants_all = is_learner && !membership__count_voters(membership);
     const bool votes = is_voter(membership, membership->cluster.id);
     for (const struct member *member = membership->members; member < members_end(membership);
@@ -99,8 +100,9 @@ bool membership_doubts_key(const struct membership *membership)
     return membership->search.key == KEY_REFUSED;
 }
 
-/* Restarts the daemon to test a refused key, but not while it holds claims, which a returning voter
- * could still save. Lockfiles survive a restart, so they are no obstacle. */
+/* Restarts the daemon to test a key that a member has refused. The restart is put off while this
+ * node holds locks, because it could keep them if a voter came back. Lockfiles do not count, since
+ * they survive a restart. */
 static void doubt_key(struct membership *membership)
 {
     if (reaches_member(membership) || node_claims_held(membership->node) ||

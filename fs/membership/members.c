@@ -66,7 +66,8 @@ static void shift(struct membership *membership, size_t to, size_t from)
     membership->cluster.members_count = to + count;
 }
 
-/* If this fails, membership__follow_all() retries it within a second. */
+/* Adds a member to the list and connects to it. After a failure, membership__follow_all() tries
+ * again within a second. */
 void membership__add_member(struct membership *membership, const struct cluster_member *stored)
 {
     struct peer_endpoint endpoint;

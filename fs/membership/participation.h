@@ -25,9 +25,10 @@
 
 enum participation_state {
     PARTICIPATION_ORIGINAL,
-    PARTICIPATION_CLONE_ASKS,      /* asks whether it is outdated or its original is running */
-    PARTICIPATION_CLONE_ACCEPTED,  /* waits for a leader, which may know of entries that it lacks */
-    PARTICIPATION_CLONE_ANNOUNCES, /* sends a new generation, so voters refuse the original */
+    PARTICIPATION_CLONE_ASKS, /* asks whether it is outdated or its original is running */
+    /* Waits for a leader, which may know of entries that the clone lacks. */
+    PARTICIPATION_CLONE_ACCEPTED,
+    PARTICIPATION_CLONE_ANNOUNCES,  /* sends a new generation, so voters refuse the original */
     PARTICIPATION_CLONE_CATCHES_UP, /* follows a leader, but takes no part in elections */
     PARTICIPATION_REFUSED,          /* permanently excluded */
 };
@@ -63,8 +64,8 @@ struct participation {
 bool participation_counts_as_voter(const struct participation *participation,
                                    const struct assessment *assessment, bool votes_by_log);
 
-/* Updates the state from the latest assessment of each voter; this node's own is ASSESSMENT_NONE.
- * Call this after each new assessment. */
+/* Updates the state from the latest assessment by each voter. If this node is a voter itself, its
+ * element of `voters` is ASSESSMENT_NONE. Call this after each new assessment. */
 void participation_update(struct participation *participation, const struct assessment *voters,
                           size_t count);
 

@@ -19,7 +19,8 @@ static bool is_letter(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 }
 
-/* Accepts an optional zone after a %, without checking that such an interface exists. */
+/* Whether `host` is an IPv6 address. A zone may follow after a %, as in fe80::1%eth0; whether that
+ * interface exists is not checked. */
 static bool is_ipv6(const char *host, struct in6_addr *ret_address)
 {
     char address[INET6_ADDRSTRLEN];

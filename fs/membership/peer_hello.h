@@ -19,8 +19,8 @@ struct peer_hello {
     uint64_t to;
     uint64_t identity;   /* identifies the sender's data directory */
     struct span carried; /* payload of up to LIMIT_PEER_CARRIED_BYTES, owned by the caller */
-    /* Sent only by a joining node. The receiver hashes it to get `identity`, so that knowing an
-     * identity is not enough to claim it. */
+    /* A secret that only a joining node sends. The receiver hashes it to get `identity`, so that a
+     * node cannot impersonate another just by knowing its identity. */
     unsigned char secret[PEER_KEY_BYTES];
     bool was_reached; /* a member's probe has reached the joining node's port */
     /* These two are not sent, but come from the TLS handshake: the number of the sender's key or
@@ -29,13 +29,14 @@ struct peer_hello {
     bool learner;
 };
 
-/* Why a hello is refused. The numbers are part of the wire protocol. The network layer decides on
- * VERSION, NOT_ME, UNKNOWN, KEY and HANDSHAKE, and its struct peers_handler on the others. */
+/* Why a hello is refused. The numbers are part of the wire protocol. The network layer itself
+ * produces VERSION, NOT_ME, UNKNOWN, KEY and HANDSHAKE. The others come from the callbacks in
+ * struct peers_handler. */
 enum peer_refusal {
     PEER_WELCOME = 0, /* the hello is accepted */
     PEER_REFUSED_VERSION = 1,
-    PEER_REFUSED_NOT_ME = 2,     /* `to` is another node */
-    PEER_REFUSED_UNKNOWN = 3,    /* `from` is not a node that this one knows */
+    PEER_REFUSED_NOT_ME = 2,     /* the hello is addressed to a different node */
+    PEER_REFUSED_UNKNOWN = 3,    /* the receiver does not know the node `from` */
     PEER_REFUSED_CLUSTER = 4,    /* the payload does not match this cluster */
     PEER_REFUSED_JOIN_TOKEN = 5, /* the sender cannot join with this join token */
     PEER_REFUSED_OUTDATED = 6,   /* the sender's data directory is outdated */

@@ -55,7 +55,8 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
     return sizeof mark + stream.bytes_written;
 }
 
-/* The date is bounded, so that no arithmetic on it overflows. */
+/* Returns the sender's wall clock in milliseconds, or 0 if the ping has none. The value is capped,
+ * so that arithmetic on it cannot overflow. */
 static int64_t date_of(const lockfs_Ping *ping)
 {
     const int64_t date_s =

@@ -19,9 +19,9 @@ struct peer_ping {
     uint64_t newest_key;   /* the number of the newest key on the sender's disk */
     enum disk_health disk; /* the health of the sender's disk */
     struct peer_key offer; /* a new key for the receiver; its number is 0 if there is none */
-    bool seeks;            /* the sender misses a voter or spare, and wants `contacts` */
-    int64_t date_ms;       /* the sender's wall clock; 0 if it was not sent */
-    uint64_t leader;       /* the leader, or 0 if unknown; sent only to learners */
+    bool seeks; /* the sender has lost contact with a voter or spare, and asks for `contacts` */
+    int64_t date_ms; /* the sender's wall clock; 0 if it was not sent */
+    uint64_t leader; /* the leader, or 0 if unknown; sent only to learners */
     /* The voters that the sender reaches, so that two members that have both moved find each other,
      * and a learner finds new voters. They are left out for a receiver whose last ping did not have
      * `seeks` set. */

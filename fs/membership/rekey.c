@@ -109,10 +109,10 @@ static bool has_confirmed(const struct membership *membership, const struct memb
            member->newest_key == membership->rekey.key.number;
 }
 
-/* Whether the change may proceed without this member, which locks it out permanently. To a daemon
- * that was paused all members seem down, so only the time between the offer and the deadline
- * counts. A learner that answers without confirming can delay the change by one more ping interval
- * at most. */
+/* Whether the member has been silent for so long that the key change may proceed without it, which
+ * locks the member out permanently. Only silence between the offer and the deadline counts, because
+ * all members would seem down after this daemon was paused. A learner that answers without
+ * confirming can delay the change by one more ping interval at most. */
 static bool is_away(const struct membership *membership, const struct member *member,
                     uint64_t now_ms)
 {
@@ -136,7 +136,8 @@ static bool is_confirmed(const struct membership *membership, uint64_t now_ms)
     return confirmed > membership__count_voters(membership) / 2;
 }
 
-/* The answer ends with the names of the members that lack the key, as far as they fit. */
+/* Ends the key change and answers the operator. The answer lists the members that have not
+ * confirmed the new key, as many as fit. */
 static void finish(struct membership *membership, bool failed)
 {
     char buffer[LIMIT_CONTROL_LINE_BYTES - sizeof "error \n"];
@@ -174,7 +175,7 @@ void membership__switch_stored(struct membership *membership, int error)
                   "the key was not changed, because the data directory cannot be written");
         return;
     }
-    /* This does nothing if another voter's later key has replaced this one. */
+    /* Switch to the new key, unless a later key from another voter has already replaced it. */
     membership__adopt_key(membership, membership->rekey.key.number);
     finish(membership, false);
 }
@@ -188,7 +189,8 @@ void membership__advance_rekey(struct membership *membership)
         if (now_ms >= membership->rekey.end_ms)
             finish(membership, true);
     } else if (!membership_is_storing(membership)) {
-        /* If a write is in flight, this function runs again when it completes. */
+        /* Write the switch to the new key to disk. If another write had been in flight, its
+         * completion would call this function again. */
         membership->rekey.stage = REKEY_STORES_SWITCH;
         membership__store_later(membership);
     }

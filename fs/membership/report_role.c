@@ -7,7 +7,7 @@
 
 #include "membership_internal.h"
 
-/* The normal time to wait. */
+/* How long a node that has joined normally waits for its name and role. */
 enum { ROLE_WAIT_MS = 5000 };
 /* The time to wait while the node is catching up with a leader. A service manager allows 90 s for
  * the start. */
@@ -53,8 +53,9 @@ static bool has_heard_leader(const struct membership *membership)
     return node_term(membership->node) != 0;
 }
 
-/* The members need some round trips to connect, and a long election timeout suggests that these are
- * slow. */
+/* Returns how long to wait for this node's name or role. The wait grows with the election timeout,
+ * because a long timeout suggests a slow network, and the members need several round trips to
+ * connect. */
 static uint64_t join_wait_ms(const struct membership *membership, const struct member_view *self)
 {
     const uint64_t wait_ms = !self->name[0] && has_heard_leader(membership)

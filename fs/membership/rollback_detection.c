@@ -8,8 +8,8 @@
 #include "fs/base/hash.h"
 #include "membership_internal.h"
 
-/* Learners take no part: they are not trusted, and have no vote that a rollback could make
- * unsafe. */
+/* Whether this node and `member` record each other's log positions. Learners do not: they are not
+ * trusted, and have no vote that a rollback could make unsafe. */
 static bool records_position(const struct membership *membership, const struct member *member)
 {
     return !member->stored->learner && !cluster_is_learner(&membership->cluster);
@@ -37,8 +37,8 @@ void membership__record_position(const struct membership *membership, struct mem
     member->progress_is_unstored = true;
 }
 
-/* A disk is rolled back while its machine is down, so the position of a member that stops
- * responding is written at once. */
+/* Writes the recorded positions to disk periodically, and at once if a member has stopped
+ * responding. Its machine may be down, which is when disks are rolled back. */
 void membership__store_progress(struct membership *membership, uint64_t now_ms, bool is_last_chance)
 {
     bool is_due = false;

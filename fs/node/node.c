@@ -128,8 +128,8 @@ static void apply(struct node *node, const struct command *command)
                                      .asked = *command,
                                      .is_own = session_is_next(node->session, command)};
     /* If the log has a command of this session that this node never proposed, the machine was
-     * rolled back or cloned. Voters need no check here: Raft and the log positions that their peers
-     * have recorded deal with them (rule C33). */
+     * rolled back or cloned, so stop the node. Voters skip this check, because Raft and the log
+     * positions that their peers have recorded already cover that case (rule C33). */
     if (applying.is_own && !node_has_voter(node, node->step.config.id) &&
         !session_has_proposed(node->session, command)) {
         step_fail_outdated(&node->step);
@@ -175,14 +175,14 @@ static void follow_raft(struct node *node)
         apply(node, &command);
     }
     publish_applying(node, 0);
-    /* The log may have reached the previous worker's applied index with no further command after
+    /* Check once more, because the log may end exactly where the previous worker stopped applying
      * it. */
     take_over_if_caught_up(node, false);
 }
 
-/* Applies all committed entries. While distant nodes hold read leases for particular keys, the
- * leader must report each entry's write set before it can commit the entry, so it proceeds one
- * entry at a time. */
+/* Applies all committed entries. This needs a loop while distant nodes hold read leases for
+ * particular keys: the leader then commits one entry at a time, because it must first report which
+ * keys that entry changes (its write set). */
 static void commit_and_apply(struct node *node)
 {
     do
@@ -355,7 +355,8 @@ static void session_message(struct node *node, struct span bytes)
     }
 }
 
-/* A message that cannot be decoded is treated as lost. */
+/* Decodes a Raft message and passes it to Raft, if the session admits it. A message that cannot be
+ * decoded is dropped, as if the network had lost it. */
 static void raft_message(struct node *node, struct span bytes)
 {
     const struct raft_message *message = replica_decode_message(node->replica, bytes);
@@ -410,15 +411,17 @@ static void finish_step(struct node *node)
     replica_tick(node->replica);
     session_leader_tick(node->session);
     requests_tick(node->requests);
-    /* Do this before answering renewals. The replies say whether the leader refuses new work, which
-     * it does not while it waits for this transfer. */
+    /* A leader whose disk is nearly full may transfer its leadership. Start that transfer before
+     * answering lease renewals: the replies say whether the leader refuses new work, and it refuses
+     * none while it waits for the transfer. */
     session_start_transfer_if_full(node->session);
     while (session_has_answers(node->session)) {
         session_answer_sessions(node->session);
         answer_granted(node);
         requests_take_own_read(node->requests);
     }
-    /* Publish only now, when the lease cannot change any more in this step. */
+    /* Publish the lease to the fencer (the process that pauses lock holders) only now, when the
+     * lease cannot change any more in this step. */
     fencing_publish(node->fencing, lockfiles_update_fences(node->requests));
     requests_check_drained(node->requests);
     replica_arm_timer(node->replica);
@@ -438,8 +441,8 @@ void node_step(struct node *node, const struct node_event *event, node_sink *sin
     node->step.context = context;
     requests_serve_for(node->requests, 0);
 
-    /* A pause of the machine does not matter to the only voter, because no other node can expire
-     * its lease. */
+    /* Ignore a pause of the machine if this node is the only voter, because no other node can have
+     * expired its lease. */
     const bool was_paused = event->paused_ms && !node_is_only_voter(node);
     if (was_paused)
         session_note_pause(node->session, event->paused_ms);
@@ -527,8 +530,8 @@ void node_step(struct node *node, const struct node_event *event, node_sink *sin
         replica_take_event(node->replica, event);
         break;
     }
-    /* While the log is being read back, skip the work at the end of a step. Callers are waiting,
-     * and such an entry makes no other work due. */
+    /* Skip the rest of the step for an entry that is read from disk at startup. Such an entry makes
+     * no other work due, and callers are waiting for the startup to finish. */
     if (event->type == NODE_EVENT_RECOVERED_ENTRY)
         return;
     node->is_unfinished = event->is_followed;

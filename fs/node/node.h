@@ -57,8 +57,9 @@ struct node *node_init(void *memory, const struct node_limits *limits,
  * carried out. */
 void node_step(struct node *node, const struct node_event *event, node_sink *sink, void *context);
 
-/* Whether the I/O layer must send NODE_EVENT_TURN_END now. It must if messages are waiting to be
- * sent, or if the last event had `is_followed` set. */
+/* Whether the I/O layer must end this iteration of its event loop with NODE_EVENT_TURN_END. That is
+ * the case if messages are waiting to be sent, or if the last event postponed work by setting
+ * `is_followed`. */
 bool node_wants_turn_end(const struct node *node);
 
 /* Copies a log entry into `buffer`, which must hold LIMIT_COMMAND_BYTES. Returns false if the entry
@@ -81,13 +82,17 @@ struct node_needs node_needs_of(const struct node *node, const struct node_reque
  * the directory has been removed. */
 void node_add_directory_path(const struct node *node, uint64_t inode, struct text *path);
 
-/* Passes on the fence of a lockfile (FENCE_LOCKFILE) that the previous daemon of this boot has left
- * behind. Call it before NODE_EVENT_START, which publishes the fence again with the same id but
- * possibly in another row. The node checks the fence against the lock table before its first
- * NODE_ACTION_FENCE_LEASE. */
+/*
+ * Gives the node a fence of a lockfile (FENCE_LOCKFILE) that the previous daemon of this boot has
+ * left behind. A fence names the processes to pause or kill when their lock is in doubt or lost.
+ *
+ * Call this before NODE_EVENT_START, which publishes the fence again with the same id but possibly
+ * in another row. The node checks the fence against the lock table before its first
+ * NODE_ACTION_FENCE_LEASE.
+ */
 void node_add_fence(struct node *node, const struct fence *fence);
-/* Passes on a process that the fencer killed under the previous daemon, and whose lockfiles may
- * still have to be removed. Call it before NODE_EVENT_START. */
+/* Informs the node of a lock holder that was killed by fencing under the previous daemon, and whose
+ * lockfiles may still have to be removed. Call this before NODE_EVENT_START. */
 void node_add_killed(struct node *node, struct process_id process);
 
 /* Returns how many bytes of log space must stay free so that all held and requested claims can be
@@ -97,7 +102,8 @@ uint64_t node_log_reserve(const struct node *node);
 /* Returns the number of claims that this node holds. A graceful shutdown (drain) waits for them to
  * be released. */
 uint32_t node_claims_held(const struct node *node);
-/* Returns the number of this node's fenced lockfiles. A graceful shutdown waits for these too. */
+/* Returns the number of this node's lockfiles that are fenced, which means that their holders are
+ * killed if the lockfile is lost. A graceful shutdown waits for these too. */
 uint32_t node_lockfiles_held(const struct node *node);
 
 /* Snapshots. A snapshot is the state after the last applied entry, encoded as a sequence of
@@ -141,9 +147,9 @@ bool node_reaches_quorum(const struct node *node);
 
 /* Whether a node was a member, and is known to have been removed. */
 bool node_member_has_left(const struct node *node, uint64_t id);
-/* Whether to accept a connection from a node that has the cluster key, but whose address is not
- * known here. It may be a member that joined while this node was down, and may even be the leader
- * from which this node has to learn of that join (rule C15). */
+/* Whether to accept a connection from an unknown peer, which has the cluster key but whose address
+ * is not known here. The peer is accepted unless it is known to have been removed. It may have
+ * joined while this node was down, and may even be the current leader (rule C15). */
 bool node_accepts_stranger(const struct node *node, uint64_t id);
 
 /* Returns an upper bound for the size of a snapshot file once all commands in flight are applied.

@@ -34,7 +34,7 @@ enum effect_cause {
     CAUSE_UNLINKED,    /* the file was unlinked */
     CAUSE_CANCELLED,   /* the request was cancelled */
     CAUSE_INCARNATION, /* the holder's daemon began a new session */
-    CAUSE_FORCED,      /* the claim was revoked; LOSE, expiry or DECLARE_DEAD followed */
+    CAUSE_FORCED,      /* the claim was revoked, and then ended by LOSE, expiry or DECLARE_DEAD */
     CAUSE_LOST,        /* the lease expired by the node's own clock, and it sent LOSE */
     CAUSE_EXPIRED,     /* the lease expired by the leader's clock */
     CAUSE_TIME_OVER,   /* a manual claim reached the end of its duration */
@@ -67,8 +67,9 @@ struct effect {
     uint32_t shown_pid; /* PID of the file's opener, if shown instead of `process`; else 0 */
     struct label label;
     struct span set_aside; /* LOCKFILE_REMOVED: its new name, if it was only renamed */
-    bool unclean;          /* ENDED: the end was unclean, so the lock's `.delay` applies */
-    const struct manual_view *manual; /* NULL unless the claim is manual; then `node` is 0 */
+    bool unclean; /* ENDED: the claim was lost, not released, so the lock's `.delay` applies */
+    /* Set only for a manual claim (`lockfs lock`), whose `node` is 0. */
+    const struct manual_view *manual;
     /* ENDED: when the claim was granted. GRANTED: when the request was queued. This is a wall-clock
      * time from the log, for statistics. */
     int64_t since_ms;

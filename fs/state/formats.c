@@ -3,8 +3,8 @@
 
 bool lock_table_has_format(const struct lock_table *table, uint32_t format)
 {
-    /* A cluster without a format has just been founded, and is about to log the format of its only
-     * member. */
+    /* Allow every format while none is recorded: the cluster has just been founded, and is about to
+     * log the format of its only member. */
     return !table->settings.format || format <= table->settings.format;
 }
 

@@ -32,8 +32,8 @@ static int revoke_join_token(struct lock_table *table, uint64_t number)
     return 0;
 }
 
-/* Used-up and expired join tokens are kept until their space is needed, so that a joining node
- * learns the exact reason why it is refused. */
+/* If the list is full, drops one used-up or expired join token. Returns whether there is room. Such
+ * tokens are kept this long so that a joining node learns the exact reason why it is refused. */
 static bool make_room_for_join_token(struct lock_table *table, uint64_t wall_ms)
 {
     struct join_token_terms *all = table->join_tokens;
@@ -97,13 +97,14 @@ int lock_table_check_join(const struct lock_table *table, uint64_t join_token, u
         return -EKEYREVOKED;
     if ((uint64_t)wall_ms >= table->join_tokens[at].expires_ms)
         return -EKEYEXPIRED;
-    /* Every learner can read the members' identities in the log. It must not be able to use one to
-     * take the place of a member with more rights. */
+    /* Refuse a learner's join token that comes with the identity of a member with other rights.
+     * Every learner can read the members' identities in the log, and could otherwise take the place
+     * of a member with more rights. */
     if (is_member && table->join_tokens[at].learner &&
         (!member.learner || !text_equals((struct span){member.only, strlen(member.only)},
                                          table->join_tokens[at].only)))
         return -EEXIST;
-    /* The founding node's id is not recorded yet, so no id can be safely assigned. */
+    /* Refuse joins until the founding node is recorded, or its id might be assigned again. */
     if (!table->members_count)
         return -EBUSY;
     return !is_member && table->members_count == LIMIT_MEMBERS ? -ENOSPC : 0;

@@ -237,8 +237,8 @@ struct settings_view {
     uint32_t heartbeat_ms;
     uint32_t max_drift_permille;
     uint32_t away_ms; /* a member without a heartbeat for this long is away; 0: never set */
-    /* The directory `files` is created once, when the cluster is founded. This flag stays set even
-     * if it is missing later. */
+    /* Whether the directory `files` has been created, which happens once, when the cluster is
+     * founded. The flag stays set even if the directory is missing later. */
     bool default_directory_created;
     uint32_t format; /* the cluster's format version; 0: no member has reported one yet */
     enum fence_mode fence;

@@ -9,11 +9,12 @@
  * Raft configuration until it matches them. */
 struct member_view {
     uint64_t id;
-    uint64_t identity;   /* random number that identifies the member's data directory */
-    bool leaves;         /* the member is marked for removal */
-    bool drains;         /* removal waits until its claims have ended or its heartbeats stop */
-    bool learner;        /* the member never votes */
-    bool ephemeral;      /* a learner that is removed when it stops or is down for `away` */
+    uint64_t identity; /* random number that identifies the member's data directory */
+    bool leaves;       /* the member is marked for removal */
+    bool drains;       /* removal waits until its claims have ended or its heartbeats stop */
+    bool learner;      /* the member never votes */
+    /* A learner that is removed when it stops, or is down for longer than the setting `away`. */
+    bool ephemeral;
     bool expired;        /* it is being removed because its heartbeats stopped, not on request */
     uint64_t replaces;   /* id of the member that this one replaces; 0: none */
     uint64_t join_token; /* number of the join token that it used; 0: none */

@@ -66,7 +66,7 @@ struct claim_view {
     uint64_t owner; /* the lock owner of an fcntl claim */
     uint32_t uid;
     uint32_t ttl_ms;
-    uint32_t slot_number; /* which slot of its lock the claim occupies; 0: none */
+    uint32_t slot_number; /* the holder's number in a lock with a limit, from 1; 0: none */
     struct process process;
     uint32_t shown_pid; /* the PID to display: that of `process` or of the file's opener */
     struct label label; /* not a copy: the texts are valid only until the table changes */
@@ -160,8 +160,8 @@ bool lock_table_prev_selected(const struct lock_table *table, uint64_t lock, str
 /* Whether the oldest claim on the file `name` in `lock` is revoked. */
 bool lock_table_is_oldest_revoked(const struct lock_table *table, uint64_t lock, struct span name);
 
-/* Iterates over the delays in `lock`, or in all locks if that is 0, in the order in which they
- * began. This is fast if the delay `after` still exists, or if its id is one less than the next. */
+/* Iterates over the delays in `lock`, or in all locks if `lock` is 0, in the order in which they
+ * began. This is fast if a delay with the id `after` or `after` + 1 exists. */
 bool lock_table_next_delay_in(const struct lock_table *table, uint64_t lock, uint64_t after,
                               struct delay_view *ret_view);
 /* Each delay occupies a slot, a small index that is fixed while the delay lasts but differs between
@@ -201,8 +201,8 @@ struct lock_table_counts {
     uint32_t locks_awaited; /* locks that have waiters */
     uint32_t delays;
     uint32_t members;
-    /* This and `file_bytes` count ordinary files, except orphans, which are neither named nor
-     * locked. */
+    /* `files` and `file_bytes` count the ordinary files that have a name or are locked. The others
+     * are counted in `orphans`. */
     uint32_t files;
     uint32_t file_bytes;
     uint32_t orphans;

@@ -153,7 +153,7 @@ static void add(struct lock_table *table, enum usage_kind kind, uint32_t who, en
     uint32_t slot = find(table, kind, who);
     if (!slot) {
         slot = slab_take(&table->usages);
-        assert(slot); /* there are enough even if every record is charged to a different user */
+        assert(slot); /* the slab suffices even if every record is charged to a different user */
         usage_at(table, slot)->kind = kind;
         usage_at(table, slot)->who = who;
         index_add(&table->usages_by_account, hash_of(table, kind, who), slot);

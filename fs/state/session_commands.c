@@ -134,8 +134,9 @@ static bool end_batch(struct applying *applying, uint32_t slot)
         if (ranges >= lock_table_batch(table))
             return false;
         ranges += claim_at(table, claim)->ranges_count;
-        /* A grant that was never reported to its caller was never used, so no delay follows (rule
-         * C2). For fcntl, the same must be true of the earlier claims that it has replaced. */
+        /* End the claim without the lock's `.delay` if its grant was never reported to the caller,
+         * who therefore never used it (rule C2). For fcntl, the earlier claims that this one has
+         * replaced must be unreported too. */
         if (command->start.lapsed && lock_table__since_of(table, claim_at(table, claim)) >
                                          command->start.last_reported_token)
             lock_table__end_claim(applying, claim, CAUSE_INCARNATION);
@@ -242,8 +243,8 @@ int lock_table__set_suspect(struct applying *applying, bool suspect)
     if (!slot)
         return -ESTALE;
     session_at(applying->table, slot)->suspect = suspect;
-    /* The waiters of a suspect session are skipped, so either change can make a different waiter
-     * the next in line. */
+    /* Check the queues in which this session waits for grants again. The waiters of a suspect
+     * session are skipped, so a different waiter may now be next in line. */
     lock_table__unsettle_waits(applying, slot);
     return 0;
 }

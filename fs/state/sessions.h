@@ -48,8 +48,8 @@ struct held_counts lock_table_held_by(const struct lock_table *table, uint64_t n
 bool lock_table_walk_sessions(const struct lock_table *table, uint32_t *cursor,
                               struct session_view *ret_view);
 /* These iterate over a session's claims in order of token, and over its waiters in order of
- * position. Pass 0 to get the first. They are fast if the given token or position still exists, or
- * is one less than the next. */
+ * position. Pass 0 to get the first. They are fast if the session has a claim or waiter with the
+ * given number, or with that number plus one. */
 bool lock_table_next_claim_of(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                               uint64_t after_token, struct claim_view *ret_view);
 bool lock_table_next_waiter_of(const struct lock_table *table, uint64_t node, uint64_t incarnation,

@@ -99,8 +99,9 @@ static void add_claims(struct write_set *write_set, const struct lock_table *tab
 {
     const uint64_t lock_number = inode_of_lock_name(name);
     const uint32_t slot = lock_table__lock(table, lock);
-    /* Check the directory's mode too: an unlinked ordinary file can still be locked after its
-     * directory for files has been turned into a lock. */
+    /* Add the keys for claims unless this is an ordinary file in a directory for files. The
+     * directory must be checked too, because an unlinked ordinary file can still be locked after
+     * its directory has been turned into a lock. */
     if (!lock_number || lock_at(table, slot)->release != RELEASE_NEVER) {
         add(write_set, WRITE_SET_CLAIMS, key_of_name(lock, name));
         add(write_set, WRITE_SET_CLAIMS, key_of_entries(lock));
@@ -121,8 +122,8 @@ static void add_claims_of_file(struct write_set *write_set, const struct lock_ta
                (struct span){name, file->name_len});
 }
 
-/* All claims and waiters of a handle are on the same file, so it is enough to look at one of
- * them. */
+/* Adds the keys of the file that the command's handle holds or waits for. All claims and waiters of
+ * a handle are on the same file, so it is enough to look at one of them. */
 static void add_claims_of_handle(struct write_set *write_set, const struct lock_table *table,
                                  const struct command *command)
 {
@@ -150,8 +151,9 @@ static void add_manual_claim(struct write_set *write_set, const struct lock_tabl
                        claim_at(table, lock_table__find_manual(table, command))->file);
 }
 
-/* Creating a file may evict empty files that were left by flock: one if the user already has the
- * maximum number, and any number if the table has no room (rule C22). */
+/* Adds the empty files left by flock that a FILE_CREATE may evict. It evicts one if the user
+ * already has the maximum number of such files, and any number if the table has no room (rule
+ * C22). */
 static void add_evicted(struct write_set *write_set, struct lock_table *table,
                         const struct command *command)
 {

@@ -11,7 +11,7 @@
 enum field_kind {
     FIELD_END = 0,  /* ends a list of fields */
     FIELD_NUMBER,   /* an integer, enum or bool */
-    FIELD_BITS,     /* a number packed into `width` bits at `shift` of a shared field */
+    FIELD_BITS,     /* a number packed into `width` bits of a protobuf field, from bit `shift` on */
     FIELD_NEGATED,  /* an int whose sign is changed on the wire */
     FIELD_INVERTED, /* a uint64_t whose bits are inverted on the wire */
     FIELD_SPAN,     /* a struct span */

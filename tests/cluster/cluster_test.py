@@ -510,7 +510,7 @@ class Cluster:
         self.drop([pair for other in self.others(node) for pair in ((node, other), (other, node))])
 
     def isolate_from_reads(self, node):
-        """Returns when the node can read no more: a read lease of the leader's lease is shorter than an
+        """Returns when the node can read no more: a read lease is shorter than an
         election timeout."""
         settings = dict(line.split() for line in node.cat(".lockfs", "settings").splitlines())
         self.isolate(node)

@@ -176,7 +176,8 @@ static const struct option_row rows[] = {
 enum {
     ROWS = sizeof rows / sizeof *rows,
     OPERAND_CODE = 1, /* getopt_long() returns this for an operand, if it keeps the order */
-    FIRST_CODE = UCHAR_MAX + 1, /* getopt_long() returns this for rows[0], unless it has a letter */
+    /* getopt_long() returns FIRST_CODE + i for rows[i], unless that option has a short form. */
+    FIRST_CODE = UCHAR_MAX + 1,
     HELP_COLUMN = 31,
 };
 
@@ -407,7 +408,8 @@ static bool set_step(const char *text, struct config *config, const struct probl
     return complain(problem, "--prepare: '%s' is not a known step", text);
 }
 
-/* ps(1) shows the command line and the environment, so the secret is wiped from `text`. */
+/* Parses a join token, and then wipes its secret from `text`, because ps(1) shows the command line
+ * and the environment. */
 static bool set_join_token(const char *origin, char *text, struct config *config,
                            const struct problem *problem)
 {
@@ -439,7 +441,7 @@ struct option_parser {
     bool joins_by_argument; /* a join token on the command line overrides the environment */
 };
 
-/* Of --join and --join-file, only the last one counts. */
+/* Discards any earlier --join or --join-file, because only the last of these options counts. */
 static void reset_join(struct option_parser *parser, bool is_join_token)
 {
     parser->joins_by_argument = !parser->reads_file;
@@ -741,8 +743,9 @@ static bool check_combination(const struct config *config, const struct problem 
     return true;
 }
 
-/* A setting that was not given may have another value in the data directory, so the settings are
- * only checked here if all three were given. */
+/* Checks that the TTL, the election timeout and the heartbeat interval are consistent, but only if
+ * all three were given. For an omitted setting, the data directory may have a value other than the
+ * default. */
 static bool check_cluster(const struct config *config, const struct problem *problem)
 {
     const uint32_t all = CONFIG_NAMED_TTL | CONFIG_NAMED_ELECTION | CONFIG_NAMED_HEARTBEAT;
@@ -754,8 +757,8 @@ static bool check_cluster(const struct config *config, const struct problem *pro
 static bool check_mount_point(char *const *arguments, int count, bool has_file,
                               struct config *config, const struct problem *problem)
 {
-    /* A mount point that stays unmounted is a plain directory, in which locks would silently be
-     * local. */
+    /* Refuse a mount point together with --no-mount. It would remain a plain directory, in which
+     * locks would silently be local. */
     if (config->no_mount)
         return (!count && !config->mount_point[0]) ||
                complain(problem, "--no-mount and a mount point cannot be combined");

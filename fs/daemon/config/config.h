@@ -34,8 +34,8 @@ enum config_step {
     CONFIG_STEP_LEAVE, /* grant nothing from the next start on, until INIT or JOIN has succeeded */
     CONFIG_STEP_JOIN,
     CONFIG_STEP_SHOW, /* print the mount point, the data directory and any join token */
-    /* Test whether JOIN has succeeded. EXIT_REMOVED means that it has, but the node's key is no
-     * longer valid. */
+    /* Test whether JOIN has succeeded. The exit status is EXIT_REMOVED if the node has joined, but
+     * its key is no longer valid. */
     CONFIG_STEP_CHECK,
     /* A dry run: check that the data can be replaced, and print what would be lost. Without
      * --restore or --recover, the replacement is a forced join. */
@@ -60,7 +60,8 @@ struct config {
     char mount_point[PATH_MAX];
     char data[PATH_MAX];
     struct other_data other_data;
-    /* Create a missing mount point; false if root gave it as the argument MOUNT. */
+    /* Whether to create the mount point if it is missing. False if root named it in the positional
+     * argument MOUNT. */
     bool makes_mount_point;
     char name[LIMIT_MEMBER_NAME_BYTES + 1]; /* the node's name; empty to use the host name */
     struct config_cluster cluster;
@@ -68,8 +69,8 @@ struct config {
     bool joins;     /* with a new data directory, join a cluster instead of creating one */
     /* The join token. If its `number` is 0, it has yet to be read from standard input. */
     struct join_token join_token;
-    /* The join token cannot be read again from its source after an exec, so config_handover() must
-     * pass it on. */
+    /* Whether config_handover() must pass the join token on when the daemon re-executes itself,
+     * because the token cannot be read from its source again. */
     bool hands_join_token_over;
     char join_file[PATH_MAX];
     char restore[PATH_MAX]; /* backup file to create a new cluster from; empty if none */
@@ -91,7 +92,7 @@ struct config {
     bool alone;
     bool foreground;
     bool unguarded;
-    bool no_mount; /* run without a mount; implies an empty `mount_point` and `unguarded` */
+    bool no_mount; /* run without a mount; `unguarded` is then set, and `mount_point` is empty */
     char zone[LIMIT_ZONE_BYTES + 1];
 };
 

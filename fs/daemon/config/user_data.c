@@ -75,8 +75,8 @@ static enum owner owner_of(const struct search *search, const char *folder, cons
     enum owner owner = OWNER_UNCLEAR;
     if (directory < 0)
         return OWNER_NONE;
-    /* A directory used since this boot matches whatever it contains, so that an interrupted restore
-     * finds it again. */
+    /* Accept a directory that this machine has used since it booted even if it contains no node, so
+     * that an interrupted restore finds its directory again. */
     if (!(has_name && has_id) && host_file_read(directory).is_this_boot)
         owner = OWNER_THIS_BOOT;
     else if (!has_node(path))

@@ -27,9 +27,9 @@ struct other_data {
 bool user_data_find(const char *base, const char *name, bool joins, char ret_path[PATH_MAX],
                     struct other_data *ret_other);
 
-/* Looks for another machine's data directory for the same mount point as `own` that contains a node
- * or is locked by a daemon. Returns true if there is one, in which case the caller must not create
- * a second cluster. If two machines call this while each has its own directory locked, at least one
+/* Looks for a data directory of another machine for the same mount point as `own`. Returns true if
+ * such a directory contains a node or is locked by a daemon; the caller must then not create a
+ * second cluster. If two machines call this while each has its own directory locked, at least one
  * finds the other. */
 bool user_data_find_other(const struct other_data *other, const char *own, char ret_path[PATH_MAX]);
 

@@ -21,8 +21,9 @@
 
 #define FILE_NAME "holders"
 
-/* If a save fails, the whole file has to be discarded. Since every newly opened file may need a
- * row, space for this many more rows is preallocated in case the disk fills up. */
+/* Disk space is preallocated for this many rows beyond those in use. Every newly opened file may
+ * need a row, and if a save failed on a full disk, the whole file `holders` would have to be
+ * discarded. */
 enum { SPARE_ROWS = 256 };
 /* Up to this many adjacent rows are written by one system call. */
 enum { BATCH_ROWS = 32 };
@@ -97,8 +98,8 @@ static struct header header_of(uint64_t place, const struct fence_table *table)
     return header;
 }
 
-/* Returns how often this row has been written by a ring buffer with `size` slots that has received
- * `end` items. */
+/* Returns how many times the ring buffer slot stored in `row` has been written, given that the
+ * buffer has `size` slots and has received `end` items in total. */
 static uint32_t laps(uint64_t end, uint32_t size, uint32_t row)
 {
     return row <= size ? (uint32_t)((end + size - row) / size) : 0;
@@ -144,9 +145,9 @@ static void get_row(const struct fence_table *table, uint32_t number, struct row
 }
 
 /* The daemon may be killed after any write, and the next daemon must still find the holders. The
- * header is therefore written last, and each row is either completely old or completely new. If the
- * table may lack promises, that flag is written first, because its rows may overwrite promises in
- * the file. */
+ * header is therefore written last, and each row is either completely old or completely new. As an
+ * exception, a false `has_all_promises` is written first, because the rows of an incomplete table
+ * may overwrite promises in the file. */
 int fence_file_save(int directory, const struct fence_table *table, struct fence_file *file)
 {
     const int fd = openat(directory, FILE_NAME, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
@@ -176,7 +177,8 @@ int fence_file_save(int directory, const struct fence_table *table, struct fence
         error = write_at(fd, 0, &header, sizeof header);
     const off_t room = (off_t)((header.rows_end + SPARE_ROWS) * sizeof(struct row));
     if (!error && (is_new || status.st_blocks * 512 < room))
-        fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, room); /* not every filesystem can do this */
+        /* A failure is ignored, since not every filesystem can preallocate. */
+        fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, room);
     if (error)
         memset(file->versions, 0, header.rows_end * sizeof *file->versions);
     if (fd >= 0)
@@ -204,9 +206,10 @@ static int read_header(int directory, struct header *ret_header)
     return -1;
 }
 
-/* Keeps the fencer from killing processes that merely have a file with the same device and inode
- * number open. The kernel reuses a mount's device number once none of its files is open. So if the
- * old number now belongs to a working filesystem, the old claims have no holders left. */
+/* Examines one descriptor of a process. If it has the device and inode number of a saved claim, but
+ * is on a working filesystem, drops that claim so that the fencer does not kill an unrelated
+ * process. The kernel reuses the dead mount's device number only once none of its files is open, so
+ * the claim has no holders left. */
 static bool drop_claims_if_reused(void *context, uint32_t pid, const char *name)
 {
     struct fence_table *table = context;

@@ -50,9 +50,10 @@ struct fence_table {
     _Atomic uint64_t device; /* device number of the mount */
     /* The time, by clock_ms(), from which the leases of all fences are counted. */
     _Atomic int64_t heard_ms;
-    /* If this node is the only voter, the time of its last step; otherwise 0. Nobody else can
-     * acquire such a node's locks while its worker is stalled, so the fencer uses this time as the
-     * current time. */
+    /* If this node is the only voter, the time at which its worker last handled an event; otherwise
+     * 0. If set, the fencer uses this value as the current time, so leases do not run out while the
+     * worker is stalled. That is safe because nobody else can acquire the node's locks
+     * meanwhile. */
     _Atomic int64_t alone_ms;
     /* The fencer has no work until this long after `heard_ms`, unless the mount has ended. */
     _Atomic int64_t idle_ms;
@@ -64,7 +65,8 @@ struct fence_table {
     _Atomic uint32_t files_end;
     _Atomic uint32_t outcomes_written;
     _Atomic uint32_t rounds; /* incremented in each round of the fencer, as a heartbeat */
-    /* Systemd keeps the mount alive even if neither worker nor supervisor is running. */
+    /* Nonzero if systemd keeps the mount alive even while neither worker nor supervisor is
+     * running. */
     uint32_t is_stored;
     _Atomic uint32_t promises_end;
     /* If 0, `promises` is incomplete, and any open file may have a promised lease. */

@@ -36,9 +36,11 @@ struct progress {
 struct fencer {
     struct fence_table *table;
     struct finder *finder;
-    /* A resumed process may still be traced, and would be killed if the fencer exited. */
+    /* The finder has work left, so the fencer must not exit. A resumed process may still be
+     * attached with ptrace(2), and the exit would kill it. */
     bool finder_is_busy;
-    /* The trees whose verdict is not FENCE_RUN, or was not in the last round. */
+    /* The process trees whose verdict in this round or the previous round is other than
+     * FENCE_RUN. */
     struct finder_tree *trees;
     struct progress *progress;
     size_t count;
@@ -128,8 +130,8 @@ static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
     }
     report.why_spared = tree->why_spared;
     report.spared = tree->spared;
-    /* Report that nobody was found, except for `lockfs run`, which normally has already terminated
-     * its command. */
+    /* If no process of the holder was found, say so in the report. This is omitted for `lockfs
+     * run`, which normally has already terminated its command. */
     if (!report.count && !report.why_spared && tree->fence.kind != FENCE_COMMAND)
         report.why_spared = SPARED_NOT_FOUND;
     report.row = progress->row;
@@ -271,7 +273,8 @@ static void read_table(struct fencer *self)
         if (self->has_tree[row] || !fence_table_get_live(table, row, &fence))
             continue;
         if (self->daemon_state == DAEMON_ALIVE && !table->ended)
-            /* The daemon has mounted again, and this claim may belong to the new mount. */
+            /* Forget that an earlier mount has ended. The daemon has mounted again, and this claim
+             * may belong to the new mount. */
             self->ended = FENCE_NO_CAUSE;
         if (judge(self, &fence, false) != FENCE_RUN && !has_tree_elsewhere(self, &fence) &&
             add_tree(self, row, &fence))
@@ -344,8 +347,9 @@ static void succeed_dead_fencer(struct fencer *self)
     }
 }
 
-/* Whether the fencer must keep running. After the mount has ended, it stays as long as lockfile
- * holders run, because nobody may be left to restart it when their lease expires. */
+/* Whether the fencer must keep running. After the mount has ended, the fencer stays as long as
+ * lockfile holders run, because no daemon may be left to start a new fencer when their lease
+ * expires. */
 static bool has_work(const struct fencer *self)
 {
     return self->count || self->finder_is_busy ||
@@ -373,7 +377,8 @@ enum exit_code fencer_run(const char *variable)
     self.files = calloc(FENCE_TABLE_ROWS, sizeof *self.files);
     if (!self.table || !self.finder || !self.files) {
         report_error("programs may keep running without their locks: the fencer is out of memory");
-        /* Wait, because a new fencer is started as soon as this one exits. */
+        /* Wait before exiting to avoid a tight restart loop: the daemon starts a new fencer as soon
+         * as this process exits. */
         poll(NULL, 0, LIMIT_FENCER_TIMEOUT_MS / 2);
         return EXIT_UNAVAILABLE;
     }

@@ -105,8 +105,8 @@ void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause)
         return;
     if (!watch->table->ended)
         watch->table->ended = cause;
-    /* Wait for the fencer to start two more rounds. One that is about to exit may not have noticed
-     * yet that the mount has ended. */
+    /* Wait until the holders are killed and the fencer has started two more rounds. A fencer that
+     * is about to exit may not have noticed yet that the mount has ended. */
     const uint32_t rounds = watch->table->rounds;
     while (fencer_watch_check(watch) &&
            (watch->table->rounds - rounds < 2 || has_trees_to_kill(watch->table))) {

@@ -16,8 +16,8 @@
 #include "fs/io/mount/process.h"
 #include "fs/io/os/report.h"
 
-/* Processes ignore this signal by default, so it is harmless if the reloader's PID has been
- * reused. */
+/* The signal with which the daemon answers the reloader. Processes ignore SIGURG by default, so it
+ * is harmless if the reloader's PID has been reused. */
 #define SIGNAL_ANSWER SIGURG
 
 #define RELOADER "LOCKFSD_RELOADER"
@@ -78,7 +78,8 @@ enum exit_code reload_execute(const char *program, char *argv[], char *variable,
 
     snprintf(number, sizeof number, "%d", (int)reloader);
     report_finish();
-    /* Another reload must not kill the new program before it has a handler. */
+    /* Ignore SIGUSR2 across the exec, so that another reload request cannot kill the new program
+     * before it has installed a handler. */
     signal(SIGUSR2, SIG_IGN);
     if (setenv(RELOADER, number, 1) == 0 && (!variable || putenv(variable) == 0))
         execv(program, argv);

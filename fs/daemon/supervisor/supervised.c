@@ -120,8 +120,8 @@ static void start_watch(uv_loop_t *loop, uv_poll_cb on_event)
     uv_unref((uv_handle_t *)&watch);
 }
 
-/* Starts a new supervisor. A worker that is already serving keeps running under it, and needs a
- * socket to it in case it opens a listening port later. */
+/* Starts a new supervisor. If this worker is already serving, it keeps running, and creates a
+ * socket pair over which it can later send a listening socket to the new supervisor. */
 static pid_t start_supervisor(void)
 {
     struct supervision next = supervision;
@@ -285,8 +285,8 @@ void supervised_signal_on_loss(const struct node_action *action)
         wanted->sender = action->signal.sender;
     }
     wanted->lease_ms = action->signal.lease_ms;
-    /* A new worker registers every request again. Do not rearm one whose signal the supervisor has
-     * sent in the meantime. */
+    /* Arm the signal, unless a new worker is registering an old request again and the supervisor
+     * has sent its signal in the meantime. */
     if (!wanted->is_withdrawn || wanted->number != LOSS_SIGNAL_SENT)
         wanted->number = action->signal.number;
     wanted->is_withdrawn = false;

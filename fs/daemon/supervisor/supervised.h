@@ -1,8 +1,8 @@
 /*
  * The worker process's interface to its supervisor. The supervisor keeps the mount open between two
- * workers, and replaces a worker that crashes or hangs. If the worker cannot do so, the supervisor
- * also sends the signals that holders have requested for the loss of a lock (LOCKFS_IOC_ON_LOSS).
- * With --alone there is no supervisor, and these functions do nothing.
+ * workers, and replaces a worker that crashes or hangs. Holders can request a signal for the loss
+ * of a lock (LOCKFS_IOC_ON_LOSS), and the supervisor sends these "loss signals" when the worker
+ * cannot. With --alone there is no supervisor, and these functions do nothing.
  */
 #ifndef FS_DAEMON_SUPERVISOR_SUPERVISED_H
 #define FS_DAEMON_SUPERVISOR_SUPERVISED_H
@@ -38,9 +38,9 @@ int supervised_listener(void);
  * Closes the socket that supervised_listener() returned before. */
 void supervised_keep_listener(int listener);
 
-/* Starts watching the supervisor, in order to replace it if it dies. A worker that inherits a mount
- * must call this before it is ready. It may have to wait for a leader, and until then only a
- * supervisor can signal holders that lose their claims. */
+/* Starts watching the supervisor, so that a dead supervisor is replaced. A worker that inherits a
+ * mount must call this before it is ready: while the worker waits for a leader, only a supervisor
+ * can signal holders that lose their claims. */
 void supervised_watch(uv_loop_t *loop);
 
 /* Tells the supervisor that this worker is serving. From now on the worker itself signals holders
@@ -60,7 +60,8 @@ void supervised_next_step(uint64_t due_ms);
  * (`applying_index` in struct node_config), or NULL. */
 volatile uint64_t *supervised_applying_index(void);
 
-/* The supervisor's table of fences and its file. Returns false if it has none. */
+/* Gets the supervisor's shared table of lock holders for fencing, and the file that contains the
+ * table. Returns false if there is no such table. */
 bool supervised_fences(struct fence_table **ret_table, int *ret_file);
 
 /* Returns the last reading of the hardware clock, which is preserved from one worker to the
@@ -81,10 +82,10 @@ void supervised_withdraw_signals(void);
  * did not do so in time. */
 bool supervised_has_signalled(uint32_t handle_slot);
 
-/* Makes withdrawn signal requests and a later end of the lease visible to the supervisor. Call this
- * only after all pending replies and signals have been sent. Either change may be the result of a
- * lost lock, and if the worker dies before signaling that holder, the supervisor must still do
- * it. */
+/* Makes two kinds of deferred changes visible to the supervisor: withdrawn requests for loss
+ * signals, and a lease end that has moved later. Call this only after all pending replies and
+ * signals have been sent. Either change may result from a lost lock, and if the worker dies before
+ * signaling that lock's holder, the supervisor needs the old values to send the signal. */
 void supervised_publish(void);
 
 /* Call one of these before exiting to ask for a successor. After supervised_leaves() the next
@@ -104,8 +105,8 @@ void supervised_waits_for_leader(void);
 struct handover supervised_take_handover(void);
 
 /* Counts a stop signal, and returns true if it merely duplicates an earlier one. A SIGTERM that is
- * sent to both processes reaches the worker twice, because the supervisor forwards its own as
- * SIGINT. */
+ * sent to both processes reaches the worker twice: once directly, and once forwarded by the
+ * supervisor as SIGINT. */
 bool supervised_count_signal(int number);
 
 #endif

@@ -83,7 +83,8 @@ int supervision_inherit(char **argv, struct supervision *ret_supervision)
     *ret_supervision = (struct supervision){.origin = ORIGIN_FIRST, .argv = argv};
     if (handover) {
         ret_supervision->origin = (enum supervision_origin)strtol(handover, &handover, 10);
-        prctl(PR_SET_NAME, "lockfsd"); /* fexecve(3) names a process after the descriptor */
+        /* Restore the process name, because fexecve(3) names a process after the descriptor. */
+        prctl(PR_SET_NAME, "lockfsd");
     }
     for (int i = 0; i < KEPT_COUNT; i++) {
         files[i] = handover ? next_handed_over(&handover) : service_stored(store_names[i]);
@@ -171,7 +172,8 @@ static int execute(const struct supervision *supervision, int program, char **en
     for (int i = 0; i < KEPT_COUNT; i++)
         fcntl(supervision->files[i], F_SETFD, 0);
     fcntl(supervision->channel, F_SETFD, 0);
-    /* The directory may be gone, which matters only if the options have relative paths. */
+    /* Fall back to / if the original working directory is gone. That matters only if the options
+     * have relative paths. */
     if (chdir(supervision->record->directory) == 0 || chdir("/") == 0)
         fexecve(program, supervision->argv, environment);
     return -errno;
@@ -213,7 +215,8 @@ void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms)
 {
     struct supervision_record *record = supervision->record;
 
-    /* Reading /proc can block on a holder that is waiting for the unserved mount. */
+    /* Read /proc on separate threads, because such a read can block while the holder is waiting for
+     * a mount that no worker serves. */
     proc_reader_enable();
     for (uint32_t i = 0; i < record->loss_signals_used; i++) {
         struct loss_signal *wanted = &record->loss_signals[i];

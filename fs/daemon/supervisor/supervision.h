@@ -22,7 +22,8 @@ enum kept_file {
     KEPT_FUSE,      /* the mount's connection to /dev/fuse */
     KEPT_SHARED,    /* the in-memory file with the worker's checkpoint */
     KEPT_DATA_LOCK, /* keeps other daemons out of the data directory (rule C5) */
-    /* The socket that listens for other nodes, so no other program can take its port. */
+    /* The socket that listens for other nodes. It is kept so that no other program can take its
+     * port between two workers. */
     KEPT_LISTENER,
     KEPT_COUNT,
 };
@@ -80,9 +81,11 @@ struct supervision_record {
     _Atomic int32_t supervisor_pid;
     int32_t reloader_pid; /* process that waits for the outcome of a reload, or 0 */
     uint32_t in_background;
-    uint32_t log_format; /* lets a new supervisor log that it cannot parse its options */
-    /* Identify our mount in the mount table. Mount IDs are reused, so the source must match too. It
-     * is empty while nothing is mounted. */
+    /* The log format, stored here so that a new supervisor can log an error even if it cannot parse
+     * its options. */
+    uint32_t log_format;
+    /* The next two fields identify our mount in the mount table. Both must match, because mount IDs
+     * are reused. `mount_source` is empty while nothing is mounted. */
     int32_t mount_id;
     char mount_source[256];
     char mount_point[PATH_MAX];

@@ -34,7 +34,8 @@
 /* How often to check a pending deadline. A single long timeout would not do, because poll(2) uses a
  * different clock than leases (rule C2). */
 enum { TICK_MS = 10 };
-/* How often to wake up otherwise. The worker does not notify the supervisor when a lease begins. */
+/* How often to wake up while no deadline is pending. The supervisor has to poll, because the worker
+ * does not notify it when a lease begins. */
 enum { IDLE_TICK_MS = 200 };
 
 struct supervisor {
@@ -49,11 +50,12 @@ struct supervisor {
     pid_t checker;
     /* The following times are values of clock_ms(), or 0 if not set. */
     uint64_t ready_ms;
-    uint64_t kill_at_ms; /* when to kill the checker, or else the worker that was asked to exit */
+    /* When to kill the checker or, if there is no checker, the worker that was asked to exit. */
+    uint64_t kill_at_ms;
     uint64_t abandon_at_ms;
     uint64_t watched_ms;     /* when the worker's progress was last checked */
-    uint64_t step_due_ms;    /* the worker's watchdog deadline at that check */
-    uint64_t applying_index; /* the log entry that the worker was applying at that check */
+    uint64_t step_due_ms;    /* the worker's watchdog deadline at `watched_ms` */
+    uint64_t applying_index; /* the log entry that the worker was applying at `watched_ms` */
     uint64_t awaited_index;  /* the last log entry that was reported as slow */
     uint64_t overdue_ms;     /* how long the worker has been past its watchdog deadline */
     unsigned deaths;         /* consecutive workers that died early without answering a request */
@@ -212,8 +214,9 @@ static bool has_fenced_holders(const struct supervisor *self)
 }
 
 /* Sets the deadline by which a new worker must be serving. Until then, calls on the mount block,
- * and check_deadlines() signals holders whose claims expire. With fenced holders the deadline may
- * lie beyond the lease, because the fencer pauses them. */
+ * and check_deadlines() signals holders whose claims expire. If some holders are fenced, meaning
+ * that the fencer process pauses them before the lease ends, the deadline may lie beyond the
+ * lease. */
 static void start_deadline(struct supervisor *self)
 {
     const uint64_t lease_end_ms = self->record->lease_end_ms;
@@ -265,7 +268,8 @@ static void on_worker_ended(struct supervisor *self)
     else if (!self->config->no_mount || end == END_STARTS_OVER)
         abandon_mount(self);
 
-    /* The exit status is unknown, and reads as 0, if the worker was not a child of this process. */
+    /* Note whether the worker stopped cleanly without being asked by this supervisor. If it was not
+     * our child, its exit status is unknown and reads as 0, which counts as clean. */
     self->supervision->worker_has_quit =
         end == END_FINAL && self->ready_ms && !self->stops && status.si_status == EXIT_DONE;
     if (end == END_FINAL && has_exited)
@@ -285,9 +289,10 @@ static bool lease_ends_by(const struct supervisor *self, uint64_t at_ms)
     return lease_end_ms && lease_end_ms <= at_ms;
 }
 
-/* Whether the worker should be considered hung. One that is running, or waiting for a CPU or a
- * disk, may just be busy, and gets half of the shortest lease. One that is stopped or asleep gets a
- * quarter. That leaves the rest of the lease for its replacement. */
+/* Whether the worker should be considered hung. A worker that is running, or waiting for a CPU or a
+ * disk, may just be busy, and may be overdue by half of the shortest lease (at most LIMIT_HANG_MS).
+ * A stopped or sleeping worker gets half as long. The rest of the lease is left for its
+ * replacement. */
 static bool worker_hangs(const struct supervisor *self)
 {
     const uint64_t half_ms = MIN(self->record->shortest_lease_ms / 2, LIMIT_HANG_MS);
@@ -400,9 +405,9 @@ static void adopt(struct supervisor *self)
         signal_worker(self, SIGINT);
         limit_drain(self);
     } else if (origin != ORIGIN_WORKER || !record->has_answered) {
-        /* Replace the worker, either for a reload or because it is still taking over. In the latter
-         * case it has no way to tell this supervisor when it is ready, whereas a new worker does,
-         * and gets a deadline. */
+        /* Ask the worker to exit, either for a reload or because it is still in the middle of a
+         * live restart. In the latter case it has no socket on which to tell this supervisor that
+         * it is ready. Its replacement gets such a socket, and a deadline. */
         signal_worker(self, SIGUSR1);
         self->kill_at_ms = clock_ms() + LIMIT_LEAVE_MS;
     }

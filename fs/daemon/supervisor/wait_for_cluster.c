@@ -35,8 +35,8 @@ enum {
     /* The longer delay after the cluster has refused the join token, since each refusal is
      * logged. */
     REFUSED_RETRY_MS = 60 * 1000,
-    /* How long to wait for a join before reporting readiness. Services that depend on this one wait
-     * too. */
+    /* How long to wait for a join before reporting readiness to systemd. Services that depend on
+     * lockfsd are delayed for that time. */
     READY_MS = 10 * 1000,
     /* How long to let a running join attempt finish before exiting. Interrupting it could waste one
      * use of the join token. */
@@ -229,7 +229,9 @@ static enum waiting_outcome on_signal(int signals, const struct config *config, 
         reload_answer(sender, EXIT_UNAVAILABLE);
         return WAITS;
     }
-    reloader = sender; /* answer only once the mount is back, because `lockfs init` needs it */
+    /* Answer the reload request only after the re-exec has mounted again, because `lockfs init`
+     * needs the mount. */
+    reloader = sender;
     return STARTS_ANEW;
 }
 
@@ -307,8 +309,8 @@ static enum waiting_outcome refuse_locks(struct fuse_session *mount, int signals
     const uint64_t ready_ms = clock_ms() + (joins && config->foreground ? READY_MS : 0);
     enum waiting_outcome outcome = WAITS;
 
-    /* `lockfs join` shows this message to its user, so during a join it must not suggest creating a
-     * cluster. */
+    /* Log why no locks are granted. During a join the message must not suggest creating a cluster,
+     * because `lockfs join` shows it to the user. */
     report_warning("%s: %s", mount ? config->mount_point : config->data,
                    joins      ? "no locks are granted until the cluster has admitted this machine"
                    : replaces ? "no locks are granted while " REPLACING_REASON

@@ -87,7 +87,8 @@ void announcer_close(struct announcer *announcer)
 
 enum { DROP_PAUSE_MS = 100 };
 
-/* FUSE_NOTIFY_PRUNE came with Linux 6.18. */
+/* Whether the kernel can drop the cached names of a single inode (FUSE_NOTIFY_PRUNE, Linux
+ * 6.18). */
 static bool kernel_prunes(void)
 {
     struct utsname system;
@@ -118,7 +119,8 @@ static void look_up(const char *name)
 
 static void carry_out(const struct announcement *announcement)
 {
-    /* Not a valid announcement, so a lookup never finds it. */
+    /* The destination name for link(2) and rename(2). It is not the name of any announcement, so a
+     * lookup never finds it. */
     static const char target[] = "target";
     const char *name = announcement->name;
     struct announcement done = *announcement;

@@ -144,9 +144,9 @@ static bool is_own_file(const char *path)
     return lstat(path, &status) == 0 && S_ISREG(status.st_mode) && status.st_uid == geteuid();
 }
 
-/* On a network filesystem, a flock on a directory does not reach other machines, so a lock file is
- * used instead. That file is left in place, which lets a daemon on the file server itself see that
- * the directory is shared. */
+/* Normally this takes a flock on the parent directory. On a network filesystem that would not
+ * exclude other machines, so a file next to the mount point is locked instead. The file is left in
+ * place, which lets a daemon on the file server itself see that the directory is shared. */
 int directory_take_turn(const char *path)
 {
     struct mount_stack stack;
@@ -235,8 +235,9 @@ static bool is_untouched(int directory, const struct stat *before, bool is_close
            now.st_mtim.tv_nsec == before->st_mtim.tv_nsec;
 }
 
-/* Whether somebody holds a flock on the directory itself. A process that has it as its working
- * directory can reach it even while it is renamed, and flock does not change the mtime. */
+/* Whether somebody holds a flock on the directory itself, which is_untouched() would miss because
+ * flock does not change the mtime. The temporary name does not prevent such a lock: a process can
+ * still reach its own working directory. */
 static bool is_locked(int directory)
 {
     if (flock(directory, LOCK_EX | LOCK_NB) != 0)

@@ -92,7 +92,8 @@ bool dead_mount_make(const char *source, const char *path)
     const int mounted = mount_detached(source, device);
     const pid_t server = mounted < 0 ? -1 : fork();
     if (server == 0) {
-        /* So that the parent's death destroys the mount, which makes this child exit too. */
+        /* Leave the parent as the only holder of the mount. If the parent dies, the mount is then
+         * destroyed, which makes this child exit too. */
         close(mounted);
         _exit(!serve_root(device));
     }

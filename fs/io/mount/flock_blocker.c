@@ -131,8 +131,9 @@ static int enter_mount(struct blocker *self)
     if (self->place != PLACE_OUTSIDE)
         return 0;
     if (!self->opens_by_path) {
-        /* The worker recognizes our requests by this GID. Without it, our own open would have to
-         * wait for a blocking flock from us. */
+        /* Switch to the GID by which the worker recognizes the flock blocker's requests. Otherwise
+         * the worker would delay our open(2) until we had locked the directory, which would
+         * deadlock. */
         setfsgid(FLOCK_BLOCKER_GID);
         if ((uint32_t)setfsgid(FLOCK_BLOCKER_GID) != FLOCK_BLOCKER_GID)
             return EPERM;
@@ -242,8 +243,8 @@ static void drop_if_unused(struct blocker *self, int fd)
         self->due_ms = clock_ms() + LIMIT_BLOCKER_LINGER_MS;
 }
 
-/* Records which blocking flock a handle uses (0 if the handle was closed), and releases its
- * previous one if no other handle needs that. */
+/* Records that the handle with index `row` now needs the blocking flock `fd` (0 if the handle was
+ * closed). The handle's previous blocking flock is released, unless it is still needed. */
 static void set_flock_of_handle(struct blocker *self, uint32_t row, int fd)
 {
     const int before = self->flock_of_handle[row];
@@ -382,8 +383,9 @@ static bool is_needed(struct blocker *self)
         return false;
     while (!self->flocks->inodes[fd])
         fd++;
-    /* The previous worker may have left an OPENDIR reply for the next worker to send. This dummy
-     * request returns only once that has happened or the mount is gone. */
+    /* Wait until a new worker is serving or the mount is gone, by sending a dummy FUSE request. The
+     * previous worker may have left an OPENDIR reply for the next worker to send, and the search
+     * below cannot see that open directory until then. */
     fgetxattr(fd, "security.gate", NULL, 0);
     if (self->last_found[0] && is_directory_of_mount(self, AT_FDCWD, self->last_found))
         return true;

@@ -89,10 +89,12 @@ int fuse_io__refuse_unblocked(struct fuse_io *io, int why, uint32_t flags, uint3
     struct process caller;
 
     report_unblocked(&io->blocker, why);
-    /* Programs that list a directory pass one of these flags. tar passes only O_NOFOLLOW. */
+    /* Allow the open if it appears to be for listing the directory. Programs that list pass one of
+     * these flags; tar passes only O_NOFOLLOW. */
     if (flags & (O_DIRECTORY | O_NOFOLLOW))
         return 0;
-    /* df opens a directory with O_NONBLOCK to trigger an automount, and ignores the error. */
+    /* Log the refusal, except for opens with O_NONBLOCK: df makes those to trigger an automount,
+     * and ignores the error. */
     if (!(flags & O_NONBLOCK) && process_identify(tid, &caller) == 0)
         report_limited(&limit, REPORT_WARNING,
                        "process %" PRIu32
@@ -118,7 +120,7 @@ static void answer(struct fuse_io *io, struct fuse_slot *slot, int refusal)
         fuse_io__send(io, slot,
                       &(struct node_reply){
                           .slot = FUSE_NO_SLOT, .type = NODE_REPLY_ERROR, .error = -refusal});
-        /* Makes the node release the handle that it opened. */
+        /* Treat the open as undelivered, so that the node releases the handle that it allocated. */
         fuse_io__answered(io, slot, false);
     } else {
         fuse_io__send(

@@ -38,8 +38,15 @@ static_assert((int)ANSWER_REQUEST_TIMEOUT_AT + 2 <= (int)sizeof(struct fuse_init
 static const char default_timeout[] = "fs.fuse.default_request_timeout";
 static const char max_timeout[] = "fs.fuse.max_request_timeout";
 
-/* libfuse's callback for FUSE_INIT. To reject an unsuitable kernel, it asks for capabilities that
- * were not offered. libfuse then fails the handshake, so the mount never serves a request. */
+/*
+ * libfuse calls this function when the kernel's FUSE_INIT arrives. It selects the FUSE features and
+ * limits that lockfs uses.
+ *
+ * A kernel that is too old, or that would not pass flock and fcntl locks on to lockfs, must be
+ * rejected. Since this callback cannot return an error, it then deliberately demands features that
+ * the kernel does not have. That makes libfuse fail the handshake, so the mount never serves a
+ * request.
+ */
 void fuse_io__init(void *userdata, struct fuse_conn_info *conn)
 {
     struct fuse_io *io = userdata;
@@ -92,8 +99,9 @@ static uint32_t read_sysctl(const char *name)
     return proc_read_file(path, text, sizeof text) == 0 ? (uint32_t)strtoul(text, NULL, 10) : 0;
 }
 
-/* Returns the request timeout that results from the two sysctls. `ret_ask` says whether to ask for
- * the longest timeout, which overrides the default and is capped by the maximum. */
+/* Returns the timeout that the kernel will apply to FUSE requests, given the sysctls for the
+ * default and the maximum timeout (0 if unset). Sets `ret_ask` if the FUSE_INIT reply should ask
+ * for the longest possible timeout. Asking overrides the default, but the maximum still applies. */
 static struct fuse_request_timeout agree_on_timeout(uint32_t default_s, uint32_t max_s,
                                                     bool *ret_ask)
 {
@@ -114,8 +122,8 @@ static void complete_answer(struct fuse_io *io, struct fuse_init_out *answer)
     uint64_t flags = io->offered & FUSE_PARALLEL_DIROPS;
     bool ask;
 
-    /* Claiming the maximum stack depth keeps overlayfs from being mounted on top of lockfs. It
-     * would grant flock and fcntl locks locally. */
+    /* Declare that lockfs already uses the maximum depth of stacked filesystems, so that the kernel
+     * refuses to mount overlayfs on top. overlayfs would grant flock and fcntl locks locally. */
     if (io->offered & OFFER_PASSTHROUGH) {
         const uint32_t depth = STACK_DEPTH_MAX;
         flags |= OFFER_PASSTHROUGH;

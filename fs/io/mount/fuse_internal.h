@@ -157,8 +157,8 @@ struct fuse_io {
     bool init_seen;    /* the kernel's FUSE_INIT has been processed */
     bool init_refused; /* the kernel lacks a feature that lockfs needs */
     uint64_t offered;  /* the feature flags that the kernel offered in FUSE_INIT */
-    /* The kernel may cache frequently opened names that nobody has claimed, because it supports
-     * invalidating only a file's size and times. */
+    /* Whether to let the kernel cache the names of frequently opened files that nobody has locked.
+     * This needs a kernel that can invalidate just the size and times of a file. */
     bool caches_names;
     struct fuse_request_timeout request_timeout;
 
@@ -170,7 +170,7 @@ struct fuse_io {
     uv_timer_t rechecking;
     int handles_open;
     bool working;        /* currently handling kernel requests or queued slots */
-    bool in_step;        /* currently inside the owner's `event` callback */
+    bool in_step;        /* currently inside `handler->event` */
     bool unmount_wanted; /* unmount as soon as `working` becomes false */
     uint64_t requests_read;
     uint32_t late_replies; /* replies sent in this loop iteration to requests that had to wait */
@@ -221,7 +221,7 @@ int fuse_io__repeat_init(struct fuse_io *io);
 
 /* fuse_requests.c */
 
-/* Passes an event to the node, through the owner's `event` callback. */
+/* Passes an event to the node by calling `io->handler->event`. */
 void fuse_io__deliver(struct fuse_io *io, struct node_event *event);
 
 /* Allocates a slot for the request and passes it to the node. `size` is the size of the caller's
@@ -240,8 +240,9 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
  * clears it. Takes ownership of `pollhandle`. */
 void fuse_io__set_poller(struct fuse_io *io, uint64_t handle, struct fuse_pollhandle *pollhandle);
 
-/* Makes the kernel ask again for the size and times of a file that was opened under a cached name.
- * This happens at the first request through the handle, when open(2) is complete. */
+/* If the file was opened under a name that the kernel caches, invalidates its cached size and
+ * times, so that stat(2) asks the daemon again. Called for requests on `handle`, because the first
+ * of them shows that open(2) is complete. */
 void fuse_io__forget_size(struct fuse_io *io, uint64_t handle);
 
 /* Whether `handle` is within the range of valid handles. */
@@ -279,9 +280,9 @@ void fuse_io__end_blocker(struct fuse_io *io, uv_close_cb on_closed);
  * OPENDIR once it has done so. */
 void fuse_io__block_flock(struct fuse_io *io, struct fuse_slot *slot, uint64_t handle);
 void fuse_io__unblock_flock(struct fuse_io *io, uint64_t handle);
-/* Decides an OPENDIR when no blocking flock could be taken, and logs the cause, the errno `why`.
- * Returns 0 if the open `flags` suggest that the caller will not flock the directory, and otherwise
- * the errno to fail with. */
+/* Decides whether a directory may be opened even though no blocking flock could be taken on it.
+ * `why` is the errno of that failure, and is logged. Returns 0 if the open `flags` suggest that the
+ * caller will not flock the directory, and otherwise the errno with which the OPENDIR must fail. */
 int fuse_io__refuse_unblocked(struct fuse_io *io, int why, uint32_t flags, uint32_t tid);
 
 /* fuse_reply.c */
@@ -314,8 +315,9 @@ void fuse_io__begin_group(struct fuse_io *io);
 ssize_t fuse_io__read_shared(struct fuse_io *io, int fd);
 /* Whether one more request may be read before the next checkpoint commit. */
 bool fuse_io__group_has_room(const struct fuse_io *io);
-/* Writes to the kernel, and then calls fuse_io__answered() unless `slot` is FUSE_NO_SLOT. With a
- * shared file, both wait for the next checkpoint commit. */
+/* Writes a reply or notification to the kernel, and then calls fuse_io__answered() unless `slot` is
+ * FUSE_NO_SLOT. If there is a shared file, the write and the call are postponed until the next
+ * checkpoint commit. */
 void fuse_io__write(struct fuse_io *io, const struct iovec *parts, int count, uint32_t slot);
 /* After a live restart, finds the next request that the previous worker read but did not handle,
  * and points `buffer` at it. Returns false if none is left. */

@@ -129,8 +129,9 @@ static int inherit_session(struct fuse_io *io, const struct fuse_io_options *opt
     return error;
 }
 
-/* Returns the ID of this daemon's mount. If two daemons mount at the same time, the one on top gets
- * `ret_alone` false, and gives up before it has served anything. */
+/* Returns the ID of this daemon's mount, or FUSE_NO_MOUNT. Sets `ret_alone` to false if another
+ * lockfs mount lies underneath, which happens when two daemons mount at the same time. The caller
+ * then gives up before it has served any request. */
 static int own_mount(struct fuse_io *io, bool *ret_alone)
 {
     struct mount_stack stack;
@@ -447,10 +448,14 @@ void fuse_io_announce(struct fuse_io *io, const struct announcement *announcemen
         announcer_send(&io->announcer, io->mount_point, announcement);
 }
 
-/* FUSE_NOTIFY_PRUNE (protocol 7.45) is defined here because old headers lack it. Old kernels reject
- * it, and announcer_run() has a fallback for them. The notification cannot block the worker: it
- * locks no directory, and it cannot evict the inode and wait for its pages, because the announcer
- * process is using one of its names. */
+/*
+ * Sends FUSE_NOTIFY_PRUNE (protocol 7.45), which is defined here because old headers lack it. Old
+ * kernels reject it, and announcer_run() has a fallback for them.
+ *
+ * Sending cannot block the worker. The kernel locks no directory for this notification. Nor will it
+ * evict the inode and wait for the inode's pages, because the announcer process is still using one
+ * of the inode's names.
+ */
 void fuse_io_prune(struct fuse_io *io, uint64_t inode)
 {
     enum { NOTIFY_PRUNE = 9 };

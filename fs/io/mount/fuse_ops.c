@@ -342,8 +342,9 @@ static void op_write(fuse_req_t request, fuse_ino_t inode, const char *data, siz
     event.request.write.append = (file->flags & O_APPEND) != 0;
     event.request.write.data = (struct span){.data = data, .len = size};
     const struct node_needs needs = needs_of(io, &event.request);
-    /* A write to a control file may change a setting or a member, and the cluster's history records
-     * which process did that. */
+    /* Identify the writing process if the node needs facts about it, or if it writes to a control
+     * file. Such a write may change a setting or a member, and the cluster's history records which
+     * process did that. */
     if ((tree_is_control(inode) && tree_control(inode) != CONTROL_TOKEN) || needs.ancestors ||
         needs.pid_namespace)
         identify(request, &event.request.process);
@@ -360,9 +361,9 @@ static void op_flush(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info
     const struct node_needs needs = needs_of(io, &event.request);
     if (needs.closer_pid)
         process_cache_pid(&io->processes, event.request.thread, &event.request.process.pid);
-    /* Normally close(2) waits until the fcntl locks are released. A killed process does not wait,
-     * because it closes its files one after another, and each would then need a separate Raft
-     * commit (promise B4). */
+    /* Normally close(2) is answered only after its fcntl locks are released. Answer a killed
+     * process at once, however: it closes its files one after another, so waiting would cost a
+     * separate Raft commit for each file (promise B4). */
     if (io->slots_used < io->slots_max && needs.slot_for_flush &&
         !process_was_killed(event.request.thread))
         fuse_io__submit(io, request, &event, 0);
@@ -538,8 +539,9 @@ static const struct {
     {LOCKFS_IOC_ROLE, NODE_OP_IOC_ROLE},
 };
 
-/* 32-bit programs on a 64-bit kernel send the same commands and data. Any ioctl on a directory
- * fails with ENOTTY. */
+/* Converts a lockfs ioctl into a request for the node. Unknown ioctls, and all ioctls on a
+ * directory, fail with ENOTTY. 32-bit programs need no special handling, because they send the same
+ * commands and data. */
 static void op_ioctl(fuse_req_t request, fuse_ino_t inode, unsigned command, void *argument,
                      struct fuse_file_info *file, unsigned flags, const void *in, size_t in_size,
                      size_t out_size)
@@ -613,7 +615,8 @@ static void op_getxattr(fuse_req_t request, fuse_ino_t inode, const char *name, 
     struct node_event event = request_event(request, NODE_OP_GETXATTR, inode);
 
     if (!is_own_xattr(name)) {
-        /* After EOPNOTSUPP, ls(1) stops asking each file for its SELinux label and its ACLs. */
+        /* Answer EOPNOTSUPP for SELinux labels and ACLs, so that ls(1) stops asking for them on
+         * every file. */
         const bool is_unsupported =
             strcmp(name, "security.selinux") == 0 || strncmp(name, "system.", 7) == 0;
         warn_of_overlay(name);

@@ -7,7 +7,8 @@
  */
 #include "fuse_internal.h"
 
-/* Linux before 5.16 ignores this flag, and sends a FLUSH that changes nothing. */
+/* Asks the kernel not to send FLUSH when the file is closed. Linux before 5.16 ignores the flag and
+ * sends FLUSH anyway, which is harmless. */
 #ifndef FOPEN_NOFLUSH
 #define FOPEN_NOFLUSH (1 << 5)
 #endif
@@ -208,8 +209,8 @@ static struct body data_body(const struct fuse_slot *slot, struct span data)
      * there. */
     if (slot->op == NODE_OP_READLINK)
         return (struct body){.data = {.data = data.data, .len = strnlen(data.data, data.len)}};
-    /* If the data is shorter than the ioctl's structure, the kernel leaves the rest of the caller's
-     * structure unchanged. */
+    /* The data may be shorter than the ioctl's structure, and is sent without padding. The kernel
+     * then leaves the rest of the caller's structure unchanged. */
     if (node_op_has_structure((enum node_op)slot->op))
         return ioctl_body(data.data, data.len);
     if (xattr && slot->size == 0)
@@ -244,7 +245,7 @@ static struct body dirents_body(struct fuse_io *io, const struct fuse_slot *slot
             break;
         used += size;
     }
-    /* An empty reply would mean the end of the directory. */
+    /* Fail if not even one entry fits, since an empty reply would mean the end of the directory. */
     if (used == 0 && reply->dirents_count > 0)
         return (struct body){.error = EINVAL};
     return (struct body){.data = {.data = io->dirents, .len = used}};

@@ -45,7 +45,8 @@ static void count_grant(const struct fuse_io *io, const struct fuse_slot *slot,
                       (uv_hrtime() - slot->asked_ns) / 1000 + reply->waited_ms * UINT64_C(1000));
 }
 
-/* Requests that unlock or remove something are exempt from the user's quota. */
+/* Whether the user's quota allows one more request in flight. If not, reports the refusal to the
+ * node. Root is exempt, and so are requests that unlock or remove something. */
 static bool is_within_quota(struct fuse_io *io, const struct node_request *asked)
 {
     const uint32_t account = asked->account;
@@ -149,9 +150,10 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
     if (needs->pid_namespace) {
         asked->pid_namespace =
             process_cache_namespace(&io->processes, asked->thread, &asked->process);
-        /* Check whether the PID namespace of the claim's creator still exists. The caller's own
-         * namespace obviously does. Any other must be checked even if its init has PID 1, because
-         * the claim may date from an earlier container in which this daemon ran. */
+        /* Check whether the PID namespace in which the claim was created still exists, by testing
+         * whether its init process is alive. Skip the test only for the caller's own namespace. An
+         * init with PID 1 is tested too, because the claim may date from an earlier container in
+         * which this daemon ran. */
         const struct pid_namespace creators = needs->creators;
         if (creators.pid != 0 && !is_same_namespace(&creators, &asked->pid_namespace) &&
             !process_alive(creators.pid, creators.start))
@@ -254,9 +256,9 @@ static bool is_searched(struct fuse_io *io, const struct fuse_slot *slot)
     return false;
 }
 
-/* Resubmits a request that the node has deferred, either until the lease promised to the caller is
- * recorded on disk (rule C5), or until the search for submounts is done. As with a disk write, only
- * a fatal signal interrupts this wait. */
+/* Resubmits a request that the node has deferred. The node defers a request until the lease
+ * promised to the caller is recorded on disk (rule C5), or until the search for mounts on top of
+ * lockfs directories is done. As with a disk write, only a fatal signal interrupts this wait. */
 static void repeat_deferred(struct fuse_io *io, struct fuse_slot *slot)
 {
     struct node_event event;
@@ -321,8 +323,8 @@ void fuse_io__serve_due_slots(struct fuse_io *io)
     }
 }
 
-/* Processes the queued slots when no kernel request is being handled, and then lets the owner flush
- * the log. */
+/* Processes the queued slots when no kernel request is being handled, and then calls `turn_end` so
+ * that any new log entries are flushed. */
 static void serve_due_slots_now(struct fuse_io *io)
 {
     io->working = true;
@@ -488,10 +490,14 @@ static struct fuse_poller *poller_of(struct fuse_io *io, uint64_t handle)
     return &io->pollers[(uint32_t)handle];
 }
 
-/* The kernel may cache a name in a lock directory although nobody has claimed it. open(2) should
- * then use the cached mode and owner, but stat(2) must ask the daemon whether the file exists. An
- * empty FUSE_NOTIFY_STORE beyond the end of the file achieves this, because it invalidates only the
- * size and the times. */
+/*
+ * Invalidates the kernel's cached size and times of a file, and nothing else, by sending an empty
+ * FUSE_NOTIFY_STORE beyond the end of the file.
+ *
+ * This is needed when the kernel caches a name in a lock directory although nobody has claimed that
+ * name. open(2) can keep using the cached mode and owner, but stat(2) has to ask the daemon, and so
+ * learns whether the file exists.
+ */
 void fuse_io__forget_size(struct fuse_io *io, uint64_t handle)
 {
     struct fuse_poller *poller;

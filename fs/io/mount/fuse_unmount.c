@@ -48,9 +48,10 @@ static bool break_descriptor(int fd)
     return copy != -1;
 }
 
-/* fuse_session_unmount() must be called because it frees memory. Unless the descriptor reports an
- * error, however, it also unmounts whatever is on the mount point, which may by now be the guard
- * mount underneath. So if our mount is already gone, the descriptor is broken first. */
+/* Unmounts and destroys the libfuse session. fuse_session_unmount() must always be called, because
+ * it frees memory. But it also unmounts whatever is on the mount point, unless the session's
+ * descriptor reports an error. If our mount is already gone, break_descriptor() therefore runs
+ * first, to protect the guard mount that was underneath. */
 void fuse_io__close_session(struct fuse_io *io)
 {
     if (io->session == NULL)

@@ -243,7 +243,8 @@ int mount_point_prepare(const char *mount_point, char *message, size_t message_s
     return check_directory(path, stack.count > 0, message, message_size);
 }
 
-/* Returns a negative errno if the filesystem lacks the flag, or the change is not permitted. */
+/* Sets or clears the directory's immutable flag, like chattr(1). Returns a negative errno if the
+ * filesystem has no such flag, or the change is not permitted. */
 static int set_immutable(int directory, bool immutable, bool *ret_changed)
 {
     unsigned int flags = 0; /* the kernel uses an int, although the ioctl is declared with a long */

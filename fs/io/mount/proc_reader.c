@@ -112,12 +112,14 @@ static bool run(uint32_t pid, void (*function)(void *data), void *data, size_t s
         else
             is_any_stuck = true;
     }
-    /* A stuck thread shows that such reads block on this kernel, so do not waste another thread on
-     * one that is certain to hang. */
+    /* Give up at once if the process is asleep in execve(2) and another helper thread is already
+     * stuck. That thread shows that such reads block on this kernel, so trying would only tie up
+     * one more thread. */
     if (is_any_stuck && sleeps_in_exec(pid))
         return false;
-    /* If no thread is available, risk the read on this one. A worker that hangs is replaced by the
-     * supervisor, which is safer than a worker that cannot identify any caller. */
+    /* Read on the calling thread if the target is our own process, or if no helper thread is
+     * available. The latter may hang, but the supervisor replaces a hung worker, which is safer
+     * than a worker that cannot identify any caller. */
     if (pid == own_pid || (!reader && !(reader = add_reader()))) {
         function(data);
         return true;

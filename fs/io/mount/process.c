@@ -62,11 +62,15 @@ int process_of_thread(uint32_t tid, uint32_t *ret_pid)
     return error;
 }
 
-/* The cache detects PID reuse by keeping /proc/PID/comm open. That descriptor is tied to one
- * process, and reads fail once the process has been reaped. So if a read succeeds, the PID has not
- * been reused, and a thread that was found under that PID just before belongs to the cached
- * process. A pidfd proves the same several times faster, but does not provide the name, which
- * unlike the start time can change. */
+/*
+ * The cache detects PID reuse by keeping /proc/PID/comm open. That descriptor is tied to one
+ * process, and reads fail once the process has been reaped. To validate an entry, the cache first
+ * checks that the thread belongs to the cached PID, and then reads the descriptor to prove that the
+ * PID has not been reused.
+ *
+ * A pidfd gives the same proof several times faster. The file is still needed for the process name,
+ * which can change.
+ */
 
 /* Reads the process name without its newline. `ret_comm` must have LIMIT_COMM_BYTES + 1 zero
  * bytes. */
@@ -122,8 +126,8 @@ void process_cache_check(struct process_cache *cache, const uint32_t *tids, size
             pidfds[busy_count++] = (struct pollfd){.fd = known->pidfd, .events = POLLIN};
         }
     }
-    /* Polling for a single thread would save no system call, and its request may not need the
-     * process's identity at all. */
+    /* Skip the poll if there are fewer than two threads to check. For a single thread it would save
+     * no system call, and the request may not need the process's identity at all. */
     if (busy_count < 2 || poll(pidfds, busy_count, 0) < 0)
         return;
     for (nfds_t i = 0; i < busy_count; i++)
@@ -372,12 +376,13 @@ bool process_stays(uint32_t pid, uint64_t start)
 
 bool process_was_killed(uint32_t tid)
 {
-    const uint64_t pf_signaled = 0x400; /* linux/sched.h */
+    const uint64_t pf_signaled = 0x400; /* PF_SIGNALED in linux/sched.h */
     struct proc_status first;
     struct proc_stat status;
 
-    /* Check `status` first. The thread may be closing the file in execve(2), in which case reading
-     * `stat` would block. */
+    /* Read /proc/TID/stat only after /proc/TID/status has shown that the thread has released its
+     * memory. Otherwise the thread might be closing files in execve(2), and reading `stat` would
+     * block. */
     return tid != 0 && proc_read_status(tid, &first) == 0 && !first.has_memory &&
            proc_read_stat(tid, &status) == 0 && (status.flags & pf_signaled) != 0;
 }
@@ -486,7 +491,7 @@ int process_signal(const struct process *process, int signal_number, uint32_t se
 
 static struct relative relative_of(const struct proc_stat *status)
 {
-    const uint64_t pf_forknoexec = 0x40; /* linux/sched.h */
+    const uint64_t pf_forknoexec = 0x40; /* PF_FORKNOEXEC in linux/sched.h */
 
     return (struct relative){.process = status->process,
                              .parent = status->parent,

@@ -83,7 +83,8 @@ bool process_stays(uint32_t pid, uint64_t start);
 enum process_call {
     PROCESS_CALL_OTHER,   /* a page fault, for example; or the daemon is not allowed to find out */
     PROCESS_CALL_SPLICES, /* sendfile(2), splice(2) or copy_file_range(2) */
-    PROCESS_CALL_HIDDEN,  /* the kernel shows the call only once the thread sleeps */
+    /* Not known yet: /proc shows a thread's system call only while the thread sleeps. */
+    PROCESS_CALL_HIDDEN,
 };
 
 enum process_call process_call_of(uint32_t tid);
@@ -94,8 +95,8 @@ bool process_is_being_killed(uint32_t tid);
 /* Whether the main thread of a process runs, or waits for a CPU or a disk. */
 bool process_is_busy(uint32_t pid);
 
-/* Returns the user with whose permissions a signal will later be sent, when process `pid` requests
- * that signal as user `asks_as`. This is root if `asks_as` is root. Otherwise it is the process's
+/* Process `pid`, acting as user `asks_as`, has asked for a signal to be sent later. Returns the UID
+ * whose permissions apply to that signal: root if `asks_as` is root, and otherwise the process's
  * real UID, which seteuid(2) does not change. */
 uint32_t process_sender(uint32_t pid, uint32_t asks_as);
 

@@ -92,13 +92,14 @@ enum opener program_as_opener(const struct process *process, const char *mount_p
         return OPENER_OTHER;
     if (find_in_table(process, &program, &opener))
         return opener == OPENER_LOCKER ? opener : OPENER_OTHER;
-    /* /etc/shells is read every time, so a newly installed shell works at once. Only one read per
-     * PID runs at a time, so passing PID 0 ensures that at most one thread is in getusershell(3) or
-     * stuck on a hung filesystem. */
+    /* Read /etc/shells every time, so that a newly installed shell works at once. proc_run_read()
+     * allows only one read per PID at a time. Always passing PID 0 thus ensures that at most one
+     * thread is in getusershell(3) or stuck on a hung filesystem. */
     snprintf(program.mount_point, sizeof program.mount_point, "%s/", mount_point);
     proc_run_read(0, read_shells, &program, sizeof program);
-    /* Exclude interactive shells. fish 3 opens a directory in this way for cd, and elvish to
-     * complete a name, which at a prompt is far more likely than flock. */
+    /* Do not assume that an interactive shell wants to flock the directory. fish 3 also opens
+     * directories without O_DIRECTORY for cd, and elvish for name completion, and at a prompt those
+     * uses are far more likely. */
     return program.is_listed && proc_read_stat(process->pid, &status) == 0 &&
                    !proc_is_interactive(&status)
                ? OPENER_LISTED_SHELL

@@ -69,8 +69,8 @@ static void op_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
     fuse_reply_attr(request, &status, 0);
 }
 
-/* Opening for reading is safe. Such a file can be locked too, but the kernel asks first, and
- * op_flock() refuses. */
+/* Allows only opens for reading. A caller could try to lock the open file, but the kernel passes
+ * that request to op_flock(), which refuses it. */
 static void op_open(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
 {
     (void)inode;

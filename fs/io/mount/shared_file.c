@@ -102,8 +102,8 @@ static void pin_requests(struct shared_header *header)
 
 int shared_file_begin(struct shared_file *file)
 {
-    /* An fcntl lock belongs to the process, and is released when the process closes any descriptor
-     * of the file. */
+    /* Lock the whole file to exclude other workers. Note that this process loses an fcntl lock as
+     * soon as it closes any descriptor of the file. */
     const struct flock lock = {.l_type = F_WRLCK};
     const size_t bytes = checkpoint_image_size(file->checkpoint);
     if (fcntl(file->fd, F_SETLK, &lock) != 0 || file->header->current == file->own)

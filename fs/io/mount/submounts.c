@@ -46,9 +46,9 @@ struct submount_search {
     void *namespaces;     /* tsearch(3) tree of the first mount ID of each namespace seen */
 };
 
-/* Marks the search as incomplete, unless the error is harmless. A process that has exited cannot
- * hide a submount. Neither can one that an ordinary user's daemon may not inspect, because other
- * users cannot access that daemon's mount. */
+/* Marks the search as incomplete, unless the error is harmless. It is harmless if the process being
+ * examined has exited. A permission error is harmless too if the daemon is not root, because other
+ * users' processes cannot access its mount. */
 static void note_error(struct submount_search *search, int error)
 {
     if (error != ENOENT && error != ESRCH && error != EINVAL &&
@@ -57,8 +57,8 @@ static void note_error(struct submount_search *search, int error)
 }
 
 /* Records where `child` is mounted, relative to the root of lockfs. `parent` may be a bind mount of
- * a subdirectory. The kernel appends "//deleted" to that subdirectory while its name is redirected
- * to the lock file. */
+ * a subdirectory. A "//deleted" suffix on that subdirectory is stripped: the kernel adds it while
+ * lockfs briefly redirects a directory's name to its lock file, to support flock. */
 static void add_path(FILE *paths, const struct mount_line *parent, const struct mount_line *child)
 {
     const char *root = parent->root + 1;
@@ -171,10 +171,14 @@ static bool is_harmless(struct submount_search *search, uint64_t namespace, uint
     return true;
 }
 
-/* Whether a namespace is certain to have no submounts. listmount(2) omits mounts outside the
- * namespace's root directory, one of which is always the kernel's own root. If there is a second,
- * only the root directory can be mounted on it, so following the parents finds it. Any further
- * omitted mounts could hide a submount. */
+/*
+ * Whether a namespace is certain to have no submounts.
+ *
+ * listmount(2) omits the mounts outside the namespace's root directory, so these are counted. One
+ * is always the kernel's own root mount. If exactly two are omitted, the second lies underneath the
+ * root directory, and is checked by following the parent IDs. If more are omitted, they could hide
+ * a submount, so the result is false.
+ */
 static bool is_clear(struct submount_search *search, const struct sys_mnt_ns_info *info)
 {
     const uint64_t namespace = info->mnt_ns_id;

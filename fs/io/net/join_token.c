@@ -39,8 +39,9 @@ uint64_t join_token_draw_identity(unsigned char ret_secret[PEER_KEY_BYTES])
                : 0;
 }
 
-/* XORs the cluster's number into the secret; a second call undoes it. That number is never sent to
- * a member, so this is what makes a typo in it fail the handshake. */
+/* XORs the cluster's number into the secret; a second call undoes this. A typo in the cluster's
+ * number thus corrupts the secret and fails the handshake. No member would notice the typo
+ * otherwise, because the number is never sent. */
 static void mix_cluster(char code[CODE_BYTES])
 {
     put64(code + SECRET_AT, get64(code + SECRET_AT) ^ get64(code));

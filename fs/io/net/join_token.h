@@ -16,10 +16,14 @@
  * fails. */
 bool join_token_sign(struct join_token *join_token, const struct peer_key *key);
 
-/* A joining node's identity is the hash of a random secret, which it sends only to the member that
- * admits it. Identities appear in the log, and a learner that reads one must not be able to request
- * that member's key with it. The first function hashes a secret, and the second also generates it.
- * Both return 0 if OpenSSL or the random number generator fails. */
+/*
+ * A joining node's identity is the hash of a random secret, which the node sends only to the member
+ * that admits it. The hash is used because identities appear in the log: a learner that reads an
+ * identity there must not be able to pose as that node and request its key.
+ *
+ * join_token_identity() hashes a given secret. join_token_draw_identity() generates a secret and
+ * hashes it. Both return 0 if OpenSSL or the random number generator fails.
+ */
 uint64_t join_token_identity(const unsigned char secret[PEER_KEY_BYTES]);
 uint64_t join_token_draw_identity(unsigned char ret_secret[PEER_KEY_BYTES]);
 

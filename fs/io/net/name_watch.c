@@ -18,8 +18,8 @@
 #include "fs/io/os/report.h"
 #include "listener.h"
 
-/* The thread and the loop share no memory, so either can end first. The thread sends this over a
- * socket after each lookup. */
+/* The result of one lookup. The resolver thread sends it to the event loop over a socket, so that
+ * the two share no memory and either can end first. */
 struct answer {
     int error; /* from getaddrinfo(3); after an error, `hosts` is from the last success */
     size_t count;

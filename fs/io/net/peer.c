@@ -338,7 +338,8 @@ void peers_key_changed(struct peers *peers)
     }
     for (size_t i = 0; i < peers->peers_count; i++) {
         struct peer *peer = peers->peers[i];
-        /* A learner may have connected with the new key already. */
+        /* Close the incoming connection only if it uses an obsolete key. A learner may already have
+         * connected with the new key. */
         if (peer->in && peer__tls_is_void(peer->in->tls))
             peer__connection_close(peer->in);
         if (!peers->only_dials || !peer->in)

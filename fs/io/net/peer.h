@@ -45,11 +45,12 @@ struct peers_handler {
      * `from`. To refuse it, set `refusal` and `reason`. `answer` is initially zeroed. */
     void (*hello)(void *context, const char *address, const struct peer_hello *hello,
                   struct peer_answer *answer);
-    /* A node has connected that is not among the peers, or wants to join. By default it is refused.
-     * To accept it as a peer, call peers_connect() for it, and hello() follows. To admit a node
-     * that joins, fill in answer->welcome except `from`, and set answer->refusal to PEER_WELCOME. A
-     * learner's hello to PEER_ANYONE also arrives here, and is answered in that second way. If this
-     * is NULL, all such nodes are refused. */
+    /* A node has connected that is not among the peers, or that wants to join. It is refused by
+     * default, and always if this callback is NULL. The callback can accept it in two ways:
+     * - To make the node a peer, call peers_connect() for it. hello() is called next.
+     * - To admit a joining node, fill in answer->welcome except `from`, and set answer->refusal to
+     *   PEER_WELCOME. Do the same to answer a learner's query from peers_ask(), which also arrives
+     *   here. */
     void (*stranger)(void *context, const char *address, const struct peer_hello *hello,
                      struct peer_answer *answer);
     /* The node `peer` has accepted this node's hello. If its answer is unacceptable, report why and
@@ -105,8 +106,8 @@ bool peers_ask(struct peers *peers, const struct peer_address *address);
 void peers_disconnect(struct peers *peers, uint64_t id);
 
 /* Closes everything. No more handlers are called, and unflushed messages are dropped. The memory is
- * freed once the event loop has finished with it. Returns true if that must wait for a name lookup,
- * which may take indefinitely. `peers` may be NULL. */
+ * freed once the event loop has finished with it. Returns true if a name lookup is still running,
+ * which can keep the event loop from finishing indefinitely. `peers` may be NULL. */
 bool peers_close(struct peers *peers);
 
 /* The port on which this node listens. */

@@ -176,10 +176,10 @@ static int bind_listener(const struct addrinfo *addresses, int inherited)
     return listener_at(addresses, PEERS_BACKLOG);
 }
 
-/* Whether to reuse the inherited socket without resolving the host name. A live restart must not
- * wait for the resolver, because leases run out meanwhile. If the name's address has changed, the
- * socket is moved later (name_watch.h). That would be impossible for a wildcard socket, which
- * occupies the port on all addresses. */
+/* Whether to reuse the previous worker's listening socket without resolving the host name. A live
+ * restart must not wait for the resolver, because leases run out meanwhile. If the name's address
+ * has changed, name_watch.c replaces the socket later. A wildcard socket does not qualify, since it
+ * occupies the port on all addresses, so no replacement could be bound. */
 static bool inherits_without_lookup(const struct peers_options *options)
 {
     struct peer_address bound;
@@ -409,9 +409,9 @@ static void on_next_turn(uv_timer_t *timer)
         on_connection((uv_stream_t *)peers->listener, 0);
 }
 
-/* Returns true if this connection must wait for the next event loop iteration. libuv keeps
- * accepting for as long as connections arrive, and does nothing else meanwhile. Leaving one
- * unaccepted in the callback makes it stop. */
+/* Returns true if enough connections have been accepted in this event loop iteration, so that the
+ * new one must wait for the next. Leaving a connection unaccepted makes libuv turn to other work.
+ * Otherwise it would do nothing but accept for as long as connections keep arriving. */
 static bool postpone(struct peers *peers)
 {
     if (!peers->accepts)
@@ -599,8 +599,9 @@ static void take_question(struct peer__connection *connection, const struct peer
         answer_and_end(connection, &answer);
 }
 
-/* Adds to a hello what the handshake has proven. Returns why the two contradict each other, or
- * NULL. */
+/* Checks a hello against the identity that the TLS handshake has authenticated, and fills in the
+ * hello's fields that come from the handshake. Returns NULL, or an error message if the hello and
+ * the handshake disagree. */
 static const char *take_proof(const struct peer__connection *connection, struct peer_hello *hello)
 {
     const struct peer *known = peer__find(connection->peers, hello->from);

@@ -75,9 +75,9 @@ void peer__connection_close(struct peer__connection *connection)
     uv_close((uv_handle_t *)&connection->tcp, on_closed);
 }
 
-/* After a partition has healed, a new connection is faster than waiting for the old one, whose
- * retransmission intervals have kept doubling. If a NAT has forgotten the old one, no
- * retransmission may ever arrive. */
+/* Sets TCP_USER_TIMEOUT, so that a stalled connection is dropped and replaced. After a network
+ * partition, reconnecting is faster than waiting for TCP's retransmissions, whose intervals keep
+ * doubling. If a NAT router has forgotten the connection, they may never arrive at all. */
 int peer__connection_set_timeout(struct peer__connection *connection)
 {
     const unsigned timeout_ms = peer__timeout_ms(connection->peers);

@@ -141,8 +141,8 @@ static void wait_after_refusal(struct peer *peer)
                 random_between(peer->peers, LIMIT_PEER_REFUSED_MS, LIMIT_PEER_REFUSED_MS * 5 / 4));
 }
 
-/* A node of an older release can only say that this one is too new, so add the advice on how to
- * upgrade. */
+/* If the peer has refused this node as "too new", appends advice on how to upgrade to the reason.
+ * The peer runs an older release, and cannot give that advice itself. */
 static void add_advice(struct peer_answer *answer)
 {
     const size_t len = strlen(answer->reason);
@@ -199,8 +199,9 @@ static bool is_established(const struct peer__connection *connection)
     return uv_tcp_getpeername(&connection->tcp, (struct sockaddr *)&address, &size) == 0;
 }
 
-/* A handshake takes several event loop iterations on both nodes. With a fixed timeout, an
- * overloaded node would start one handshake after another and never complete any. */
+/* Doubles the time allowed for the peer to answer the next hello, up to a limit. A handshake takes
+ * several event loop iterations on both nodes, so with a fixed timeout an overloaded node would
+ * start one handshake after another and never complete any. */
 static void double_answer_timeout(struct peer *peer)
 {
     const uint32_t first_ms = peer__timeout_ms(peer->peers);
@@ -217,12 +218,13 @@ static void on_timer(uv_timer_t *timer)
         return;
     }
     assert(peer->state == PEER__CONNECTING || peer->state == PEER__GREETING);
-    /* After a slow iteration, libuv runs timers before I/O callbacks. So the connect may have
-     * succeeded although on_connected() has not run yet. */
+    /* Ignore the timeout if the connect has in fact succeeded. libuv runs timers before I/O
+     * callbacks, so after a slow iteration on_connected() may simply not have run yet. */
     if (peer->state == PEER__CONNECTING && is_established(peer->out))
         return;
-    /* A learner's next query to PEER_ANYONE goes to a different address, so this timeout says
-     * nothing about it. */
+    /* The hello went unanswered, so allow more time for the next attempt. The exception is a
+     * learner's query to any member (PEER_ANYONE), whose next attempt goes to a different
+     * address. */
     if (peer->state == PEER__GREETING && peer->id != PEER_ANYONE)
         double_answer_timeout(peer);
     snprintf(why, sizeof why, "no answer within %" PRIu64 " ms%s",
@@ -307,9 +309,10 @@ static void next_address(struct peer *peer, const char *why)
     cannot_reach(peer, why);
 }
 
-/* A node closes connections from an address that connects too often, and any user of this machine
- * can cause that. But it counts privileged ports separately, so this tries to bind one. If that
- * fails, an ordinary port is used. */
+/* Tries to bind the socket to a privileged source port; on failure an ordinary port is used. The
+ * peer limits the rate of connections from each address, and any user of this machine could exhaust
+ * that limit. Connections from privileged ports are counted separately, so they still get
+ * through. */
 static void bind_privileged(struct peers *peers, int file, int family)
 {
     enum { PORT_FIRST = 914, PORT_LAST = 952 }; /* no known service uses these ports */
@@ -332,7 +335,9 @@ static int set_options(struct peer *peer, int family)
         error = peer__connection_set_timeout(peer->out);
     if (error)
         return error;
-    /* Use a privileged port for one attempt only, because a firewall may drop packets from it. */
+    /* If the peer hung up on the last attempt, perhaps because of its rate limit, use a privileged
+     * source port. Do so for one attempt only, because a firewall may drop packets from such
+     * ports. */
     if (peer->was_hung_up)
         bind_privileged(peer->peers, file, family);
     peer->was_hung_up = false;

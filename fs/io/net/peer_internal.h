@@ -47,7 +47,9 @@ struct peer__connection {
     struct peer *peer; /* NULL for an accepted connection until its hello is accepted */
     bool closing;
     bool ends_when_sent; /* close after the queue is sent; input is ignored */
-    bool has_had_turn;   /* the last read filled its buffer, so a learner must now yield */
+    /* The last read filled its buffer; a learner's connection then skips a read, to let others
+     * run. */
+    bool has_had_turn;
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_write_t write;
@@ -57,7 +59,8 @@ struct peer__connection {
     struct peer__buffer sending; /* the bytes that libuv is writing */
     struct peer__buffer held;    /* an incomplete frame; `size` is the length that is needed */
     size_t frame_bytes_max;
-    size_t backlog; /* the unsent bytes that are charged to `learners_room` */
+    /* For a learner, its unsent bytes, which count against the total limit for all learners. */
+    size_t backlog;
     uint64_t accepted_ms;
     bool is_privileged;             /* incoming from a port that only root can bind */
     char address[PEER__FROM_BYTES]; /* the source of an incoming connection, without the port */
@@ -108,8 +111,9 @@ struct peer {
      * learner. */
     struct peer__connection *out;
     struct peer__connection *in;
-    /* Start of the current second, in which `refunds` counts a learner's connections. The first few
-     * are exempt from the rate limit of its address. */
+    /* `refunds` counts how often this learner has connected in the second that began at
+     * `refunds_since_ms`. Its first few connections in each second do not count against the rate
+     * limit of its address. */
     uint64_t refunds_since_ms;
     uint32_t refunds;
     uint32_t failures;      /* consecutive failures to connect */

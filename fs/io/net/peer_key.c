@@ -20,8 +20,8 @@ bool peer_key_derive(const struct peer_key *key, const char *identity,
                 ret_secret, NULL) != NULL;
 }
 
-/* This text differs from every TLS identity, so a learner's key can never equal the secret of a
- * join token. */
+/* The label hashed here, "lockfs-1 learner ID", differs from every TLS identity. So a learner's key
+ * can never equal a join token's secret, which is derived from a TLS identity in the same way. */
 bool peer_key_of_learner(const struct peer_key *key, uint64_t id, struct peer_key *ret_key)
 {
     char text[64];

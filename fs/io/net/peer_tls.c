@@ -126,8 +126,8 @@ static void format_identity(const struct peer__tls *tls, char ret_identity[IDENT
         snprintf(ret_identity, IDENTITY_BYTES, IDENTITY, tls->key, tls->from, tls->to);
 }
 
-/* OpenSSL takes a PSK as a session. Each handshake needs a new session, since a session is refused
- * 304 s after it was created. */
+/* Wraps the pre-shared key in an SSL_SESSION, the form in which OpenSSL expects it. Each handshake
+ * gets a new session, because OpenSSL refuses sessions older than 304 s. */
 static SSL_SESSION *make_session(const struct peer__tls *tls)
 {
     static const unsigned char chacha20_poly1305_sha256[] = {0x13, 0x03};
@@ -300,8 +300,9 @@ struct peer__tls *peer__tls_new(const struct peer__tls_context *context, uint64_
     return tls;
 }
 
-/* During a key change, the cluster may already use a key that a learner has only been offered.
- * Members accept offered keys too, so a learner tries its newest key first. */
+/* A learner tries its keys from the newest to the oldest, while other members use their current
+ * key. During a key change, the cluster may already have switched to a key that the learner knows
+ * only as proposed. If the cluster has not switched yet, members accept the proposed key anyway. */
 void peer__tls_choose_key(struct peer__tls *tls, size_t refused)
 {
     const struct peer_keys *keys = tls->context->keys;
@@ -416,7 +417,8 @@ static bool shake_hands(struct peer__tls *tls)
     const int result = SSL_do_handshake(tls->ssl);
     if (note_failure(tls, result))
         return false;
-    /* OpenSSL calls a session "reused" if a PSK was used. */
+    /* Reject a handshake that did not use the pre-shared key. OpenSSL reports the use of such a key
+     * as a "reused" session. */
     if (result > 0 && !SSL_session_reused(tls->ssl)) {
         set_fault(tls, "has no key");
         return false;

@@ -46,7 +46,8 @@ static int close_listed(int first)
 
     if (directory < 0)
         return -1;
-    /* A directory entry takes at least 24 bytes, so only one fits into the buffer per call. */
+    /* Each call returns a single entry: an entry takes at least 24 bytes, so two never fit into the
+     * buffer. */
     while ((got = syscall(__NR_getdents64, directory, &entry, sizeof entry)) > 0) {
         int fd = 0;
         if (entry.name[0] == '.')

@@ -14,9 +14,9 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-/* Each isolated accessible chunk is a separate mapping, and the kernel allows only vm.max_map_count
- * mappings (65,530 by default). Therefore only the first chunks are small. They suffice for an idle
- * node, which touches a few bytes in each of many tables. */
+/* The first SMALL_CHUNKS chunks are small, which saves memory on an idle node that touches a few
+ * bytes in each of many tables. Later chunks are larger, because each isolated chunk is a separate
+ * mapping, and the kernel allows only vm.max_map_count mappings (65,530 by default). */
 enum { CHUNK_BYTES = 256 << 10, SMALL_CHUNK_BYTES = 64 << 10, SMALL_CHUNKS = 512 };
 
 /* Memory is freed in steps, because no other thread can make a chunk accessible while the kernel is

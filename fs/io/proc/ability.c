@@ -80,7 +80,8 @@ const char *ability_describe(bool has_supervisor)
 
 void ability_raise_priority(void)
 {
-    /* With sched_autogroup_enabled, the priority of a process counts only within its session. */
+    /* Raise the priority of the session as well. With sched_autogroup_enabled, a process's own
+     * priority counts only within its session. */
     const int group = open("/proc/self/autogroup", O_WRONLY | O_CLOEXEC);
 
     setpriority(PRIO_PROCESS, 0, PRIO_MIN);

@@ -95,10 +95,14 @@ static bool collect_rows(struct finder *finder, const struct finder_mount *mount
     return true;
 }
 
-/* Returns the inode of a descriptor if it refers to a fenced file, and 0 otherwise. Some
- * filesystems contact their server in spite of AT_STATX_DONT_SYNC, so statx(2) is called only to
- * confirm a match in fdinfo. However, fdinfo has no inode number before Linux 5.14, and only a
- * folded one on 32-bit machines. */
+/*
+ * Returns the inode of a descriptor if it refers to a fenced file, and 0 otherwise.
+ *
+ * The inode number in /proc/PID/fdinfo is checked first, to avoid most calls of statx(2), for which
+ * some filesystems contact their server despite AT_STATX_DONT_SYNC. This check is skipped before
+ * Linux 5.14, where fdinfo has no inode number, and on 32-bit machines, where the number is folded
+ * to 32 bits.
+ */
 static uint64_t wanted_inode(const struct finder *finder, uint32_t task, uint32_t fd)
 {
     char path[PROC_PATH_BYTES];
@@ -136,8 +140,9 @@ static int compare_descriptors(const void *left, const void *right)
                                           : COMPARE(a->fd, b->fd);
 }
 
-/* The first descriptor of each file is not counted against its user's limit, so that a holder is
- * found however many locks it has. The node limits the number of those files. */
+/* Notes that a descriptor of `inode` was found, and returns whether it counts against its user's
+ * descriptor limit. The first descriptor of each file does not, so that a holder is found however
+ * many locks it has. The node already limits the number of such files. */
 static bool is_counted(struct finder *finder, uint64_t inode)
 {
     struct row *first = &finder->rows[finder__first_row(finder, inode)];
@@ -265,9 +270,10 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
             if (entry->searched_round < wanted_round)
                 search(finder, sorted, entry);
         }
-    /* A descriptor may have been passed to another process since the search for FENCE_PREPARE, so
-     * all processes are searched again whenever the verdict changes. This repeated search runs
-     * last, and does not delay any result. */
+    /* Search the other processes in three passes: those never searched, those not searched since
+     * the newest fence was added, and those not searched since the last verdict changed. The third
+     * pass catches descriptors that were passed to another process after the search for
+     * FENCE_PREPARE. No result waits for that pass. */
     const uint64_t rounds[] = {1, needed_round, wanted_round};
     for (size_t i = 0; i < sizeof rounds / sizeof *rounds; i++)
         for (struct entry *entry = finder->entries; entry; entry = entry->next)

@@ -193,8 +193,9 @@ static bool is_enough(const struct proc_tree *tree, enum lack lack)
                (lack == LACKS_OWN ? LIMIT_FINDER_OWN_MS : LIMIT_FINDER_OTHERS_MS);
 }
 
-/* Starts a walk with the existing members, and returns how far they have stopped. A member that has
- * become exempt is released, since it may have changed its UID just before it stopped. */
+/* Starts a traversal of the tree with its existing members, and returns the state of the member
+ * that is furthest from being stopped. A member that has become exempt from fencing is released; it
+ * may have changed its UID just before it stopped. */
 static enum hold reach_members(struct finder *finder, struct proc_tree *tree, struct walk *walk)
 {
     enum hold hold = HOLD_STOPPED;
@@ -327,8 +328,9 @@ static void advance(struct finder *finder, struct proc_tree *tree, struct matchi
         lack = LACKS_OWN;
     } else if (has_found_nobody && !finder->has_mount_ended &&
                !shown->fence.processes[FENCE_CLOSER_AT].pid) {
-        /* The process that took the lock has not closed the file, so it must still have it open in
-         * a way that /proc does not show. */
+        /* No holder was found, so treat the process that took the lock as the holder. It has not
+         * closed the file, and must therefore still have it open in a way that /proc does not
+         * show. */
         finder__reach(&walk, finder__find(finder, shown->fence.processes[FENCE_LOCKER_AT]));
     }
     const enum hold of_new = extend(finder, tree, &walk);

@@ -21,7 +21,8 @@ struct finder_mount {
     uint64_t device;                     /* st_dev of the mount */
     const struct fence_open_file *files; /* the mount's open files; may have unused rows */
     size_t file_count;
-    /* When predicting what a daemon would do: the daemon runs as root but lacks CAP_KILL. */
+    /* Set when predicting what a daemon would do, if that daemon runs as root without CAP_KILL and
+     * so can signal only root's processes. */
     bool signals_only_root;
     bool has_ended; /* the daemon is gone, so `files` no longer reflects closes */
 };

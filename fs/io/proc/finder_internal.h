@@ -34,23 +34,27 @@ struct entry {
     struct entry *next; /* next in the list of all processes */
     struct entry *next_in_bucket;
     struct entry *children, *next_child;
-    struct entry *followers, *next_follower; /* members of the process group that it leads */
+    /* Members of the process group that this process leads. */
+    struct entry *followers, *next_follower;
     struct entry *next_in_walk;
-    uint64_t walk; /* number of the last walk that reached this process */
+    uint64_t walk; /* number of the last tree traversal (struct walk) that reached this process */
 
     uint32_t pid;
-    uint32_t task;       /* ID of one of its threads that has not exited */
+    uint32_t task;       /* ID of a thread of this process that has not exited */
     uint64_t proc_inode; /* inode of /proc/PID, which changes if the PID is reused */
     struct proc_stat stat;
     struct proc_status status;
-    /* Owner of its user namespace, who has all capabilities over it; 0 if only root has. */
+    /* The owner of the process's user namespace, who has all capabilities over the process. 0 if
+     * only root has them. */
     uint32_t namespace_owner;
     bool is_gone;
     uint64_t listed_round, read_round;
-    uint64_t named_round; /* last round in which it was the opener or locker of a fenced file */
+    /* Last round in which this process was the opener or locker of a fenced file. */
+    uint64_t named_round;
 
-    /* The rounds in which the last complete scan of its descriptors and the current scan began.
-     * `position` is where the current scan resumes. */
+    /* Progress of scanning this process's descriptors. The last complete scan began in
+     * `searched_round`. The current scan began in `searching_round`, and resumes at `position` in
+     * /proc/PID/fd. */
     uint64_t searched_round, searching_round;
     long position;
     bool is_opaque; /* some of its descriptors cannot be examined */
@@ -194,8 +198,8 @@ bool finder__is_wanted(const struct finder *finder, uint64_t inode);
 
 /* mappings.c */
 
-/* For each process tree in a wide search, adds the processes found so far to its `mappers`. Never
- * blocks. */
+/* Continues the search for processes that have memory-mapped a fenced file, and adds those found so
+ * far to `mappers` of each tree whose `wide_round` is set. Never blocks. */
 void finder__search_mappings(struct finder *finder);
 void finder__stop_scanner(struct finder *finder);
 

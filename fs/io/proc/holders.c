@@ -145,8 +145,9 @@ static bool match_row(struct matching *matching, struct row *row, enum evidence 
                 only = only ? UINT32_MAX : i;
     if (!only || only == UINT32_MAX)
         return false;
-    /* If a process older than the opener has this description, the opener more likely inherited it
-     * from there than opened it and passed it on. */
+    /* Reject the match if a process older than the opener also has this description. The opener
+     * then more likely inherited the description than opened it and passed it to the older
+     * process. */
     if (evidence != BY_AGE &&
         finder__is_older(matching->descriptions[only].oldest, row->file.opener))
         return false;
@@ -156,7 +157,7 @@ static bool match_row(struct matching *matching, struct row *row, enum evidence 
 }
 
 /* Runs one pass of matching, and returns whether any row was matched. If two rows fit one
- * description, the row with the milder verdict gets it. */
+ * description, the row with the milder verdict wins, in the order run, prepare, pause, kill. */
 static bool match_rows(struct matching *matching, enum evidence evidence)
 {
     bool has_matched = false;
@@ -238,7 +239,9 @@ static uint32_t mark_possible(struct matching *matching, const struct row *own)
             !matching->descriptions[at->description].is_matched;
     for (uint32_t i = 1; i <= matching->description_count; i++)
         possible += matching->descriptions[i].is_possible;
-    /* Holders of a shared lock need not be distinguished if all get the same verdict. */
+    /* Normally a process must have all the candidate descriptions. One is enough if all unmatched
+     * rows get the same verdict and can account for all candidates, as with the holders of a shared
+     * lock. */
     for (size_t i = 0; i < matching->row_count; i++) {
         if (!matching->rows[i].description && matching->rows[i].verdict != own->verdict)
             return possible;
@@ -318,9 +321,10 @@ bool finder__is_file_open(const struct finder *finder, const struct fence *fence
     return (fence->kind == FENCE_OPEN_FILE || fence->kind == FENCE_LOCKER) && row && row->is_open;
 }
 
-/* Adds processes of any age to which the descriptor was passed. Each unmatched row with a different
- * verdict can account for one unmatched description, so a process is certainly a holder only if it
- * has more unmatched descriptions than that. */
+/* Adds processes that received the descriptor from another process, even if they are older than the
+ * opener. Suppose that N unmatched rows have a different verdict, such as those of waiters. They
+ * can account for N unmatched descriptions, so only a process with more than N is certain to be a
+ * holder. */
 static void reach_receivers(const struct proc_tree *tree, const struct row *own,
                             const struct matching *matching, struct walk *walk)
 {
@@ -399,7 +403,8 @@ bool finder__reach_holders(struct finder *finder, const struct proc_tree *tree,
             locker->walk = walk->number;
         if (opener)
             opener->walk = walk->number;
-        /* The opener adopts the children of a locker that has been killed. */
+        /* If the locker has died, look for the command among the children of the opener, which
+         * adopts the locker's orphans. */
         if (!locker || proc_has_ended(&locker->stat))
             locker = opener;
         for (struct entry *child = locker ? locker->children : NULL; child;

@@ -192,7 +192,8 @@ int proc_read_stat(uint32_t pid, struct proc_stat *ret_status)
     int error = proc_read_guarded(pid, "stat", text);
     if (error != 0)
         return error;
-    /* The name may contain any character, but later fields have no ')', so the last one ends it. */
+    /* The process name is in parentheses and may itself contain ')'. No later field can, so search
+     * for the last ')' in the line. */
     const char *open = strchr(text, '(');
     const char *close = strrchr(text, ')');
     if (open == NULL || close == NULL || close < open)
@@ -271,8 +272,8 @@ int proc_read_file(const char *path, char *buffer, size_t size)
 
 bool proc_has_ended(const struct proc_stat *status)
 {
-    /* A process whose main thread has exited looks like a zombie while its other threads are still
-     * running. */
+    /* Check the thread count too, because a process whose main thread has exited looks like a
+     * zombie while its other threads are still running. */
     return (status->state == 'Z' || status->state == 'X') && status->threads <= 1;
 }
 

@@ -205,8 +205,8 @@ void finder__sweep(struct finder *finder, bool all)
     for (struct entry **link = &finder->entries, *entry; (entry = *link);) {
         struct entry **bucket = &finder->buckets[entry->pid % FINDER_BUCKETS];
         const struct entry *reuser = entry->is_gone ? finder__look_up(finder, entry->pid) : NULL;
-        /* The PID has been reused by another traced process. Threads are resumed by PID, so
-         * resuming the dead process would resume the new one instead. */
+        /* If another traced process has reused this dead process's PID, forget that the dead
+         * process was paused. Resuming works by PID, and would resume the new process instead. */
         if (reuser && reuser->hold)
             entry->hold = HOLD_NONE;
         if (entry->pauses || entry->hold || !(all || entry->is_gone)) {

@@ -255,8 +255,8 @@ static int make_one(const char *path)
         return synced == -EACCES ? 0 : synced; /* a writable parent may be unreadable */
     }
     int error = -errno;
-    /* If the directory exists, mkdir may still report another error, such as a read-only
-     * filesystem. */
+    /* Succeed if the path already exists. Testing for EEXIST is not enough, because mkdir may
+     * report a different error first, such as a read-only filesystem. */
     return stat(path, &status) == 0 ? 0 : error;
 }
 
@@ -597,10 +597,10 @@ void data_dir_read_tags(const struct data_dir *data_dir, bool is_first,
         format_tags(data_dir->identity, MACHINE_TAG_PLAIN, ret_tags);
 }
 
-/* Adds the new identity's tag to the file `tags`. Tags distinguish machines of the same name as
- * holders of manual claims, and a machine keeps its earlier ones. `former` is the directory's
- * previous identity, or 0. A cloned directory inherits no tags, because other clones would have the
- * same ones. */
+/* Adds the tag of the new identity to the file `tags`, keeping the machine's earlier tags. A tag is
+ * a short ID that distinguishes machines with the same name when they hold manual claims. `former`
+ * is the directory's previous identity, or 0. A cloned directory drops the earlier tags, because
+ * other clones would have them too. */
 static int add_tag(const struct data_dir *data_dir, uint64_t former)
 {
     char earlier[MACHINE_TAGS_BYTES] = "";

@@ -103,11 +103,16 @@ int data_dir_inherit(const char *path, int lock_file, char *message, size_t size
  */
 int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *message, size_t size);
 
-/* An interrupted `lockfs join --force` must retry with the same identity, because the cluster may
- * already have admitted that node and used up the join token. If the file `invited` has an attempt
- * with the same join token, and the directory is not another machine's, data_dir_resume_join()
- * loads it into `attempt`. Otherwise it saves `attempt` there. It does nothing for a join that is
- * not forced. Returns 0 or a negative errno. */
+/*
+ * Saves or restores an attempt of `lockfs join --force`. If that command is interrupted, it must
+ * retry with the same identity, because the cluster may already have admitted that node and used up
+ * the join token.
+ *
+ * data_dir_resume_join() overwrites `attempt` with the attempt stored in the file `invited`,
+ * provided that both have the same join token and the directory is not another machine's. Otherwise
+ * it stores `attempt` in that file. It does nothing for a join that is not forced. Returns 0 or a
+ * negative errno.
+ */
 struct join_attempt {
     uint64_t cluster;
     uint64_t join_token;
@@ -119,9 +124,9 @@ int data_dir_resume_join(const struct data_dir *data_dir, struct join_attempt *a
  * "abandoned-...", and stores the new identity. Returns 0 or a negative errno. */
 int data_dir_finish_join(struct data_dir *data_dir, const char *path);
 
-/* Reads the comma-separated tags that distinguish this machine from others of the same name as a
- * holder of manual claims. They are derived if the file `tags` is missing. `is_first` is true for
- * the first node of a cluster. */
+/* Reads this machine's tags, as a comma-separated list. A tag is a short ID that distinguishes
+ * machines with the same name when they hold manual claims. If the file `tags` is missing, default
+ * tags are returned, which depend on whether this is the first node of its cluster (`is_first`). */
 void data_dir_read_tags(const struct data_dir *data_dir, bool is_first,
                         char ret_tags[MACHINE_TAGS_BYTES]);
 

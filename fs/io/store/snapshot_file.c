@@ -23,7 +23,8 @@ enum {
     /* While a snapshot is being sent to another node, the thresholds for taking the next one are
      * multiplied by this factor. */
     SENDING_FACTOR = 4,
-    /* How many more units of replay work are tolerated for each byte of the last snapshot. */
+    /* A snapshot is taken when the work of replaying the log exceeds a limit. Each byte of the last
+     * snapshot raises that limit by this many units of node_applied_work(). */
     WORK_PER_BYTE = 2,
     /* The child that writes a snapshot runs at a lower priority than the event loop. */
     CHILD_NICE = 5,
@@ -196,8 +197,9 @@ static bool is_due(const struct snapshot_writer *writer, const struct node *node
     if (writer->options.old_ms && since > LIMIT_SNAPSHOT_OLD_LOG_BYTES &&
         (!writer->last_ms || snapshot_file__now_ms() >= writer->last_ms + writer->options.old_ms))
         enough = LIMIT_SNAPSHOT_OLD_LOG_BYTES;
-    /* A larger state allows a longer log. The stored history is not counted, because its size is
-     * bounded and it should not lengthen the log that a live restart has to replay. */
+    /* Let the log grow to at least twice the size of the state in the last snapshot. The stored
+     * history is left out of that size, because it is bounded and should not lengthen the log that
+     * a live restart has to replay. */
     const uint64_t history = node_history_bytes(node);
     const uint64_t state = writer->last.bytes > history ? writer->last.bytes - history : 0;
     if (enough < 2 * state)

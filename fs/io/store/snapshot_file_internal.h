@@ -2,21 +2,22 @@
  * The snapshot file format, and the state shared by the source files that handle snapshots:
  *
  *     snapshot_file.c          decides when to take a snapshot; forks the child that writes it
- *     snapshot_file_tasks.c     sequences the tasks that run on libuv's thread pool
- *     snapshot_file_rename.c     gives a complete snapshot its final name
+ *     snapshot_file_tasks.c    sequences the tasks that run on libuv's thread pool
+ *     snapshot_file_rename.c   gives a complete snapshot its final name
  *     snapshot_file_load.c     finds and loads the newest snapshot at startup
  *     snapshot_file_send.c     reads a snapshot in order to send it to another node
  *     snapshot_file_receive.c  stores a snapshot received from the leader
  *     snapshot_file_reserve.c  manages the reserve, a file preallocated for the next snapshot
  *     snapshot_file_format.c   encodes and decodes a whole file
  *
- * A file consists of a header and one frame per record. All integers are little-endian.
+ * A file consists of a header and one frame per record. The records are defined in
+ * fs/node/replicated_log/snapshot.c. All integers are little-endian.
  *
  *     header, 48 bytes                 frame
  *      0  magic "lockfs\nS"             0  running CRC32C of all lengths and payloads so far,
  *      8  CRC32C of bytes 12 to 47         seeded with the header's CRC
  *     12  format version                4  payload length
- *     16  index of the last entry       8  payload: one record (fs/node/replicated_log/snapshot.c)
+ *     16  index of the last entry       8  payload: one record
  *     24  term of the last entry
  *     32  zeros
  *
@@ -251,9 +252,9 @@ uint64_t snapshot_file__wanted_reserve(const struct snapshot_writer *writer);
  * threshold keeps resizing rare, and still lets the state grow while a snapshot is being
  * written. */
 bool snapshot_file__is_reserve_short(const struct snapshot_writer *writer);
-/* Whether the reserve file should shrink to free disk space for other files. A node that is
- * catching up reserves the worst-case growth for every unapplied entry, which can be many times the
- * size of its state. */
+/* Whether the reserve file is much larger than needed, and should shrink to free disk space. This
+ * happens after a node has caught up with the log: until then it reserves the worst-case growth for
+ * every unapplied entry, which can be many times the size of its state. */
 bool snapshot_file__is_reserve_excessive(const struct snapshot_writer *writer);
 
 #endif

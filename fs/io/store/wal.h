@@ -144,9 +144,9 @@ void wal_flush(struct wal *wal);
  * written with the next one. */
 void wal_resume(struct wal *wal);
 
-/* Delays the next write until wal_flush() or wal_resume(). The owner calls this from the `durable`
- * callback, and one of those two at the end of the event loop iteration, so that all records from
- * the rest of the iteration join the same batch. */
+/* Delays the next write until wal_flush() or wal_resume(). Call wal_hold() from the `durable`
+ * callback, and wal_flush() or wal_resume() at the end of the event loop iteration. All records
+ * appended in between then join the same batch. */
 void wal_hold(struct wal *wal);
 
 /* Writes the queued records, and runs the loop until they are durable or the log has failed.

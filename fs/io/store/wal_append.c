@@ -112,8 +112,8 @@ void wal_append_state(struct wal *wal, uint64_t write, uint64_t term, uint64_t v
     append(wal, write, &(struct wal__record){.kind = WAL__STATE, .term = term, .vote = vote});
 }
 
-/* This extra record reuses the caller's last write number. The caller's write does not depend on
- * it, so if the record starts a new batch, the previous batch may still report that number as
+/* The repeated record reuses the caller's last write number, but the caller need not wait for it.
+ * So if the record starts a new batch, let the previous batch report that write number as
  * durable. */
 void wal__append_state_again(struct wal *wal)
 {
@@ -156,8 +156,8 @@ void wal__write_next(struct wal *wal)
     if (!wal->urgent || wal->held || wal->halted || work->stage != WAL__IDLE || wal->error)
         return;
     if (wal->out_of_memory) {
-        /* The error passes through the writer, so that the loop reports it like any failed
-         * write. */
+        /* Hand the out-of-memory error to the writer thread, so that it comes back to the event
+         * loop and is reported like any failed write. */
         work->error = -ENOMEM;
         work->segment = wal->segments[wal->segment];
     } else {

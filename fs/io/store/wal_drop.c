@@ -50,9 +50,9 @@ void wal__drop(struct wal *wal)
         /* Retry after the next batch, since the first remaining segment must have a record. */
         return;
     if (!has_state_from(wal, count)) {
-        /* Only the segments to be deleted have the term and vote, so append them again first. That
-         * record reuses the caller's last write number, so the caller must have appended
-         * something. */
+        /* The term and vote are stored only in segments that are about to be deleted, so append
+         * them again first. The new record reuses the last write number, so this has to wait until
+         * `wal->write` is nonzero. */
         if (!wal->state_queued && wal->write && wal_room(wal) > 0) {
             wal->state_queued = true;
             wal__append_state_again(wal);
@@ -110,7 +110,7 @@ void wal__dropped(void *context)
     if (work->error)
         wal->drop_retry_at_ms = uv_hrtime() / 1000000 + WAL__RETRY_MS;
     if (work->dropped) {
-        wal->retry_at_ms = 0; /* a disk that was full has room now */
+        wal->retry_at_ms = 0; /* disk space was freed, so allow creating a segment again at once */
         wal_want_room(wal, wal->wanted_bytes);
     }
     wal__drop(wal);

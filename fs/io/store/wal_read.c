@@ -9,8 +9,9 @@
 #include "fs/base/sorted.h"
 #include "fs/io/os/report.h"
 
-/* `cuts` lists the truncations of the log. Only the first one after the record matters, because
- * later ones have higher indexes. */
+/* An entry is still valid unless the log was later truncated at or below its index. It is enough to
+ * check the first truncation in `cuts` that follows the record, because later truncations have
+ * higher indexes. */
 bool wal__is_live(const struct wal *wal, uint64_t number, uint64_t index)
 {
     const size_t next =

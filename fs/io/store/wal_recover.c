@@ -106,7 +106,8 @@ static int list_segments(struct recovery *recovery)
     if (recovery->numbers_count)
         qsort(recovery->numbers, recovery->numbers_count, sizeof *recovery->numbers,
               compare_numbers);
-    /* Segments that a snapshot covers may have been deleted from the front. */
+    /* Check that the segment numbers are consecutive. They must start at 1 unless there is a
+     * snapshot, in which case the oldest segments may have been deleted. */
     uint64_t first = wal->snapshot_index && recovery->numbers_count ? recovery->numbers[0] : 1;
     for (size_t i = 0; i < recovery->numbers_count; i++) {
         if (recovery->numbers[i] == first + i)
@@ -129,8 +130,8 @@ static int remove_leftovers(struct recovery *recovery)
     }
     if (wal->was_left_durable)
         return 0;
-    /* A daemon that was killed may have renamed a segment, a snapshot or the file `cluster` without
-     * syncing the directory. */
+    /* Sync the directory, because a killed daemon may have renamed a segment, a snapshot or the
+     * file `cluster` without doing so. */
     int error = wal->disk->sync_directory(wal->disk->context, wal->directory);
     return error ? refuse_call(recovery, "sync this directory", wal->directory, error) : 0;
 }
@@ -331,9 +332,10 @@ static int take(struct recovery *recovery, const struct wal__record *record)
 
 /* Distinguishing a torn last batch from lost data */
 
-/* Returns 1 if the segment has a record of a later batch, which proves that the missing record was
- * once durable. If the segment's `mark` is unknown, no record can be recognized, so any nonzero
- * byte counts. */
+/* Searches a segment from `offset` on for a record of a batch later than the first missing record.
+ * Such a record proves that the missing record was once durable, and has been lost. If the
+ * segment's `mark` is unknown, records cannot be recognized, so any nonzero byte counts. Returns 1
+ * if found, 0 if not, or a negative errno. */
 static int search_later(struct recovery *recovery, size_t segment, uint64_t offset)
 {
     const struct wal *wal = recovery->wal;
@@ -364,8 +366,9 @@ static int search_later(struct recovery *recovery, size_t segment, uint64_t offs
     return 0;
 }
 
-/* Reports lost data. If this segment ends cleanly and the next begins with a damaged record, the
- * message names that one. */
+/* Reports lost data. The message normally points at the end of the valid records. If their segment
+ * ends cleanly and the next segment begins with a damaged record, it points at the damaged record
+ * instead. */
 static int refuse_lost(struct recovery *recovery)
 {
     const struct wal *wal = recovery->wal;
@@ -473,9 +476,10 @@ static int check_snapshot(struct recovery *recovery)
 
 /* Repair: making the valid records durable, and erasing all that follows them */
 
-/* Whether a segment could have a torn batch on disk although it reads as zeros. After a kill or a
- * failed write, the page cache may differ from the disk. Recovery therefore always rewrites the
- * last batch, and also the zeros wherever another batch could have followed it. */
+/* Whether the unused part of a segment must be overwritten with zeros even if it already reads as
+ * zeros. After a kill or a failed write, the page cache may differ from the disk, which could still
+ * hold a torn batch. That batch would be in the current segment, or in the next segment if the
+ * current one is nearly full. */
 static bool may_hide_torn_batch(const struct recovery *recovery, size_t segment)
 {
     const struct wal *wal = recovery->wal;

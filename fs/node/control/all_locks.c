@@ -42,8 +42,8 @@ static bool advance(const struct rendering *file, bool descends, struct lock_vie
     return false;
 }
 
-/* The daemon's user sees all locks in `.lockfs/locks`, as in `events`, unless "below INODE" was
- * written. */
+/* Whether to skip the permission checks. They are skipped if the daemon's own user, who also sees
+ * all locks in `events`, reads `.lockfs/locks` without having written "below INODE". */
 static bool sees_all(const struct rendering *file)
 {
     return file->naming == NAMING_LISTED && !file->reader->start &&
@@ -68,9 +68,9 @@ static bool is_reachable(const struct rendering *file, uint64_t id)
     return true;
 }
 
-/* Finds the cursor's lock again. On entry, `ret_lock` is the lock at which the walk began. If the
- * cursor's lock or an ancestor has been removed or is inaccessible to the reader, the cursor moves
- * up to that lock, and the result is false. */
+/* Looks up the lock at the cursor, to continue the walk. On entry, `ret_lock` is the lock at which
+ * the walk began. If a lock on the cursor's path has been removed or is inaccessible to the reader,
+ * moves the cursor to the topmost such lock and returns false. */
 static bool resume(const struct rendering *file, struct lock_view *ret_lock)
 {
     struct tree_cursor *cursor = &file->reader->tree;
@@ -187,8 +187,9 @@ bool control__next_of_locks(const struct rendering *file, struct text *line)
     if (!lock_table_get_lock(requests->table, id, &top) || !is_reachable(&below, id) ||
         !walk(below, next_listed, line))
         return false;
-    /* An empty read would mean end of file, so add an "index" line. It also shows that other
-     * requests are served at this point, and that the following lines are newer. */
+    /* The walk has paused without producing a line. An empty read would mean end of file, so add an
+     * "index" line. That line also tells the reader that other requests are served at this point,
+     * so the following lines are newer. */
     if (!line->len)
         control__show_index(file, line);
     return true;

@@ -32,10 +32,11 @@ struct tree_cursor {
 
 /* The state of reading a control file, which is rendered line by line. */
 struct reader {
-    uint64_t offset;  /* position in the file of the next byte to be read */
-    uint64_t key;     /* identifies the last line that was rendered; for `events`, the position of
-                         the next one */
-    uint64_t run;     /* for `jobs`: the last run that was rendered of the job `key` */
+    uint64_t offset; /* position in the file of the next byte to be read */
+    /* Identifies the last line that was rendered. For `events`, it is the position of the next line
+     * in the event ring. */
+    uint64_t key;
+    uint64_t run;     /* for `jobs`: the last rendered run of the job whose id is `key` */
     size_t line_len;  /* the number of bytes in the reader's buffer */
     size_t line_used; /* how many of those `line_len` bytes have been read */
     bool started;
@@ -65,10 +66,12 @@ struct fence_counts {
     struct recent_kill recent[LIMIT_METRICS_KILLS]; /* ring buffer of the latest kills */
 };
 
-/* This folder's part of struct requests. */
+/* The state that the control files share, which `requests->control` points to. */
 struct control_part {
     struct fence_counts fenced;
-    bool took_over; /* this worker has completed a live restart, so all further events are new */
+    /* This worker has completed a live restart, so the previous worker has reported none of the
+     * events that follow. */
+    bool took_over;
     uint64_t command_events; /* the position in the event ring at which the current command began */
     bool serves_stale;       /* the current read is served without confirmation by a quorum */
     int64_t started_ms;      /* the wall-clock time at which the node started */
@@ -114,9 +117,9 @@ typedef int control_write(struct requests *requests, const struct node_request *
                           const struct handle *handle);
 
 /* control_files.c */
-/* control__read() serves a READ. If it uses up the work of one step without finding a line, it
- * returns -EINPROGRESS, because an empty reply would mean end of file. The request must then be
- * served again with this offset. */
+/* control__read() serves a READ. If it reaches its limit of work before finding a line, it returns
+ * -EINPROGRESS, because an empty reply would mean end of file. The caller must then pass the
+ * request again later, with the offset CONTROL_READ_ON. */
 #define CONTROL_READ_ON UINT64_MAX
 int control__read(struct requests *requests, const struct node_request *request,
                   struct handle *handle);
@@ -154,9 +157,9 @@ void control__end_backup_read(struct requests *requests, struct request *request
 void control__close_backup(struct requests *requests, const struct handle *handle);
 
 /* fence_pages.c */
-/* Renders one page of the extended attribute that lists whom fencing would stop in a lock. `name`
- * selects the page, and must not be empty. Returns false if it is invalid or the caller may not
- * read it. */
+/* Renders one page of the extended attribute that lists which holders of a lock this node would
+ * pause or kill if their claims were in doubt. `name` selects the page, and must not be empty.
+ * Returns false if `name` is invalid or the caller may not read the page. */
 bool control__add_fence_page(const struct requests *requests, const struct node_request *request,
                              uint64_t lock, struct span name, struct text *text);
 
@@ -220,7 +223,7 @@ control_read control__read_answer;
 /* jobs_file.c */
 control_next_line control__next_of_jobs;
 control_write control__write_jobs;
-/* Whether a run has not ended, but its claim has expired. It may still resume. */
+/* Whether a job's run has not ended, but its claim has expired. Such a run may still resume. */
 bool control__run_is_expired(const struct requests *requests, const struct run *run);
 /* Adds the job's line of `.lockfs/jobs`, extended by what `lockfs run` needs. */
 void control__add_job_progress(const struct requests *requests, const struct node_request *request,
@@ -272,7 +275,8 @@ bool control__may_see(const struct requests *requests, const struct node_request
 const char *control__node_name(const struct requests *requests, uint64_t id);
 /* Adds the name of a member, or its id if it has no name. */
 void control__add_node(const struct requests *requests, struct text *text, uint64_t id);
-/* Adds the node of a claim. For a manual claim, that is the node that sent the last KEEP. */
+/* Adds the name of the node that holds a claim. For a manual claim (`lockfs lock`), that is the
+ * node through which the claim was last taken or renewed. */
 void control__add_claim_node(const struct requests *requests, struct text *text,
                              const struct claim_view *view);
 /* Returns "shared", "exclusive" or "manual". */

@@ -127,8 +127,8 @@ bool control__measure(struct requests *requests, const struct node_request *requ
     uint64_t len = 0;
     bool more = control != CONTROL_LOCKFS && control != CONTROL_EVENTS && inode &&
                 lock_table_get_lock(requests->table, inode->lock, &lock);
-    /* The length of these files depends on the reader. An estimate would be so large that rsync(1)
-     * seeks in them, and then gives up its whole transfer. */
+    /* Report size 0 for the files whose length depends on the reader. An estimate would be so large
+     * that rsync(1) seeks in them, and then gives up its whole transfer. */
     if (control == CONTROL_JOBS || control == CONTROL_HISTORY || control == CONTROL_LOCKS) {
         *ret_size = 0;
         return false;
@@ -143,15 +143,17 @@ bool control__measure(struct requests *requests, const struct node_request *requ
         more = render(control, &file, &line);
         len += more ? line.len : 0;
     }
-    if (more) /* estimate the rest; each byte of a snapshot takes up to four as text */
+    /* Estimate the size of the rest. Except for `metrics`, the bound is the size of the lock
+     * table's snapshot, each byte of which takes up to four bytes as text. */
+    if (more)
         len += control == CONTROL_METRICS ? NODE_METRICS_BYTES
                                           : 4 * lock_table_snapshot_bytes(requests->table);
     *ret_size = len;
     return !more;
 }
 
-/* Appends a line to the reader's text, all of which has been read. If the line does not fit, only
- * the end of that text is kept. */
+/* Appends a line to the reader's buffer, whose contents must all have been read. If the line does
+ * not fit, the older part of the buffer is discarded first. */
 static void append_line(const struct requests *requests, struct reader *reader, struct span line)
 {
     char *text = control__line_of(requests, reader);
@@ -167,8 +169,9 @@ static void append_line(const struct requests *requests, struct reader *reader, 
     reader->line_len += line.len;
 }
 
-/* Moves the reader to `offset`, if it still has the text there. bash(1) reads ahead and seeks back
- * after each line. In a new rendering, that offset could be in the middle of another line. */
+/* Moves the reader to `offset` if the text there is still in its buffer, and otherwise returns
+ * false. bash(1) reads ahead and seeks back after each line. If the file were generated again, that
+ * offset could fall in the middle of another line. */
 static bool seek_in_text(struct reader *reader, uint64_t offset)
 {
     const uint64_t begin = reader->offset - reader->line_used;
@@ -260,8 +263,8 @@ int control__read(struct requests *requests, const struct node_request *request,
         if (found < 0)
             return found;
     }
-    /* Writing the starting point has advanced the file offset, so let the text begin at the offset
-     * of the first read. */
+    /* In `history` and `locks`, let the text begin at the offset of the first read. A preceding
+     * write of the starting point (see write_start()) has advanced the file offset. */
     const uint64_t first =
         !reader->started && files[handle->control.file].write == write_start ? offset : 0;
     if (begins || !seek_in_text(reader, offset))

@@ -141,9 +141,10 @@ static void record_declared_dead(struct requests *requests, const struct effect 
         local__notice(requests, &notice, effect->lock, effect->name);
 }
 
-/* Logs a lost claim or lockfile for the operator. A node logs the claims that its own callers lose
- * (fs/node/inflight/releases_and_losses.c), but it may be dead, and that code does not cover
- * lockfiles. So voters and spares also log these losses, as do the learners that are involved. */
+/* Logs a lost claim or lockfile for the operator. The holder's node logs its own lost claims
+ * elsewhere (fs/node/inflight/releases_and_losses.c), but that node may be dead, and that code does
+ * not cover lockfiles. Every member therefore logs the loss here, except that a learner does so
+ * only if it is the holder's node or sent the command. */
 static void notify_operator(struct requests *requests, const struct effect *effect)
 {
     const struct command *command = requests->applying;
@@ -221,8 +222,8 @@ void control__record_effect(struct requests *requests, const struct effect *effe
         bool lost = event_is_loss(requests->applying, effect);
         if (requests->applying->type == COMMAND_DECLARE_DEAD)
             record_declared_dead(requests, effect);
-        /* A break was logged when the claim was revoked, and an unlink concerns only the claim's
-         * own node. */
+        /* Log the loss, with two exceptions: a `lockfs break` was already logged when the claim was
+         * revoked, and an unlink concerns only the claim's own node. */
         if (lost && effect->cause != CAUSE_FORCED && effect->cause != CAUSE_UNLINKED)
             notify_operator(requests, effect);
         count_end(requests, effect, lost);
@@ -241,8 +242,8 @@ void control__record_effect(struct requests *requests, const struct effect *effe
         break;
     case EFFECT_LOCKFILE_REMOVED:
         record_effect(requests, event_name(EVENT_LOCKFILE_REMOVED), effect);
-        /* If the removal follows a revocation or the kill of the holder, that has already been
-         * logged. */
+        /* Log only an expiry or a direct `lockfs break`. If the removal follows a revocation or the
+         * kill of the holder, that cause has already been logged. */
         if (effect->cause == CAUSE_EXPIRED || requests->applying->type == COMMAND_FILE_BREAK)
             notify_operator(requests, effect);
         break;
@@ -371,8 +372,8 @@ static void record_restart(struct requests *requests, const struct command *comm
     add(requests, &event);
 }
 
-/* The end of a delay is reported before its command is applied, so that it precedes the grants that
- * it causes. */
+/* Records the end of a delay, during which a lock was granted to nobody. This runs before the
+ * command is applied, so that the event appears before the resulting grants. */
 static void record_end_of_delay(struct requests *requests, const struct command *command)
 {
     struct delay_view delay;

@@ -30,7 +30,8 @@ static void add_processes(struct json *json, const struct process_id *ids, size_
     json_name(json, "processes", (struct span){list.data, list.len});
 }
 
-/* Adds the fence of a holder, or the reason why it has none. */
+/* Adds a holder's fence (the record of which processes to pause or kill), or the reason why none is
+ * shown. */
 static void add_fence(const struct page *page, struct json *json, uint32_t row, const char *reason)
 {
     const struct fence *fence = row ? &fencing_at(page->requests->fencing, row)->fence : NULL;

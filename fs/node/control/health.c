@@ -108,7 +108,7 @@ const char *requests_log_problem(const struct requests *requests)
     const struct session *session = requests->session;
     if (requests->step->failed)
         return "This node has failed and is stopping.";
-    /* Check for a removal first, because the daemon of a removed member also drains. */
+    /* Test `leaving` before `draining`, because a node that is being removed has both flags set. */
     if (requests->leaving)
         return "This node is being removed from the cluster.";
     if (requests->draining)

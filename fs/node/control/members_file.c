@@ -20,8 +20,8 @@ static const char *state_of(const struct requests *requests, uint64_t id)
         return "self";
     if (!peer || (!peer->up && !peer->heard_ms))
         return "-";
-    /* Test for "stuck" before "down", because the connection to a member that loses large packets
-     * breaks again and again. */
+    /* A "stuck" member stores nothing of what the leader sends. Test for that before "down",
+     * because the connection to a member that loses large packets breaks again and again. */
     if (session_is_stuck(requests->session, id) && peer->disk == DISK_WORKS &&
         !step_unheard_ms(requests->step, id))
         return "stuck";
@@ -463,8 +463,8 @@ static void give_task(struct requests *requests, const struct node_member_task *
 static int invite(struct requests *requests, const struct node_request *request,
                   const struct order *order)
 {
-    /* The join token's number is not secret. It only has to be unique, which the random incarnation
-     * ensures. */
+    /* Derive the join token's number from the incarnation, which is this daemon's random ID. The
+     * number only has to be unique, not secret. */
     const uint64_t number =
         hash_number(session_incarnation(requests->session) + session_seq(requests->session)) | 1;
     struct command command = {.type = COMMAND_INVITE,

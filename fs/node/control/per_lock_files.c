@@ -209,8 +209,9 @@ int control__write_setting(struct requests *requests, const struct node_request 
     return inflight__submit(requests, request, &command, 0, false);
 }
 
-/* A lock's owner can exempt it from fencing, but can choose the mode `all` only if root has set
- * that for the cluster. */
+/* Serves a write to `.fence`, which sets whether the lock's holders are paused or killed when their
+ * claims are in doubt. The owner may always turn fencing off, but may choose the mode `all` only if
+ * root has set `all` for the cluster. */
 int control__write_fence(struct requests *requests, const struct node_request *request,
                          const struct handle *handle)
 {
@@ -223,7 +224,8 @@ int control__write_fence(struct requests *requests, const struct node_request *r
     return inflight__submit(requests, request, &command, 0, false);
 }
 
-/* Writing a token to `token` asks whether its claim is held. */
+/* Checks a token that was written to the file `token`. Returns 0 if its claim is still held,
+ * -ESTALE if not, and -EINVAL if the text is not a number. */
 static int check_token(const struct requests *requests, const struct handle *handle,
                        struct span text)
 {
@@ -236,8 +238,9 @@ static int check_token(const struct requests *requests, const struct handle *han
         return -ESTALE;
     bool held = lock_table_get_claim(requests->table, inode->lock, token, &claim) &&
                 (claim.node != requests->step->config.id || local__has_claim(requests, &claim));
-    /* A handle or process with two claims keeps using the larger token even after that claim has
-     * ended, so accept such a token too. */
+    /* Also accept the token of an ended claim if a current holder still uses it. A handle or
+     * process with two claims keeps using the larger token even after that token's claim has
+     * ended. */
     return held || local__is_token_of_holder(requests, inode->lock, token) ? 0 : -ESTALE;
 }
 

@@ -25,7 +25,7 @@ enum announcement_kind {
     ANNOUNCE_REMOVAL = 'r',   /* unlink it: IN_ATTRIB and IN_DELETE_SELF */
     ANNOUNCE_LINKS = 'l',     /* link it: IN_ATTRIB */
     ANNOUNCE_MOVE = 'm',      /* rename it: IN_MOVE_SELF */
-    ANNOUNCE_DIRECTORY = 'd', /* look it up and find a link count of 0: IN_DELETE_SELF */
+    ANNOUNCE_DIRECTORY = 'd', /* look the name up, and get a link count of 0: IN_DELETE_SELF */
     /* Not an announcement. The announcer looks up a name of this kind to confirm an
      * ANNOUNCE_DIRECTORY. */
     ANNOUNCE_DONE = 'x',

@@ -24,7 +24,7 @@
 #include "fs/state/sessions.h"
 #include "fs/wire/command.h"
 
-struct raft_member; /* raft/raft.h */
+struct raft_member; /* defined in raft/raft.h */
 struct raft_message;
 
 /* The inode number that FUSE uses for the root of the mount. */
@@ -41,8 +41,8 @@ struct node_limits {
 };
 
 enum {
-    /* Sections of the metrics text before those about jobs, each of at most
-     * LIMIT_CONTROL_LINE_BYTES. */
+    /* The metrics text has this many parts before the metrics about jobs. Each part is at most
+     * LIMIT_CONTROL_LINE_BYTES long. */
     NODE_METRICS_PARTS = 4,
     NODE_METRICS_OF_JOB = 9,
     /* The longest metrics line about a job: the metric's name, a path, an id and the value. */
@@ -279,7 +279,7 @@ enum node_setattr {
 /* If this bit is set in the token of IOC_FORCE, the other bits are the inode id of a lockfile. */
 #define NODE_LOCKFILE (UINT64_C(1) << 63)
 /* If both of these bits are set in the token of IOC_FORCE, the other bits are the inode id of an
- * idle file. */
+ * idle file: an empty file that nobody locks or waits for (lockfs.h has the exact conditions). */
 #define NODE_IDLE_FILE (UINT64_C(3) << 62)
 
 /* What the I/O layer knows about a process that may be the holder of a lockfile. */
@@ -293,10 +293,11 @@ struct relative {
 /* The processes around a caller that creates or writes a lockfile. The node decides from these
  * which process holds the lockfile. */
 struct lineage {
-    /* The caller, its parent, and so on, as far as they are in the caller's POSIX session. Once the
-     * list contains `named`, or if `number` is 0, it may stop at a process for which
-     * lineage_acts_for_parent() is false. If the caller writes its own PID, only its `process` has
-     * to be filled in. */
+    /* The caller, its parent, and so on, as far as they are in the caller's POSIX session. The I/O
+     * layer may take two shortcuts:
+     * - If `number` is 0, or the list already contains `named`, it may end the list at a process
+     *   for which lineage_acts_for_parent() is false.
+     * - If the caller writes its own PID, it only has to fill in the caller's `process`. */
     struct relative ancestors[LIMIT_ANCESTORS];
     size_t count;
     uint32_t number; /* the PID in the lockfile, copied from node_needs.number */
@@ -343,9 +344,9 @@ struct node_request {
     uint64_t handle;
     uint32_t mode;     /* permission bits, with the umask already applied */
     bool opener_ended; /* a process in node_needs.openers has exited, or that list was incomplete */
-    /* Filled in only if node_needs.pid_namespace is set. The first is the caller's PID namespace.
-     * The second is a copy of the creator's namespace in struct node_needs, if that namespace no
-     * longer exists. */
+    /* Both are filled in only if node_needs.pid_namespace is set. `pid_namespace` is the caller's
+     * PID namespace. `ended_namespace` is a copy of node_needs.creators if that namespace no longer
+     * exists. */
     struct pid_namespace pid_namespace;
     struct pid_namespace ended_namespace;
     union {
@@ -418,8 +419,9 @@ struct node_request {
          * aligned. */
         struct span structure;
     };
-    /* Set only if node_needs.lineage asks for it and the daemon can see the caller. Such a request
-     * never waits for a linearizable read. */
+    /* The processes that may hold the lockfile. This is set only if node_needs.lineage asks for it
+     * and the daemon can see the caller. A request that has a lineage never waits for a
+     * linearizable read. */
     const struct lineage *lineage;
 };
 
@@ -506,8 +508,9 @@ enum node_event_type {
     NODE_EVENT_MESSAGE,
     NODE_EVENT_CONNECTED, /* a peer has (re)connected, so earlier messages may be lost */
     NODE_EVENT_CLONED,    /* the next message under a peer's id comes from a clone of that peer */
-    /* A voter or spare reports the log position that it has recorded for this node, an earlier
-     * result of node_get_progress(). That reveals a rolled-back disk (rule C33). */
+    /* Another voter or spare reports how far this node's log once reached (an earlier result of
+     * node_get_progress()). If the log now lacks that entry, the disk was rolled back (rule
+     * C33). */
     NODE_EVENT_RECORDED_POSITION,
     /* An iteration of the event loop is over, so the node sends the messages that it has batched.
      * The I/O layer sends this event if node_wants_turn_end() returns true. */
@@ -561,7 +564,9 @@ struct node_event {
     uint64_t paused_ms;
     uint64_t log_room; /* free bytes in the log, from wal_room() */
     bool log_grows;    /* the log can still grow, so new work may wait for space */
-    bool is_followed;  /* timers and renewals are left to a later event of this loop iteration */
+    /* Another event follows in this iteration of the event loop, so the node leaves timers and
+     * lease renewals to that event. */
+    bool is_followed;
     uint64_t snapshot_room; /* bytes available for a snapshot, from snapshot_writer_room() */
     bool snapshot_grows;    /* `snapshot_room` can still grow, so new work may wait for space */
     union {
@@ -725,19 +730,20 @@ struct node_reply {
 enum node_notice_type {
     NODE_NOTICE_UNLINKED = 1,   /* `process` unlinked the claim that `holder` still has open */
     NODE_NOTICE_DIRECTORY_LOCK, /* a directory was opened as if to flock it */
-    NODE_NOTICE_SUBMOUNT,       /* a lock was opened to flock it, and has a mount on or below it */
-    NODE_NOTICE_WRITE_REFUSED,  /* `process` has written to a file without a claim */
-    NODE_NOTICE_NAME_REFUSED,   /* `process` tried link, symlink, mknod or rename in a lock */
-    NODE_NOTICE_SECOND_NAME,    /* `process` holds a lock, and tried to create another name in it */
-    NODE_NOTICE_STALLED,        /* no commit within the operation timeout */
-    NODE_NOTICE_ANSWERED,       /* commits succeed again after STALLED */
-    NODE_NOTICE_LOG_FULL,       /* no room on the disk: new work is refused */
-    NODE_NOTICE_LOG_ROOM,       /* there is disk space again after LOG_FULL */
-    NODE_NOTICE_FORCED,         /* `process` revoked the claim of `holder` */
-    NODE_NOTICE_DECLARED_DEAD,  /* `process` ended the claim of `holder` by LOCKFS_IOC_DEAD */
-    NODE_NOTICE_EXPIRED,        /* the claim or lockfile of `holder` on `holder_node` has expired */
-    NODE_NOTICE_RESTARTED,      /* `holder` lost its claim because its daemon restarted */
-    NODE_NOTICE_STOPPED,        /* `holder` lost its claim because its daemon stopped */
+    /* A caller opened a lock directory to flock it, but something is mounted on or below it. */
+    NODE_NOTICE_SUBMOUNT,
+    NODE_NOTICE_WRITE_REFUSED, /* `process` has written to a file without a claim */
+    NODE_NOTICE_NAME_REFUSED,  /* `process` tried link, symlink, mknod or rename in a lock */
+    NODE_NOTICE_SECOND_NAME,   /* `process` holds a lock, and tried to create another name in it */
+    NODE_NOTICE_STALLED,       /* no commit within the operation timeout */
+    NODE_NOTICE_ANSWERED,      /* commits succeed again after STALLED */
+    NODE_NOTICE_LOG_FULL,      /* no room on the disk: new work is refused */
+    NODE_NOTICE_LOG_ROOM,      /* there is disk space again after LOG_FULL */
+    NODE_NOTICE_FORCED,        /* `process` revoked the claim of `holder` */
+    NODE_NOTICE_DECLARED_DEAD, /* `process` ended the claim of `holder` by LOCKFS_IOC_DEAD */
+    NODE_NOTICE_EXPIRED,       /* the claim or lockfile of `holder` on `holder_node` has expired */
+    NODE_NOTICE_RESTARTED,     /* `holder` lost its claim because its daemon restarted */
+    NODE_NOTICE_STOPPED,       /* `holder` lost its claim because its daemon stopped */
     /* `process` (user `uid`, on `node`) revoked the claim or removed the lockfile of `holder`. */
     NODE_NOTICE_BROKEN,
     /* `process` closed a claim right after its grant. If it was an O_EXCL claim (`token` is set)
@@ -767,8 +773,8 @@ enum node_notice_type {
     NODE_NOTICE_CLOCK,      /* the clock of `node` is faster than the leader's by `permille` */
 };
 
-/* A log message for the operator. A comment that begins with notice types applies to those
- * types. */
+/* A log message for the operator. Where a member's comment begins with notice types, such as
+ * "CLOCK:", it gives the member's meaning in notices of those types. */
 struct node_notice {
     enum node_notice_type type;
     uint64_t token;
@@ -869,7 +875,8 @@ enum node_action_type {
      * so all other rows are free. */
     NODE_ACTION_FENCE,
     NODE_ACTION_OPEN_FILE,
-    /* Inform the fencer that no leader dates this node's last heartbeat earlier than `heard_ms`. */
+    /* Pass the start of this node's lease, `heard_ms`, to the fencer. No leader counts the lease
+     * from an earlier time. */
     NODE_ACTION_FENCE_LEASE,
     NODE_ACTION_READY,  /* the first session has begun, so all requests can now be served */
     NODE_ACTION_LOST,   /* the open file `handle` lost its claim; wake those who poll it */

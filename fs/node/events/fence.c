@@ -8,8 +8,8 @@ enum fence_verdict fence_verdict(const struct fence *fence, const struct fence_t
                                  int64_t *ret_until_ms)
 {
     const int64_t pause_ms = times->heard_ms + fence->lease_ms - fence->margin_ms;
-    /* The margin of a claim is a seventh of its lease, so the search for its processes begins
-     * halfway through the lease. */
+    /* Start searching for the holder's processes 2.5 margins before the pause. For a claim, whose
+     * margin is a seventh of its lease, that is halfway through the lease. */
     const int64_t prepare_ms = pause_ms - (int64_t)fence->margin_ms * 5 / 2;
     *ret_until_ms = INT64_MAX;
     if (fence->cause)

@@ -53,9 +53,9 @@ enum fence_cause {
 
 enum { FENCE_CAUSES = FENCE_FENCER_DIED + 1 };
 
-/* Indexes into `processes` in the fence of a claim. The closer is set to the locker once the lock
- * has survived a close(2) by that process. That is the only way to recognize an OFD lock, which
- * belongs to the open file and not to a process. */
+/* Indexes into `processes` in the fence of a claim. If the locker calls close(2) and the lock
+ * survives, the node copies the locker to FENCE_CLOSER_AT. That is the only way to recognize an OFD
+ * lock, which belongs to the open file and not to a process. */
 enum { FENCE_OPENER_AT, FENCE_LOCKER_AT, FENCE_CLOSER_AT };
 /* Indexes into `users` of a fence. The owner of a lockfile is included because that user may break
  * it. */

@@ -61,7 +61,8 @@ static inline uint32_t step_max_drift_permille(const struct step *step)
 void step_fail(struct step *step, const char *reason);
 /* Stops the node, because another daemon has taken the place of this one. */
 void step_fence(struct step *step);
-/* Stops the node, because the cluster knows of a later state of this node's session. */
+/* Stops the node, because the log has commands of its session that it never sent. Its machine was
+ * rolled back or cloned. */
 void step_fail_outdated(struct step *step);
 
 /* Returns what the I/O layer knows about the node `id`, or NULL if it knows nothing. */

@@ -213,8 +213,8 @@ void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause)
     struct lock_view lock;
     if (record->state >= HOLDER_KILLING)
         return;
-    /* The lock's owner may have changed, and the new owner may have caused the loss. Only processes
-     * that this user may signal are killed. */
+    /* Record the lock's current owner, who may have changed and may have caused the loss. The
+     * fencer kills only processes that this user may signal. */
     if (lock_table_get_lock(fencing->table, record->fence.lock, &lock) && lock.uid)
         record->fence.users[FENCE_LOCK_OWNER_AT] = lock.uid;
     record->fence.cause = cause;

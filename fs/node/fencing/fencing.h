@@ -82,8 +82,9 @@ void fencing_add_killed(struct fencing *fencing, struct process_id process);
 const struct fence_record *fencing_at(const struct fencing *fencing, uint32_t row);
 /* Returns the fence row of the lockfile with this key, or 0 if it has no fence. */
 uint32_t fencing_lockfile_row(const struct fencing *fencing, uint64_t key);
-/* Adds a reference to the fence with the kind, handle and locker of `wanted`, and creates it if
- * necessary. Returns its row, or 0 if the table is full of fences whose kill is still in flight. */
+/* Adds a reference to the fence that has the same kind, handle and locking process as `wanted`, and
+ * creates that fence if necessary. Returns its row, or 0 if the table is full of fences whose kill
+ * is still in flight. */
 uint32_t fencing_use(struct fencing *fencing, const struct fence *wanted);
 /* Drops a reference to the fence in `*row`, and sets `*row` to 0. Does nothing if it is 0
  * already. */
@@ -104,9 +105,11 @@ void fencing_republish(struct fencing *fencing);
 
 /* Pauses and kills */
 
-/* Call this while the lease of a fenced claim has run out. Returns the time until which the node
- * may keep the claim: a distant one if its holder is paused, a near one if the fencer has yet to
- * report, and 0 if the holder cannot be paused or is being killed. */
+/* Call this for a fenced claim whose lease has run out. Returns the time until which the node may
+ * keep the claim:
+ * - far in the future if the holder is paused;
+ * - shortly after now if the fencer has yet to report the pause;
+ * - 0 if the holder cannot be paused or is being killed. */
 uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row);
 /* Names the user who has broken a lockfile, before its holder is killed. The fencer spares
  * processes that this user may not signal. */
@@ -126,7 +129,8 @@ struct fencing_counts fencing_counts(const struct fencing *fencing);
 
 /* Recording reports in the replicated log */
 
-/* Call this at the end of each step. If it returns true, call fencing_propose_reports(). */
+/* Call this at the end of each step. Returns true if reports are due to be written to the log, in
+ * which case the caller must call fencing_propose_reports(). */
 bool fencing_tick(struct fencing *fencing);
 /* Proposes FENCED commands for the oldest reports that are not in the log yet. */
 void fencing_propose_reports(struct fencing *fencing);

@@ -11,8 +11,10 @@
 enum fence_note_state {
     NOTE_FREE = 0,
     NOTE_PAUSED,
-    NOTE_DUE,    /* the holder was killed or resumed, and that is not in the log yet */
-    NOTE_LOGGED, /* a logged kill is kept while there is room, to ignore duplicate reports */
+    NOTE_DUE, /* the holder was killed or resumed, and that is not in the log yet */
+    /* The kill is in the log; its note is kept while there is room, to recognize duplicate
+     * reports. */
+    NOTE_LOGGED,
 };
 
 /* The fencer's report of one pause or kill, kept until it has been written to the replicated

@@ -1,8 +1,9 @@
 /* Allocates the fencing module, and lists the parts of it that survive a live restart. */
 #include "fencing_internal.h"
 
-/* Each handle may need a fence for an O_EXCL claim and one for a flock claim, and there are as many
- * fcntl records as handles. */
+/* Returns the capacity of the table of fences. It has three rows for each open file (handle), plus
+ * the rows for lockfiles: a handle can have one O_EXCL claim and one flock claim, and the node
+ * allows as many fcntl claims as handles. */
 static uint32_t rows_max(const struct node_limits *limits)
 {
     return 3 * limits->handles + lockfile_holders_max(&limits->table);
@@ -40,7 +41,8 @@ void fencing_init(struct fencing *fencing, struct step *step, const struct lock_
     fencing->session = session;
 }
 
-/* These names are part of the checkpoint's format: see fs/node/requests/live_restart.c. */
+/* The members that are saved for a live restart. Their names are part of the checkpoint's format,
+ * so read fs/node/requests/live_restart.c before renaming one. */
 /* clang-format off */
 #define FENCE_RECORD(X, T) \
     X(T, uses) X(T, state) X(T, fence) X(T, heard_ms) X(T, report_due_ms) X(T, report_steps) \

@@ -1,12 +1,16 @@
 /*
- * Tracks whether the fencer has paused or killed the process tree behind each fence, and decides
- * how long the node waits for the fencer to report that (rule C30).
+ * Tracks whether the holders of locks have been paused or killed, and decides how long the node
+ * waits to hear of that (rule C30).
+ *
+ * A *fence* describes one holder to the *fencer*, the separate process that pauses or kills the
+ * holder's process tree and reports the outcome. After its lease has run out, a claim is kept for a
+ * *grace period* if its holder is paused or about to be.
  */
 #include "fencing_internal.h"
 
-/* The deadline of a claim whose holder is paused. It is never reached. Unlike UINT64_MAX, which
- * means no deadline, it keeps the claim under review, so that the session does not lapse and a
- * renewal is noticed. */
+/* The deadline of a claim whose holder is paused, which is never reached. UINT64_MAX would not do,
+ * because it means "no deadline". With a finite deadline the node keeps checking the claim, so the
+ * session does not lapse and a lease renewal is noticed. */
 #define WHILE_PAUSED_MS ((uint64_t)INT64_MAX)
 
 /* The node waits for the fencer to confirm a pause in intervals of this length, and counts the
@@ -21,10 +25,14 @@ static uint32_t report_steps(const struct fencing *fencing)
     return LIMIT_FENCE_REPORT_MS / REPORT_STEP_MS + fencing->records.used / 1000;
 }
 
-/* Returns when the grace period of a fence ends, or 0 if it has none. A reported pause is valid
- * only for the lease on which it was based, since a later renewal may have resumed the holder. The
- * wait for a report starts only now, because the fencer may not have been able to run either, for
- * example while the machine slept. */
+/*
+ * Returns when the grace period of a fence ends, or 0 if it has none.
+ *
+ * If the lease was renewed since the fencer reported a pause, the holder may have been resumed, so
+ * the node waits for a new report. A wait is timed from the call that starts it and not from the
+ * end of the lease, because the fencer may have been unable to run, for example while the machine
+ * slept.
+ */
 uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row)
 {
     struct fence_record *record = fencing__at(fencing, row);

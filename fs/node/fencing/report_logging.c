@@ -71,7 +71,7 @@ static uint32_t make(struct fencing *fencing, const struct fence *fence)
     if (notes->slots.used == notes->slots.capacity)
         set_state(notes, notes->logged.head, NOTE_FREE);
     const uint32_t slot = slab_take(&notes->slots);
-    assert(slot); /* the quota leaves a slot that is free or holds a logged note */
+    assert(slot); /* the quota ensures that a slot was free, or could be freed above */
     note_at(notes, slot)->fence = *fence;
     note_at(notes, slot)->first_ms = fencing->step->now_ms;
     index_add(&notes->by_fence, hash_number(fence->id), slot);

@@ -35,7 +35,9 @@ void inflight__cancel(struct requests *requests, struct request *request, int er
     requests->step->account = request->account;
     if (request->state == REQUEST_GRANTED)
         inflight__end_converted(requests, handle, request);
-    request->keeps_leftover = false; /* leftover claims are released when the CANCEL is applied */
+    /* Keep inflight__finish() from releasing the owner's unreported fcntl claims now. That is done
+     * when the CANCEL is applied. */
+    request->keeps_leftover = false;
     inflight__finish(requests, request);
     if (inflight__propose(requests, &command, true))
         step_fail(requests->step, "no room in the log to give up a request");

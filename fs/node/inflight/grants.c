@@ -72,14 +72,13 @@ static void reply_refused(struct requests *requests, struct handle *handle, stru
     inflight__conclude(requests, request, error);
 }
 
-/*
- * Answers a request B that has found a claim already held, although that claim was never reported.
- * It was granted to an earlier request A, which was cancelled, and whose CANCEL is in flight.
- *
- * That CANCEL ends a flock claim, so B is proposed again after it. But the CANCEL spares an fcntl
- * claim that B has found, so B's caller gets that claim. The exception is an fcntl claim that is
- * revoked, or whose handle is closed or stale. It is released here, and B is proposed again.
- */
+/* Answers a request B whose result is "already held", for a claim that was never reported. That
+ * happens if the claim was granted to an earlier request A, which was cancelled and whose CANCEL
+ * command is in flight. There are three cases:
+ * - A flock claim will be ended by the CANCEL, so B is proposed again after the CANCEL.
+ * - An fcntl claim survives the CANCEL because B has found it, so B's caller gets the claim.
+ * - An fcntl claim that is revoked, or whose handle is closed or stale, is released here, and B is
+ *   proposed again. */
 static void answer_unreported(struct requests *requests, struct handle *handle,
                               struct request *request, const struct effect *claim)
 {
@@ -124,8 +123,8 @@ static bool is_pending(const struct requests *requests, uint64_t token)
     return at != 0;
 }
 
-/* Whether so little of the lease is left that fenced holders are being paused. A holder that
- * started now could not be paused before the lease ends. */
+/* Whether so little of the lease is left that fencing is already pausing lock holders. No grant is
+ * reported then, because the new holder could not be paused before the lease ends. */
 static bool is_time_to_pause(const struct requests *requests, const struct effect *claim)
 {
     const uint64_t margin_ms =
@@ -344,9 +343,9 @@ void inflight__settle_request(struct requests *requests, struct handle *handle,
     /* The reply may need a new inode, which is charged to the handle's user. */
     requests->tree.account = handle->account;
     const enum outcome outcome = outcome_of(requests, handle, request, claim, error);
-    /* If the holder is fenced or was promised a lease, a conversion that has to wait for a renewal
-     * counts as reported at once. Otherwise a paused holder would lose its fence together with the
-     * replaced claims. */
+    /* If the holder is fenced or was promised a lease, record a conversion's new claim as reported
+     * now, although the reply waits for a lease renewal. Otherwise the fence that keeps the holder
+     * paused would end together with the replaced claims. */
     const bool is_in_doubt = outcome == OUTCOME_WAIT_FOR_LEASE && !handle_is_lost(handle) &&
                              may_be_withheld(requests, handle);
     if ((outcome == OUTCOME_NO_CALLER || is_in_doubt) && !error && !claim->already_held)

@@ -46,7 +46,8 @@ struct pending_part {
     struct list retries;            /* the requests in REQUEST_RETRYING */
     struct slab undos;
     struct list undos_in_order;
-    /* Carried from one session to the next within a single step. */
+    /* The END_RUN commands that the next session must propose again. They are kept only during the
+     * step in which the session changes. */
     struct unapplied_run_end *run_ends;
     uint32_t run_ends_count;
     /* How many FORCE, DECLARE_DEAD and GIVE_BACK commands are in flight. */
@@ -81,9 +82,9 @@ void inflight__retry_or_fail(struct requests *requests, struct request *request)
 void inflight__end_pending_grants(struct requests *requests, uint64_t token);
 /* Fails or retries the requests for a claim that was revoked before its grant was reported. */
 void inflight__revoke_pending_grants(struct requests *requests, uint64_t token);
-/* Call this after a snapshot, which may have skipped the grant of an fcntl conversion whose request
- * was cancelled. The new claim includes bytes that the owner believes it holds, so it counts as
- * reported from now on (rule C8). */
+/* Records as reported the claims of cancelled fcntl conversions that include bytes which their
+ * owner believes it holds (rule C8). Call this after restoring a snapshot, which may have skipped
+ * the grant of such a conversion. */
 void inflight__keep_conversions(struct requests *requests);
 
 /* releases_and_losses.c */
@@ -112,8 +113,8 @@ int inflight__flush(struct requests *requests, const struct node_request *reques
 void inflight__flush_all_of(struct requests *requests, const struct process *process);
 
 /* grace.c */
-/* The fencer has killed a process tree that held a claim. The claim's handle loses all its claims,
- * at once or as soon as no other process can rely on them. */
+/* Call this when the fencer has killed a process tree that held a claim. The claim's handle loses
+ * all its claims, at once or as soon as no other process can rely on them. */
 void inflight__job_killed(struct requests *requests, const struct fence_report *report);
 /* Takes away the claims of a handle although its lease may still be valid, as `lockfs break` or a
  * shutdown does. The claims are withheld from others until the holders are killed and any promised
@@ -162,8 +163,8 @@ uint64_t inflight__promised_ms(const struct requests *requests, const struct han
  * file. */
 int inflight__promise_lease(struct requests *requests, struct handle *handle,
                             const struct process *asker);
-/* Call this before an fcntl ACQUIRE is proposed. If it may replace claims whose lease was promised,
- * the promise is recorded for its handle too. */
+/* Call this before an fcntl ACQUIRE is proposed. If the ACQUIRE may replace claims for which
+ * LOCKFS_IOC_LEASE has promised a lease, this records the same promise for `handle`. */
 int inflight__pass_promise_on(struct requests *requests, struct handle *handle,
                               const struct command *acquire);
 
@@ -171,9 +172,9 @@ int inflight__pass_promise_on(struct requests *requests, struct handle *handle,
 /* Fails a handle's unanswered requests for claims or for a job run with ESTALE. Call it when the
  * handle has lost a claim. */
 void inflight__cancel_all_of(struct requests *requests, const struct handle *handle);
-/* One thread has closed a descriptor while another thread of the same owner waits through it for an
- * fcntl lock. Such requests fail with EBADF now. After a grant the kernel would return EBADF as
- * well, but would never unlock the bytes. */
+/* Fails an owner's blocking fcntl requests on a handle with EBADF. Call it when another thread of
+ * that owner has closed the descriptor. If such a request were granted later, the kernel would
+ * return EBADF as well, but would never unlock the bytes. */
 void inflight__cancel_closed_waits(struct requests *requests, uint32_t inode, uint64_t handle,
                                    uint64_t owner);
 /* Cancels a request for a claim, and replies with `error`. A CANCEL command undoes whatever the
@@ -184,8 +185,8 @@ void inflight__cancel(struct requests *requests, struct request *request, int er
 /* Proposes to remove the name that a request's command may have created. Call it when the request
  * is about to fail. */
 void inflight__undo(struct requests *requests, struct request *request);
-/* Like inflight__undo(), for the lockfile that a restarted open(2) has created, if any. No room is
- * reserved for this command any more, so the name stays if there is none. */
+/* Like inflight__undo(), for the lockfile that a restarted open(2) has created, if any. No log
+ * space is reserved for this undo, so the lockfile stays if there is no room for the command. */
 void inflight__undo_restarted(struct requests *requests, const struct restarted_call *call);
 /* Undoes and forgets the restarted system calls of a process that has exited. */
 void inflight__end_restarts_of(struct requests *requests, const struct process *process);
@@ -238,10 +239,15 @@ void inflight__start_deadline(struct requests *requests, struct request *request
  * waiting for. Call it when a CANCEL is applied, and when a request with `keeps_leftover` finishes.
  */
 void inflight__end_leftovers(struct requests *requests, uint32_t file, uint64_t owner);
-/* Call this when a request in REQUEST_GRANTED is cancelled. It acts only if the grant has converted
- * older claims. The lease did not cover those either, so they were never reported or have been
- * lost. The new claim is released here if it is revoked, or if the handle is closed or has lost a
- * claim. Otherwise it is left to another request for its bytes, or to inflight__end_leftovers(). */
+/*
+ * Call this when a request with a pending grant is cancelled. If the grant was a conversion, this
+ * releases the unreported new claim if that claim is revoked, or if the handle is closed or has
+ * lost a claim. Otherwise the claim is left to another request for its bytes, or to
+ * inflight__end_leftovers().
+ *
+ * The lease did not cover the replaced claims either, so those were never reported or have been
+ * lost.
+ */
 void inflight__end_converted(struct requests *requests, const struct handle *handle,
                              const struct request *request);
 /* Proposes to end a claim that was never reported. `clean` means that no caller loses anything as a

@@ -47,7 +47,8 @@ void inflight__remember_run_ends(struct requests *requests)
     }
 }
 
-/* There is room for these commands, since they fitted into the outbox of the last session. */
+/* The result of each proposal is ignored: there is room for these commands, since as many fitted
+ * into the previous session's queue of unapplied commands. */
 void inflight__repeat_run_ends(struct requests *requests)
 {
     for (uint32_t i = 0; i < requests->pending->run_ends_count; i++) {

@@ -54,8 +54,9 @@ void inflight__end_leftovers(struct requests *requests, uint32_t file, uint64_t 
         }
         if (replica_is_restoring(requests->replica) &&
             local__knew_replaced(requests, handle, claim.owner, claim.token))
-            continue; /* the owner relies on these bytes; inflight__keep_conversions() adopts them
-                       */
+            /* Keep the claim: its owner relies on these bytes, and inflight__keep_conversions()
+             * will record it as reported. */
+            continue;
         /* This command must not use the log space reserved for releases, because a release of the
          * same claim may be in flight and have used it already. */
         struct command command = {.type = COMMAND_LOSE, .token = claim.token, .lose.clean = true};

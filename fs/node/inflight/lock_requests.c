@@ -40,7 +40,8 @@ static struct command command_of(const struct requests *requests, const struct h
 bool inflight__table_refuses(const struct requests *requests, const struct handle *handle,
                              const struct lock_request *asked)
 {
-    /* A request must not overtake earlier commands of its handle. */
+    /* Refuse nothing locally while the handle has commands in flight, because the request must not
+     * overtake them. */
     if (asked->wait || asked->how == NODE_FLOCK_UNLOCK || handle->commands ||
         !local__may_show_table(requests))
         return false;
@@ -80,11 +81,13 @@ static int prepare_acquire(struct requests *requests, const struct node_request 
     if (exists)
         session_note_ttl(requests->session, lock.ttl_ms ? lock.ttl_ms : handle->options.ttl_ms);
     command->type = COMMAND_ACQUIRE;
-    /* Set explicitly, because the step's account is 0 during a retry. */
+    /* Charge the command to the request's user explicitly, because `step->account` is 0 during a
+     * retry. */
     command->account = request->account;
     command->process = request->process;
     command->claim.wait = asked->wait;
-    if (!asked->allowed) /* the caller's groups are no longer known in a retry */
+    /* A retry keeps the earlier result, because the caller's groups are no longer known. */
+    if (!asked->allowed)
         handle->may_write = local__may_write(requests, request, handle);
     command->claim.by_reader = !handle->may_write;
     command->claim.is_standby = handle->options.is_standby;
@@ -95,7 +98,9 @@ static int prepare_acquire(struct requests *requests, const struct node_request 
     if (!local__same_process(&handle->opener, &request->process))
         command->claim.opener = handle->opener;
     local__handle_set_locker(requests, handle, &request->process);
-    if (asked->allowed) /* a retry had no linearizable read, so it cannot be refused locally */
+    /* Never refuse a retry here: no linearizable read has shown that the local table is up to
+     * date. */
+    if (asked->allowed)
         return 0;
     if (!handle->may_claim && exists && !local__holds_in_table(requests, handle) &&
         !local__may_claim(&lock, request))
@@ -134,7 +139,8 @@ static int acquire_flock(struct requests *requests, const struct node_request *r
         handle->flock.shared_seq = session_seq(requests->session);
         return 0;
     }
-    /* an upgrade ends the shared claim */
+    /* An exclusive request counts as a possible unlock, because an upgrade ends the handle's shared
+     * claim. */
     handle->flock.unlock_seq = session_seq(requests->session);
     struct claim_view held;
     const bool is_downgrading = handle->flock.shared_seq > session_applied_seq(requests->session);
@@ -159,10 +165,14 @@ static int acquire_range(struct requests *requests, const struct node_request *r
     return error;
 }
 
-/* Each claim has reserved log space for one UNLOCK, and `is_release` says that this is that one. A
- * second UNLOCK that is sent before the first is applied may be refused like any new work, and so
- * may one that unlocks only parts of claims. If that happens and no caller is waiting for the
- * result, the claim lasts until its handle is closed. */
+/*
+ * Proposes an UNLOCK command. Each claim has reserved log space for one UNLOCK, and `is_release`
+ * says that this command may use that space.
+ *
+ * A second UNLOCK that is sent before the first is applied has no reserved space, and neither has
+ * an UNLOCK of only parts of claims. These may be refused like any new work. If that happens and no
+ * caller is waiting for the result, the claim lasts until its handle is closed.
+ */
 static int propose_unlock(struct requests *requests, const struct node_request *request,
                           struct handle *handle, const struct lock_request *asked,
                           struct command *command, bool is_release)
@@ -226,9 +236,9 @@ void inflight__retry(struct requests *requests, struct request *retried)
     const uint32_t slot = local__slot_of(requests, retried);
     struct handle *handle = local__handle(requests, given_up.handle);
     assert(given_up.kind == KIND_FLOCK || given_up.kind == KIND_FCNTL);
-    requests->step->account = 0; /* the request has already passed its user's quota check */
+    requests->step->account = 0; /* skip the quota check, which the request has already passed */
     inflight__finish(requests, retried);
-    if (!handle_is_open(handle)) { /* nobody would release the claim */
+    if (!handle_is_open(handle)) { /* nobody would release a claim of a closed handle */
         local__reply_error(requests, slot, -EBADF);
         return;
     }

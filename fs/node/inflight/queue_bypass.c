@@ -50,7 +50,8 @@ static bool allows_bypass(const struct requests *requests, const struct command 
                           const struct handle *handle)
 {
     EACH_FCNTL_RECORD (record, requests, handle) {
-        /* The lock table itself takes the claims of the request's own owner into account. */
+        /* Skip the claims of the request's own fcntl owner, which the lock table takes into account
+         * itself. */
         if (record->owner != acquire->claim.owner && fits_beside(requests, acquire, record->token))
             return true;
     }
@@ -105,14 +106,16 @@ bool inflight__will_queue(const struct requests *requests, const struct command 
         (command->claim.kind == CLAIM_FCNTL &&
          !lock_table_has_obstacle(requests->table, command->lock, command->name, &by)))
         return false;
-    /* A caller's own claims do not conflict with its request, and it may be releasing one. */
+    /* Do not predict a wait if the caller has claims or commands on this file. Its own claims do
+     * not conflict with its request, and it may be releasing a claim. */
     if (handle->commands || local__holds_in_table(requests, handle) ||
         (command->claim.kind == CLAIM_FCNTL &&
          local__holds_fcntl(requests, handle->inode, command->claim.owner)))
         return false;
-    /* The conflicting claim may already be closed, with its release still buffered because it was
-     * not urgent. If nobody else waits, this request is granted as soon as that release is
-     * committed. So the request must be urgent, which flushes the release along with it. */
+    /* Do not predict a wait if nobody else waits and the conflicting claim may already be closed on
+     * this node. Its release may still be buffered, and this request will be granted as soon as
+     * that release is committed. Returning false makes the request urgent, which flushes the
+     * release too. */
     return has_waiters(requests, file) ||
            !local__may_hide(requests, command->lock,
                             shares_resource(requests, file) ? whole_lock : command->name);

@@ -67,9 +67,9 @@ static void unlock_closed(struct requests *requests, const struct node_request *
         .claim.owner = request->fcntl.owner,
         .claim.range_end = UINT64_MAX,
     };
-    /* Reported claims have reserved log space for this command, but a request that is still in
-     * flight has not. If there is no space to unlock what such a request may get, its claim lasts
-     * until its handle is closed. */
+    /* The UNLOCK may be refused unless `reserved` is set: reported claims have reserved log space
+     * for it, but a lock request that is still in flight has not. After a refusal, any claim that
+     * such a request gets lasts until its handle is closed. */
     const bool urgent = inflight__is_awaited(requests, slot);
     int error = 0;
     switch (flush_reply_of(requests, request, held)) {
@@ -318,8 +318,8 @@ void inflight__forget_commands(struct requests *requests)
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->state == HANDLE_FREE)
             continue;
-        /* A handle lives until its last command is applied, so this loop reaches every inode that
-         * counts a command. */
+        /* Reset the inodes' counts of commands in flight. Going through the handles reaches all
+         * such inodes, because a handle lives until its last command is applied. */
         if (handle->type == HANDLE_FILE) {
             struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
             inode->fcntl_requests = inode->waits_proposed = 0;

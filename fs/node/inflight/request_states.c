@@ -97,8 +97,8 @@ struct handle *inflight__count_command(struct requests *requests, const struct c
     const bool ends = type == COMMAND_RELEASE || type == COMMAND_CANCEL || type == COMMAND_UNLOCK;
     struct handle *handle =
         (claims || ends) && command->handle ? local__handle(requests, command->handle) : NULL;
-    /* A CANCEL keeps the reservation, because the cancelled waiter may be granted the lock before
-     * the CANCEL is applied. */
+    /* A CANCEL reserves room for a claim, like the ACQUIRE that it cancels, because the lock may
+     * still be granted before the CANCEL is applied. */
     const bool may_claim = claims || (type == COMMAND_CANCEL && handle);
 
     assert(handle || !claims); /* a handle lives until its last command is applied */

@@ -10,8 +10,8 @@
 
 static const size_t in_deadlines = offsetof(struct request, in_deadlines);
 
-/* The start time of the process is omitted, so that an UNLINK fits into the log space reserved for
- * a release. */
+/* Copies the caller's identity into a command, without the start time of its process, so that an
+ * UNLINK fits into the log space reserved for a release. */
 void inflight__name_caller(const struct node_request *from, struct command *command)
 {
     command->caller = (struct caller){.uid = from->uid, .account = from->account};
@@ -167,9 +167,9 @@ void inflight__conclude(struct requests *requests, struct request *request, int 
         local__reply_done(requests, local__slot_of(requests, request));
 }
 
-/* An unlock reports success even though it was not applied, because its claim will end with the
- * command or with the session. After an error, a program would conclude that it still holds the
- * lock (rule C7). */
+/* A request to unlock gets success instead of `error`, because the claim will end anyway, either
+ * when the command is applied or with the session. After an error, a program would conclude that it
+ * still holds the lock (rule C7). */
 void inflight__give_up(struct requests *requests, struct request *request, int error)
 {
     const bool unlocks = request->kind == KIND_UNLOCK;

@@ -167,15 +167,14 @@ static bool has_natural_mtime(const struct inode_view *inode)
 }
 
 /*
- * Every path leads through directories whose entries other nodes change. Those changes must not
- * wait for a distant node's read lease, so that node shows an approximate mtime for a busy
- * directory. The mtime stays exact in three cases:
- * - A program has set it explicitly, and may be using it as a lock.
- * - The lock is idle, and programs use its mtime to decide that it is stale.
- * - The directory is open, and tar(1) compares the mtime before and after reading it.
+ * A busy directory gets an approximate mtime on a distant node, which answers reads locally under a
+ * read lease. If the mtime were exact, every change of the directory's entries would have to wait
+ * for that node. A directory does not count as busy in three cases:
+ * - A program has set its mtime explicitly, and may be using the mtime as a lock.
+ * - It is an idle lock, and programs use its mtime to decide that the lock is stale.
+ * - It is open, and tar(1) compares the mtime before and after reading it.
  *
- * After a change, a lock counts as busy for as long as the leader would refuse a read lease for its
- * key.
+ * After a change, a lock counts as busy for as long as the leader would refuse a read lease for it.
  */
 bool local__counts_as_busy(const struct requests *requests, const struct lock_view *lock)
 {
@@ -200,8 +199,8 @@ static void show_present(const struct requests *requests, struct node_attr *attr
     attr->set_mtime_ns = 0;
 }
 
-/* An mtime that a program has set explicitly must stay exact, because the program may be using it
- * as a lock. */
+/* Returns false if a program has set the directory's mtime explicitly. Such an mtime must stay
+ * exact, because the program may be using it as a lock. */
 bool local__may_show_present(const struct requests *requests, uint64_t id)
 {
     struct inode_view inode;

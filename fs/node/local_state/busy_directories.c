@@ -17,8 +17,9 @@ static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
     return false;
 }
 
-/* A directory stays busy until its restarted unlinks have returned. Otherwise another thread could
- * lock the directory and create the name again, and inotify(7) would report that first. */
+/* A directory also counts as busy while an unlink(2) in it, which the node has made the kernel
+ * restart, has yet to return. Otherwise another thread could create the name again, and inotify(7)
+ * would report the creation before the removal. */
 bool local__is_busy_directory(const struct requests *requests, uint64_t ino)
 {
     const struct directory_use *use = recent_get(&requests->restarts.directories, ino);

@@ -18,10 +18,10 @@
  */
 #include "local.h"
 
-/* The table is set-associative. If a set is full, a new directory replaces its first entry and a
- * new name its second, so a full table does not keep a busy name out. The other entries stay as
- * long as they are used. If every entry could be replaced, none might last long enough to count
- * several opens. */
+/* Which entry is evicted from a full set of `opened_names`, the set-associative table that counts
+ * opens. A new directory evicts the first entry and a new name the second, so a busy name always
+ * gets in. The other entries stay as long as they are used. If every entry could be evicted, none
+ * might last long enough to count several opens. */
 enum spare_way { WAY_OF_DIRECTORIES, WAY_OF_NAMES };
 
 /* Finds or creates the entry for a hash. An entry that has been unused for NODE_NAME_CACHED_MS
@@ -52,8 +52,9 @@ static void count_open(struct opened_name *opened, bool after_pause, uint64_t no
 }
 
 /* Counts an open of a free name. Returns whether the name has now been opened NODE_OPENED_OFTEN
- * times without a pause. Only a pause of the whole directory counts, because callers that queue for
- * the kernel's lock on the directory open each single name less often. */
+ * times without a pause. A pause is a time without any open in the whole directory. Gaps between
+ * the opens of one name do not count, because they grow when callers queue for the kernel's lock on
+ * the directory. */
 static bool count_open_of_name(struct requests *requests, const struct kernel_inode *name)
 {
     const struct span text = TREE_NAME(&requests->tree, name);

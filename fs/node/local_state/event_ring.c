@@ -113,7 +113,8 @@ void event_ring_add(struct event_ring *events, const struct event *event)
 
     if (events->lines->reached < events->end + len)
         events->lines->reached = events->end + len;
-    /* Store `reached` first, because the process may die during the copy. */
+    /* Keep the compiler from moving the update of `reached` after the copy. If this process dies
+     * during the copy, the next worker learns from `reached` which lines may be overwritten. */
     __atomic_signal_fence(__ATOMIC_SEQ_CST);
     size_t from = at(events->end);
     size_t run = LIMIT_EVENTS_BYTES - from < len ? LIMIT_EVENTS_BYTES - from : len;

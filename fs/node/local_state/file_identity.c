@@ -105,9 +105,9 @@ uint32_t local__cache_lock_name(struct requests *requests, uint32_t slot)
                : 0;
 }
 
-/* If the kernel may have cached the name of the removed lock, a new lock may have that name now.
- * ESTALE makes the kernel look the name up again. The new lock is too young to be cached, so the
- * caller does not get a second ESTALE. */
+/* Returns ESTALE if the kernel may have cached the name of the removed lock, because a new lock may
+ * have that name now, and ESTALE makes the kernel look the name up again. The new lock is too young
+ * to be cached, so the caller does not get a second ESTALE. */
 int local__error_of_removed(const struct requests *requests, const struct kernel_inode *inode)
 {
     const struct kernel_inode *lock =
@@ -141,10 +141,10 @@ static bool may_lead_anywhere(const struct requests *requests, const struct kern
            lock_table_look_up(requests->table, lock, name);
 }
 
-/* mkdir, link and symlink begin with a LOOKUP of the new name. If that gets ESTALE, the kernel
- * fails the call. If it gets ENOENT, the kernel sends the MKDIR, LINK or SYMLINK, and an ESTALE for
- * that request makes it walk the path again. So a LOOKUP gets ENOENT whenever the name really does
- * not exist. */
+/* A LOOKUP in a removed lock gets ENOENT, not ESTALE, whenever the name really does not exist. This
+ * matters for mkdir, link and symlink, which begin with a LOOKUP of the new name. After ESTALE the
+ * kernel would fail the call. After ENOENT it sends the MKDIR, LINK or SYMLINK, and an ESTALE for
+ * that request makes it walk the path again. */
 int local__error_of_lookup_in_removed(const struct requests *requests,
                                       const struct kernel_inode *lock, struct span name)
 {
@@ -180,8 +180,9 @@ uint64_t local__fcntl_owner(const struct node_request *request, const struct han
     return request->fcntl.owner ^ inode_owner_mask(handle->recreated);
 }
 
-/* If the handle cannot be moved to the inherited lock, the lock table later fails its request with
- * ESTALE. */
+/* A file that was linked or renamed can inherit the lock of the unlinked file that had its new
+ * name. This function points the request's handle at that lock. If that is not possible, the lock
+ * table later fails the request with ESTALE. */
 void local__follow_lock(struct requests *requests, const struct node_request *request)
 {
     char buffer[INODE_LOCK_NAME_BYTES];
@@ -224,7 +225,8 @@ int local__find_names(const struct requests *requests, const struct node_request
         break;
     }
     if (is_by_handle(request, handle)) {
-        /* An open file may lock its name even if another file has that name now. */
+        /* Use the name under which the file was opened. An open file may lock that name even if
+         * another file has the name now. */
         ret_request->inode = tree_number(handle->inode, CONTROL_NONE);
         if (has_fcntl_owner(request->op))
             ret_request->fcntl.owner = local__fcntl_owner(request, handle);

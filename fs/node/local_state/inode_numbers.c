@@ -9,8 +9,8 @@ uint64_t local__replaced_ino(const struct requests *requests, const struct kerne
     return INO_REPLACED + tree_find_file(&requests->tree, file->parent, file->claim);
 }
 
-/* Control files cannot be locked, so it does no harm that their numbers repeat after some millions
- * of ids. */
+/* Derives the st_ino of a control file from the id of its lock. The numbers repeat after some
+ * millions of locks, which does no harm because control files cannot be locked. */
 uint64_t local__control_ino(uint64_t lock, enum control control)
 {
     return ino_within(INO_CONTROLS, INO_REPLACED, lock * CONTROL_COUNT + control);

@@ -238,8 +238,8 @@ static void announce(struct requests *requests, uint32_t slot)
     if (!kind) {
         set_state(requests, slot, WATCHABLE_IDLE);
     } else if (requests->step->now_ms < file->cached_until_ms) {
-        /* Postpone the announcement while the kernel may cache the name, because it would evict the
-         * name from the cache. */
+        /* Postpone the announcement while the kernel may cache the name, because announcing would
+         * evict the name from that cache. */
         set_state(requests, slot, WATCHABLE_DUE);
     } else {
         struct node_action action = {.type = NODE_ACTION_ANNOUNCE, .announcement = {{(char)kind}}};
@@ -285,8 +285,8 @@ void local__announcements_tick(struct requests *requests)
         step_arm_timer(requests->step, next_announcement_ms(requests));
 }
 
-/* If the file has changed again since its announcement was sent, that announcement is rescheduled,
- * which frees its place for others. */
+/* If the file has changed again and now needs another kind of announcement, this returns NULL and
+ * schedules the new announcement. The old one then stops counting towards LIMIT_ANNOUNCEMENTS. */
 struct watchable *local__find_announced(struct requests *requests, uint64_t number,
                                         enum announcement_kind kind)
 {

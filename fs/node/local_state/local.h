@@ -22,9 +22,9 @@
 /* inotify.c */
 void local__announcements_layout(struct announcements *all, struct arena *arena,
                                  const struct node_limits *limits);
-/* Records that the kernel has looked up a lock or a file in one, and so may watch it. `cached_ms`
- * is how long the kernel may cache a free name. A file that was only created needs no call, because
- * adding a watch looks it up. */
+/* Starts tracking a lock directory, or a file in it, for inotify. Call it when the kernel has
+ * looked the inode up, since a program may then watch it. `cached_ms` is how long the kernel may
+ * cache a free name. Creating a file needs no call, because adding a watch causes a lookup. */
 void local__note_found(struct requests *requests, uint32_t inode, uint32_t cached_ms);
 /* Starts tracking an ordinary file for inotify. Call it for each reply that gives the kernel a
  * reference to one. */
@@ -38,8 +38,8 @@ void local__note_forgotten(struct requests *requests, uint64_t number, uint64_t 
 void local__note_closed(struct requests *requests, uint64_t number);
 void local__note_claim_gone(struct requests *requests, const struct effect *effect);
 /* Schedules inotify events for a removed or moved name. `kernel_knows` means that this node's
- * kernel requested the change. A removal is still announced if the kernel keeps the inode, since it
- * may also know the file under its alias number. */
+ * kernel requested the change. Even then a removal is announced if the kernel keeps the inode,
+ * because the kernel may also know the file under its second inode number (TREE_ALIAS). */
 void local__note_name_gone(struct requests *requests, enum name_change change, uint64_t id,
                            bool kernel_knows);
 /* Schedules a check of all tracked inodes for missed removals. Call it when a snapshot has replaced
@@ -111,9 +111,9 @@ int local__reply_ordinary(struct requests *requests, const struct node_request *
                           uint64_t id);
 
 /* attributes.c */
-/* Whether a directory changes so often that a node with a read lease for particular keys shows
- * approximate attributes for it: the current time, and a link count of 1. The read lease then need
- * not cover the directory's entries (rule C12). */
+/* Whether a directory changes so often that approximate attributes may be shown for it: the current
+ * time, and a link count of 1. A node whose read lease covers only particular keys shows these, so
+ * that the lease need not cover the directory's entries (rule C12). */
 bool local__counts_as_busy(const struct requests *requests, const struct lock_view *lock);
 /* Whether a directory for files may show the current time as its mtime while files in it are being
  * created or removed, so that a GETATTR need not wait for those changes. */
@@ -169,8 +169,9 @@ bool local__must_look_up(const struct requests *requests, const struct kernel_in
 bool local__forget_cached_name(struct requests *requests, const struct node_request *request);
 
 /* closed_claims.c */
-/* Remembers the opener of an O_EXCL claim, so that its later unlink does not hit the next holder.
- * Call it when the handle is closed, before its claims are released. */
+/* Remembers which process opened an O_EXCL claim, so that a later unlink by that process does not
+ * remove the next holder's claim. Call it when the handle is closed, before its claims are
+ * released. */
 void local__note_closed_claim(struct requests *requests, const struct handle *handle);
 /* Whether an unlink is meant for a claim that the caller or an ancestor has already closed, rather
  * than for `present`, the O_EXCL claim that has the name now (or NULL). */
@@ -221,8 +222,8 @@ int local__check_name(const struct requests *requests, const struct node_request
 
 /* lost_locks.c */
 /* Whether the caller or an ancestor has lost a lock on a file, and still has that descriptor open.
- * The loss is ignored if a lock on the file is held by a process that is fewer generations away
- * from the caller than the one that lost it. */
+ * The nearest process decides: for example, a parent's loss is ignored if the caller itself holds a
+ * lock on the file. */
 bool local__has_lost_lock(const struct requests *requests, const struct node_request *request,
                           uint64_t lock, struct span name);
 /* Like local__has_lost_lock(), for the file of a handle. */
@@ -230,9 +231,10 @@ bool local__has_lost_lock_of(const struct requests *requests, const struct node_
                              const struct handle *handle);
 /* Whether a handle holds nothing, and its opener has lost a lock through another descriptor. */
 bool local__shares_loss(const struct requests *requests, const struct handle *handle);
-/* Whether the caller or an ancestor still has a lost claim on the name of `file` open, and so may
- * take the current O_EXCL claim for its own. If it removed that claim, a third process could
- * acquire the name while the current holder is still working. */
+/* Whether the caller may mistake the current O_EXCL claim on `file` for its own, because the caller
+ * or an ancestor has lost a claim on that name and still has it open. If the caller removed the
+ * current claim, a third process could acquire the name while the current holder is still
+ * working. */
 bool local__acts_on_lost_claim(const struct requests *requests, const struct node_request *request,
                                uint64_t lock, const struct file_view *file);
 /* For an unlink or rename, returns the handle through which the caller or an ancestor holds a lock
@@ -326,8 +328,8 @@ bool local__may_give_back(const struct requests *requests, uint64_t lock, struct
  * O_EXCL is then refused without a command. */
 bool local__is_taken(const struct requests *requests, uint64_t lock, struct span name,
                      enum claim_mode mode);
-/* Whether a claim that conflicts with the command may be expired but resumable, in which case the
- * command would end it. Only the leader knows for certain (rule C3). */
+/* Whether the command may end a conflicting claim whose lease has expired, and which its holder
+ * could otherwise still resume. Only the leader knows for certain (rule C3). */
 bool local__may_end_expired(const struct requests *requests, const struct command *command);
 /* Whether commands are in flight that may end all claims of the handle. Other nodes may apply them
  * before this node does. */
@@ -397,8 +399,8 @@ bool local__is_reported(const struct requests *requests, const struct handle *ha
 /* Whether the handle has claims whose lease has run out, so that this node cannot know whether they
  * are still valid. */
 bool local__is_in_doubt(const struct requests *requests, const struct handle *handle);
-/* Sets `member`, which is the handle's `create.token` or `flock.token`, and counts the claim in its
- * user's share. */
+/* Stores `token` in `member`, which is the handle's `create.token` or `flock.token`, and updates
+ * the number of claims that are charged to the handle's user. */
 void local__set_token(struct requests *requests, struct handle *handle, uint64_t *member,
                       uint64_t token);
 /* Iterates over an owner's fcntl records on a file. Pass 0 as `slot` for the first. Returns the
@@ -418,8 +420,9 @@ bool local__forget_claim(struct requests *requests, struct handle *handle,
                          const struct effect *effect);
 /* Checks whether the lock table has ended or revoked any reported claim of the handle. */
 struct losses local__losses_of(const struct requests *requests, const struct handle *handle);
-/* The handle that holds the claims on which `handle` relies. That is `handle` itself, unless it has
- * asked by fcntl for bytes that its process already held through another handle. */
+/* Returns the handle that holds the claims on which `handle` relies. Normally that is `handle`
+ * itself. If a process used `handle` for an fcntl lock on bytes that it already held through
+ * another handle, the result is that other handle. */
 struct handle *local__holding_handle(const struct requests *requests, const struct handle *handle);
 /* Returns the number of the handle whose claim protects a write through `handle`, as
  * local__holding_handle() finds it, or 0 if there is no such claim. */
@@ -429,9 +432,10 @@ uint64_t local__write_holder(const struct requests *requests, const struct handl
 /* Records that this process asks for a claim through the handle. */
 void local__handle_set_locker(struct requests *requests, struct handle *handle,
                               const struct process *process);
-/* Returns the largest token among the claims that a process holds in a lock, or has lost there
- * without closing the file, or 0 if there are none. As long as it holds any claim, those that it
- * has released count too. `ret_lost` says whether that token's claim was lost. */
+/* Returns a process's fencing token in a lock, or 0 if it has none. That is the largest token among
+ * the claims that the process holds, or has lost without closing the file. While the process holds
+ * any claim, the claims that it has released count too. `ret_lost` says whether the token's claim
+ * was lost. */
 uint64_t local__token_of(const struct requests *requests, uint64_t lock,
                          const struct process *process, bool *ret_lost);
 /* Iterates over a process's handles in a lock that hold or have lost a claim. `user` selects the

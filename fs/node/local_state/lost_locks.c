@@ -15,8 +15,9 @@
 
 #include "local.h"
 
-/* How many generations lie between the caller and a process that has opened or locked the handle;
- * SIZE_MAX if none of them is the caller or its ancestor. */
+/* Returns how many generations separate the caller from the handle's opener or locker, whichever is
+ * nearer: 0 for the caller itself, 1 for its parent, and so on. Returns SIZE_MAX if neither is the
+ * caller or its ancestor. */
 static size_t generations_to_user(const struct node_request *request, const struct handle *handle)
 {
     const size_t to_opener = local__generations_to(request, &handle->opener);
@@ -182,7 +183,8 @@ static bool may_have_inherited(const struct requests *requests, const struct nod
             handle->account != request->account)
             continue;
         add_opener(needs, handle);
-        /* Processes outside the daemon's PID namespace cannot be distinguished. */
+        /* Processes outside the daemon's PID namespace all appear with PID 0. If the opener was
+         * such a process, assume that any caller with PID 0 may have its descriptor. */
         may |= handle->opener.pid ? request->opener_ended : !request->process.pid;
     }
     return may;

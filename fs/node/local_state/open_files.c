@@ -12,8 +12,9 @@ static const unsigned handle_transitions[] = {
     [HANDLE_CLOSED] = 1u << HANDLE_FREE,
 };
 
-/* Only closing the handle leads back to CLAIMS_INTACT. A handle whose O_EXCL claim was unlinked may
- * still hold a flock or fcntl claim, and lose that. */
+/* The allowed changes of a handle's `claims` state. Only closing the handle leads back to
+ * CLAIMS_INTACT. CLAIMS_UNLINKED can become CLAIMS_LOST, because a handle whose O_EXCL claim was
+ * unlinked may still hold a flock or fcntl claim. */
 static const unsigned claims_transitions[] = {
     [CLAIMS_INTACT] = 1u << CLAIMS_UNLINKED | 1u << CLAIMS_LOST,
     [CLAIMS_UNLINKED] = 1u << CLAIMS_INTACT | 1u << CLAIMS_LOST,

@@ -75,13 +75,12 @@ enum handle_user { USER_OPENER, USER_LOCKER, HANDLE_USERS };
 /* HANDLE_CONTROL: an open control file, such as `holders`. */
 struct handle_control {
     enum control file; /* which control file is open; also set for the directory .lockfs */
-    uint32_t reader;   /* for HANDLE_CONTROL: the slot of its read state in `readers` */
+    uint32_t reader;   /* the slot of the file's read state in `readers` */
 };
 
 /* HANDLE_DIRECTORY: the state of a listing by readdir(3). */
 struct handle_listing {
-    /* For HANDLE_DIRECTORY: entries with this id or a higher one were created after the listing
-     * began. */
+    /* Entries with this id or a higher one were created after the listing began. */
     uint64_t end;
     /* The high part of the entry ids in the last READDIR reply, which does not fit into a 32-bit
      * offset. */
@@ -102,7 +101,7 @@ struct handle_create {
 struct handle_flock {
     uint64_t token;           /* the token of the reported flock claim, or 0 */
     uint32_t fence;           /* the row of the claim's fence; 0: none */
-    uint32_t unlocks_pending; /* how many of `commands` are flock UNLOCKs */
+    uint32_t unlocks_pending; /* how many flock UNLOCK commands of this handle are in flight */
     /* The seq of the last command that unlocks or upgrades the flock claim, or 0. */
     uint64_t unlock_seq;
     /* The seq of the last command that requests a shared flock claim, or 0. */
@@ -125,7 +124,8 @@ struct handle_fcntl {
 struct handle_options {
     uint32_t label;  /* the slot of its LOCKFS_IOC_LABEL texts in `labels`, or 0 */
     uint32_t ttl_ms; /* the TTL set by LOCKFS_IOC_TTL, or 0 */
-    /* LOCKFS_NESTING_DECLARE sets this and `yields`, which are copied into ACQUIRE commands */
+    /* `outer_token` and `yields` describe a lock that is requested while another is held.
+     * LOCKFS_NESTING_DECLARE sets them, and they are copied into ACQUIRE commands. */
     uint64_t outer_token;
     bool yields;
     bool is_standby; /* set by LOCKFS_IOC_STANDBY */
@@ -136,7 +136,7 @@ struct handle_run {
     /* The token of the job run that is in progress under this handle, until its END_RUN is
      * proposed. Otherwise 0. */
     uint64_t token;
-    uint64_t seq; /* the seq of the BEGIN_RUN command of `run` */
+    uint64_t seq; /* the seq of the BEGIN_RUN command that began this run */
 };
 
 /* HANDLE_FILE: how the caller wants to learn that a claim is lost (LOCKFS_IOC_ON_LOSS). */
@@ -478,8 +478,9 @@ struct request {
     enum grant_origin origin;
     uint32_t handle_slot; /* 0 if the request has no handle */
     bool is_of_owner;     /* the request is listed in requests_by_owner */
-    /* An unreported fcntl claim of a cancelled request is being kept because this request asks for
-     * some of its bytes. inflight__end_leftovers() must run again when this request finishes. */
+    /* This request asks for some bytes of an fcntl claim that was granted to a cancelled request
+     * and never reported. That claim is kept for now, so inflight__end_leftovers() must run again
+     * when this request finishes. */
     bool keeps_leftover;
     struct chain by_seq;
     struct shared_chain by_handle;
@@ -559,9 +560,9 @@ struct announcements {
     bool wants_trim;
 };
 
-/* The state of the node's request handling. The folders above this one declare their parts in their
- * own headers, and appear here only as pointers, so no folder can see the members of a higher
- * one. */
+/* The state of the node's request handling. Higher layers, such as fs/node/inflight/, define their
+ * parts in their own headers. Those parts are opaque pointers here, so that no layer can use the
+ * members of a higher one. */
 struct requests {
     struct pending_part *pending;
     struct lockfiles *lockfiles;

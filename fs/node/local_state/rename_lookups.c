@@ -27,7 +27,8 @@ uint64_t local__note_lookup(struct requests *requests, const struct node_request
     struct lookup_sequence *row = recent_put(&requests->lookup_sequences, key_of(request, id));
     const uint64_t name = hash_bytes(local__ordinary_inode(requests, request->inode),
                                      request->name.data, request->name.len);
-    /* The kernel looks a name up twice if the first answer contradicts its cache. */
+    /* Count repeated lookups of the same name as one. The kernel looks a name up twice if the first
+     * answer contradicts its cache. */
     if (name != row->last_name)
         row->number_before = row->last_number;
     row->last_name = name;

@@ -105,8 +105,9 @@ int local__reply_ordinary(struct requests *requests, const struct node_request *
     if (request->op == NODE_OP_LOOKUP)
         reply.inode = local__note_lookup(requests, request, id);
     int error = opens ? 0 : local__ordinary_attr(requests, id, &reply.attr);
-    /* The kernel requests the attributes again before open(2) returns. No other node can change a
-     * file that was created without a name, so let the kernel cache them and save a round trip. */
+    /* Let the kernel cache the attributes of a file that was created without a name, since no other
+     * node can change that file. Otherwise the kernel would request them again before open(2)
+     * returns. */
     if (creates && !reply.attr.nlink)
         reply.attr_valid_ms = NODE_CREATE_ATTR_VALID_MS;
     const struct restarted_call *call = recent_get(&requests->restarts.calls, request->thread);

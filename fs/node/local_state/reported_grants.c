@@ -149,8 +149,8 @@ void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
             continue; /* another byte range of a claim that was already handled */
         const bool ends_all = unlock->claim.range_start <= walk.claim.range_start &&
                               walk.claim.range_end <= unlock->claim.range_end;
-        /* A partial UNLOCK may also end the claim, in combination with an earlier one that is still
-         * in flight. */
+        /* Record that this UNLOCK may end the claim if it covers all of the claim's bytes, or if an
+         * earlier UNLOCK is still in flight and may cover the rest. */
         if (ends_all || record->cut_seq > session_applied_seq(requests->session))
             record->unlock_seq = unlock->seq;
         if (ends_all)

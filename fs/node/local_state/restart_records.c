@@ -39,9 +39,9 @@ static bool changes_lockfile(const struct node_request *request, const struct co
                                          : request->op == NODE_OP_UNLINK && command->file.name_id;
 }
 
-/* The kernel restarts a call only once. A restart also requires that the node can serve reads
- * locally. A distant node without a read lease might need extra round trips to resolve the path
- * again. */
+/* Whether the request's system call can be restarted. It must not have been restarted before,
+ * because the kernel does that only once. The node must also be able to serve reads locally, or
+ * resolving the path again might cost extra round trips to the leader. */
 static bool can_restart(const struct requests *requests, const struct node_request *request)
 {
     const struct restarts *restarts = &requests->restarts;
@@ -92,9 +92,10 @@ bool local__restart_if_busy(struct requests *requests, const struct node_request
     return true;
 }
 
-/* The kernel checks the caller's permissions again, so it gets the directory's attributes from the
- * first attempt. A chmod can then fail a committed call only if the kernel learns the new mode from
- * another thread at that very moment. */
+/* Replies with the attributes that the directory had at the first attempt, because the kernel
+ * checks the caller's permissions again and the command is already committed. A concurrent chmod
+ * can then fail the call only if the kernel learns the new mode from another thread at that very
+ * moment. */
 struct node_reply local__directory_for_call(const struct restarted_call *call, uint32_t slot)
 {
     return (struct node_reply){.slot = slot, .type = NODE_REPLY_ATTR, .attr = call->directory_attr};

@@ -85,8 +85,8 @@ struct kernel_inode {
     uint32_t opens;   /* for a file or a directory: handles that the kernel has not closed */
     /* For a lock: when it was first looked up on this node. */
     uint64_t known_ms;
-    /* For a lock whose name the kernel was ever allowed to cache: the inode of that name in the
-     * parent lock, which is pinned; else 0. */
+    /* For a lock: the slot of the inode that stores the lock's own name, which this inode pins. It
+     * is 0 unless the kernel was ever allowed to cache that name. */
     uint32_t trusted_name;
 };
 

@@ -53,8 +53,8 @@ static void mark_name(struct requests *requests, uint64_t lock, struct span name
 {
     requests->in_flight.marks[place_of(SUBJECT_NAME, lock, name)] = index;
     requests->in_flight.marks[place_of_lock(lock)] = index;
-    /* A file that was created for a manual lock may be unlinked when its last claim ends (rule
-     * C27). */
+    /* If the file was created for a manual lock, the end of its last claim may unlink it (rule
+     * C27). In that case, mark all ordinary files and their names. */
     struct inode_view file;
     if (lock_table_current_inode(requests->table, name, &file) && file.is_for_manual_claim)
         requests->in_flight.files = requests->in_flight.names = index;
@@ -87,7 +87,8 @@ static bool mark_ordinary_name(struct requests *requests, const struct command *
         return false;
     in_flight->marks[place_of(SUBJECT_NAME, command->inode, command->name)] = index;
     in_flight->marks[place_of_listing(command->inode)] = index;
-    /* A subdirectory also changes its parent's link count. */
+    /* For a subdirectory these marks are not enough, because its parent's link count changes
+     * too. */
     return command->file.type != FILE_DIRECTORY;
 }
 
@@ -125,7 +126,8 @@ bool local__mark_up_to(struct requests *requests, uint64_t index)
     const uint64_t term = raft_get_term(replica_raft(requests->replica));
     struct codec_storage storage;
     struct command command;
-    /* A new leader may have replaced the entries that were marked. */
+    /* Start again after the last applied entry if all examined entries are applied, or if the term
+     * has changed, since a new leader may have replaced them. */
     if (in_flight->term != term || !is_unapplied(requests, in_flight->marked))
         in_flight->marked = replica_applied(requests->replica);
     in_flight->term = term;
@@ -140,15 +142,17 @@ bool local__mark_up_to(struct requests *requests, uint64_t index)
 
 bool local__lock_may_change(const struct requests *requests, const struct lock_view *lock)
 {
-    /* A lock with waiters may be changed by any entry, because deadlock handling can let one of
-     * them go first when another lock is requested (fs/state/locks/deadlock.c). */
+    /* If the lock has waiters, assume that any unapplied entry may change it. A request for a
+     * different lock can make deadlock handling move one of those waiters to the front
+     * (fs/state/locks/deadlock.c). */
     return is_marked(requests, place_of_lock(lock->id)) ||
            (lock->waiters_count && is_unapplied(requests, requests->in_flight.marked));
 }
 
 bool local__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
 {
-    /* The release of another name in the lock may grant this name to a waiter. */
+    /* A name with a waiter may change even without a mark, because the release of another name in
+     * the lock may let that waiter acquire it. */
     return is_marked(requests, place_of(SUBJECT_NAME, lock, name)) ||
            lock_table_is_waited_for(requests->table, lock, name);
 }
@@ -166,8 +170,8 @@ bool local__inode_itself_may_change(const struct requests *requests, uint64_t id
             lock_table_is_flock_file(requests->table, id));
 }
 
-/* Creating a file anywhere may change the root, because it can evict idle flock files from
- * there. */
+/* The root directory counts as changing while the creation of any file is unapplied. To make room,
+ * that creation may delete unused files that flock users have left in the root. */
 bool local__inode_may_change(const struct requests *requests, uint64_t id)
 {
     return local__inode_itself_may_change(requests, id) ||

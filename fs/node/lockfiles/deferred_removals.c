@@ -95,7 +95,8 @@ static bool remember(struct requests *requests, const struct node_removal *what)
     index_add(&lockfiles->removals_by_name, hash_number(what->name_id), slot);
     list_append(&lockfiles->removals, in_order, &lockfiles->removals_in_order, slot);
     quota_take(&lockfiles->removal_quota, what->account, 1);
-    /* The program believes that it has unlocked, so it must no longer be paused or killed. */
+    /* Stop fencing the lockfile. Its program believes that it has unlocked, and so must no longer
+     * be paused or killed. */
     const uint64_t key = lock_table_fence_of_name(requests->table, what->name_id);
     uint32_t row = fencing_lockfile_row(requests->fencing, key);
     if (key)
@@ -208,8 +209,9 @@ void lockfiles_removals_applied(struct requests *requests, const struct command 
         unlink_applied(requests, command, error);
     if (command->type != COMMAND_FILE_CREATE || error)
         return;
-    /* The leader has refused the removal, but accepted a later O_CREAT of the same name. That
-     * caller takes the old file for its new one, so the file must stay. */
+    /* Drop any deferred removal of the name that this O_CREAT has opened. The leader has refused
+     * the removal but accepted the later O_CREAT, whose caller takes the old file for its new one.
+     * So the file must stay. */
     const uint32_t slot = find_name(requests, command);
     if (slot)
         forget(requests, slot);

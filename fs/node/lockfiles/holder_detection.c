@@ -107,10 +107,14 @@ static bool is_holder_pid(const struct lineage *lineage, const struct process_id
     return false;
 }
 
-/* Returns the process that fencing stops instead of the one whose PID is in the lockfile, or a PID
- * of 0 if that one can be trusted. It is trusted only if it is the writer, the writer's parent (if
- * the writer is a subshell or uses link or symlink), or a child of these. In a background job, for
- * example, $$ is the PID of the main script, which is a bystander. */
+/*
+ * Decides whether fencing may stop the process whose PID is in the lockfile. If so, returns a PID
+ * of 0, and otherwise the process to stop instead.
+ *
+ * The named process may be stopped only if it is the writer, the writer's parent (if the writer is
+ * a subshell or uses link or symlink), or a child of these. In a background job, for example, $$ is
+ * the PID of the main script, which is a bystander.
+ */
 static struct process_id fenced_instead(const struct node_request *request)
 {
     const struct lineage *lineage = request->lineage;

@@ -199,8 +199,9 @@ void lockfiles_holders_tick(struct requests *requests)
         return;
     continue_due_watches(requests);
     watch_new_holders(requests);
-    /* Report no exits while removals are deferred. A report may turn a lockfile into an ordinary
-     * file, and a later daemon continues only the removals of lockfiles. */
+    /* Report no exits while removals of lockfiles are waiting to be committed. A report may turn a
+     * lockfile into an ordinary file, whose removal would not be resumed if the daemon
+     * restarted. */
     if (!watches->ended.head || lockfiles_is_reporting_holders(requests) ||
         requests->lockfiles->removals.used || lockfiles__are_fences_behind(requests))
         return;

@@ -160,8 +160,8 @@ int64_t lockfiles_update_fences(struct requests *requests)
     struct lockfile_fences *fences = &requests->lockfiles->fences;
     const int64_t heard_ms = session_heard_ms(requests->session);
     const uint64_t changes = lock_table_fence_changes(requests->table);
-    /* Before this daemon's first session, the lock table may reflect only an old part of the
-     * log. */
+    /* Do nothing before this daemon's first session, when the lock table may reflect only an old
+     * part of the log. */
     if (!requests->step->config.has_fencer || (!heard_ms && !session_has_begun(requests->session)))
         return 0;
     check_postponed(requests);
@@ -176,8 +176,8 @@ int64_t lockfiles_update_fences(struct requests *requests)
         step_arm_timer(requests->step, requests->step->now_ms + 1);
     else
         fences->reviewed_ms = heard_ms;
-    /* The heartbeat time can be earlier than the reviewed one, because a pause of the machine moves
-     * it back. */
+    /* Return the start of the lease up to which all changes have been reviewed, but never a time
+     * after `heard_ms`, which a pause of the machine can move back. */
     return fences->reviewed_ms < heard_ms ? fences->reviewed_ms : heard_ms;
 }
 

@@ -24,7 +24,8 @@ struct lockfiles *lockfiles_layout(struct arena *arena, const struct node_limits
     return taken;
 }
 
-/* These names are part of the checkpoint's format: see fs/node/requests/live_restart.c. */
+/* The members that are saved for a live restart. Their names are part of the checkpoint's format,
+ * so read fs/node/requests/live_restart.c before renaming one. */
 #define REMOVAL(X, T) X(T, what) X(T, seq) X(T, by_name) X(T, in_order)
 
 void lockfiles_checkpoint(struct lockfiles *lockfiles, struct checkpoint *checkpoint)

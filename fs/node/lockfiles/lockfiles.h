@@ -3,12 +3,15 @@
  * existence a program treats as a lock, as in `mkdir job.lock`.
  *
  * The replicated state machine (fs/state/files/) decides which names are lockfiles and when they
- * expire. This module does what only the holder's own node can do. It finds out which processes
- * hold a lockfile, has them fenced, and reports when they exit. It also lets them remove their
- * lockfile while the cluster has no quorum.
+ * expire. This module does what only the holder's own node can do:
+ * - It finds out which processes hold a lockfile, and keeps a *watch* on them to report their exit.
+ * - It describes them in a *fence* to the *fencer*, the process that pauses or kills holders whose
+ *   lock is in doubt or lost.
+ * - It lets them remove their lockfile while the cluster has no quorum. Such a removal is
+ *   *deferred*: it succeeds for the caller, and is committed later.
  *
- * The functions take `struct requests`, because they propose commands and answer requests. The
- * module's own state is the member `lockfiles` of it, which no other module can look into.
+ * The functions take `struct requests`, because they propose commands and answer requests. Its
+ * member `lockfiles` is this module's private state.
  */
 #ifndef FS_NODE_LOCKFILES_LOCKFILES_H
 #define FS_NODE_LOCKFILES_LOCKFILES_H
@@ -45,8 +48,9 @@ int64_t lockfiles_update_fences(struct requests *requests);
 /* Schedules a review of all lockfile fences. Call it when a snapshot has replaced the lock
  * table. */
 void lockfiles_sweep_fences(struct requests *requests);
-/* Call this when a FILE_WRITE has been applied. If it put a PID into a lockfile but the caller gets
- * no success reply, the lockfile is not fenced because of it. */
+/* Call this when a FILE_WRITE has been applied. `is_reported` says whether the writer gets a
+ * success reply. If not, a PID that the write has put into a lockfile does not cause that lockfile
+ * to be fenced. */
 void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
                               bool is_reported);
 /* Call this when the holder of a lockfile has been killed. If another process wrote its PID into
@@ -66,11 +70,11 @@ uint32_t lockfiles_count_fenced(const struct requests *requests, uint32_t most);
 bool lockfiles_delay_drain(struct requests *requests);
 
 /* holder_exits.c */
-/* Remembers the processes in a FENCE_KILLED report, so that their lockfiles are removed once they
- * have exited. */
+/* Call this for a FENCE_KILLED report. It schedules an immediate check for holders that have ended,
+ * and makes a graceful shutdown allow time for the killed processes to exit. */
 void lockfiles_note_killed(struct requests *requests, const struct fence_report *report);
-/* Proposes the kills and finished pauses that are not in the log yet. Call it at the end of each
- * step. */
+/* Starts watching new holders of lockfiles, and proposes HOLDER_ENDED for those that have ended.
+ * Call it at the end of each step. */
 void lockfiles_holders_tick(struct requests *requests);
 /* Advances the watches that were waiting for this process to exit. */
 void lockfiles_holder_ended(struct requests *requests, const struct process *process);
@@ -85,9 +89,10 @@ void lockfiles_watch_holders_again(struct requests *requests);
  * is one that can be removed without a quorum. */
 bool lockfiles_get_own(const struct requests *requests, uint64_t id,
                        struct own_lockfile *ret_lockfile);
-/* If a FILE_UNLINK removes one of this node's lockfiles or a name in one, pins it to the current
- * inode and, if that is known, the content. It then cannot remove another file, however late it is
- * applied. An unlink that depends on a lock which the caller holds on the file is not pinned. */
+/* If a FILE_UNLINK removes one of this node's lockfiles, or a name in such a lockfile, this *pins*
+ * the command: it adds the current inode and, if known, a hash of the content. The command then
+ * cannot remove another file, however late it is applied. An unlink that depends on a lock which
+ * the caller holds on the file is not pinned. */
 void lockfiles_pin_unlink(struct requests *requests, struct command *command);
 /* Keeps retrying a pinned FILE_UNLINK in the background if it has failed for lack of a quorum or of
  * space, and returns true. Returns false for other commands and errors, if the lock table would

@@ -28,7 +28,8 @@ struct holder_watch {
 struct holder_watches {
     struct slab slots; /* a watch has the same slot as its holder's record; slots are never freed */
     struct index by_process;
-    struct list due; /* watches whose process has exited, and which must move on to the next */
+    /* Watches whose process has exited, and which must move on to the holder's next process. */
+    struct list due;
     struct list ended;
     uint32_t steps; /* work done in the rate-limiting period that ends at `period_end_ms` */
     uint64_t period_end_ms;
@@ -45,13 +46,15 @@ struct lockfile_fences {
     uint64_t changes;     /* how many of lock_table_fence_changes() have been reviewed */
     int64_t reviewed_ms;  /* the latest heartbeat time that may be published to the fencer */
     bool sweeps;
-    uint32_t row; /* the sweep's position in the fence table; `cursor` is that in the lock table */
+    /* The sweep's position in the fence table; `cursor` is its position in the lock table. */
+    uint32_t row;
     uint32_t cursor;
     int64_t sweep_heard_ms; /* the start of the node's lease when the sweep began */
     /* A new fence is waiting for a lease renewal, until `awaits_until_ms` at most. */
     bool has_postponed;
     uint64_t awaits_until_ms;
-    /* This node has just joined, so inherited fences belong to another member or cluster. */
+    /* This node has just joined, so any fences that the previous daemon has left behind belong to
+     * another member or cluster. */
     bool is_new_member;
     bool ends_all; /* the daemon is stopping, so all holders must be killed */
 };

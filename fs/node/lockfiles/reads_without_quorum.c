@@ -41,8 +41,9 @@ static enum shown shown_of(const struct requests *requests, const struct own_loc
                : SHOWN_NAME;
 }
 
-/* If a lockfile is both protected and fenced, its holder is paused before the lockfile can expire,
- * and so need not be warned by an error. */
+/* Returns the fence of a lockfile that is protected against removal by other nodes, or 0. With such
+ * a fence, the holder is paused before the lockfile can expire, and so need not be warned by an
+ * error. */
 uint32_t lockfiles_protected_fence(const struct requests *requests,
                                    const struct own_lockfile *lockfile)
 {
@@ -86,8 +87,8 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
     bool is_served;
     if (lockfiles_get_own(requests, id, &lockfile)) {
         const enum shown shown = shown_of(requests, &lockfile, id);
-        /* Only the lockfile itself gets masked attributes. A name inside a lockfile directory may
-         * identify the holder, so stat(2) must not confirm that it exists. */
+        /* Give fake attributes only for the lockfile itself. A name inside a lockfile directory may
+         * identify the holder, so stat(2) must not confirm that the name exists. */
         if (shown == SHOWN_NAME && op == NODE_OP_GETATTR && id == lockfile.inode) {
             reply_masked(requests, request, id);
             return false;
@@ -122,8 +123,9 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     struct own_lockfile lockfile;
     bool waits;
     if (lockfiles_get_own(requests, id, &lockfile)) {
-        /* A touch waits only if the lockfile is protected. Others may break an unprotected one
-         * because of its age, so its holder must learn at once that the touch has failed. */
+        /* An update of the mtime (touch) waits only if the lockfile is protected. Other nodes may
+         * break an unprotected lockfile because of its age, so its holder must learn at once that
+         * the touch has failed. */
         waits = (op == NODE_OP_SETATTR && lockfile.is_protected) ||
                 (shown_of(requests, &lockfile, id) == SHOWN_NAME &&
                  (op == NODE_OP_READ || op == NODE_OP_READLINK ||
@@ -131,8 +133,8 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     } else if (op != NODE_OP_LOOKUP) {
         return 0;
     } else {
-        /* If the thread has just looked up one of this node's lockfiles, this lookup may be for the
-         * new name in a rename of it. */
+        /* Let a lookup wait if its thread has just looked up one of this node's lockfiles. The
+         * thread may be renaming that lockfile, and looking up the new name. */
         waits = lockfiles_get_own(requests, local__last_looked_up(requests, request), &lockfile) &&
                 !is_on_path(requests, id);
     }
@@ -144,8 +146,9 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
            (lockfiles_protected_fence(requests, &lockfile) ? LIMIT_LOCKFILE_WAIT_MS : 0);
 }
 
-/* Whether a request touches a lockfile whose holder is paused. If that failed, the holder would see
- * the error when it resumes, and would probably give up a lock that is still its own. */
+/* Whether a request is a SETATTR (touch) of a lockfile whose holder is paused. Such a request keeps
+ * waiting. If it failed, the holder would see the error when it resumes, and would probably give up
+ * a lock that is still its own. */
 static bool touches_paused_lockfile(struct requests *requests, const struct node_request *request)
 {
     struct own_lockfile lockfile;
@@ -157,7 +160,8 @@ static bool touches_paused_lockfile(struct requests *requests, const struct node
            fencing_at(requests->fencing, row)->heard_ms == session_heard_ms(requests->session);
 }
 
-/* Many programs compare, touch or rename their lockfile before they remove it. If that failed
+/* Lets a request wait beyond its timeout if the removal of a lockfile may depend on it. Many
+ * programs compare, touch or rename their lockfile before they remove it. If that step failed
  * during a short network partition, the lockfile would stay forever. */
 bool lockfiles_keep_waiting(struct requests *requests, const struct node_request *request,
                             uint64_t waited_ms)

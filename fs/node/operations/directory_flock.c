@@ -83,8 +83,9 @@ static bool has_submount(struct requests *requests, uint64_t lock, struct span s
 int operations__open_to_flock(struct requests *requests, const struct node_request *request,
                               const struct lock_view *lock)
 {
-    /* A second OPENDIR means that the redirect has failed. A path such as "." or the top of a bind
-     * mount reaches the directory without a lookup. */
+    /* If the thread repeats its OPENDIR without having followed the link, the redirect has failed,
+     * and the open is refused. That happens with a path such as "." or the top of a bind mount,
+     * which reaches the directory without a lookup. */
     const bool has_failed = find_redirect(requests, request->thread, REDIRECT_LINK) != NULL;
     recent_forget(&requests->operations->redirects, request->thread);
     if (has_failed || !can_redirect(requests, lock))
@@ -138,7 +139,8 @@ bool operations__shows_lock_file(struct requests *requests, const struct node_re
                                  uint64_t lock)
 {
     struct redirect *redirect = find_redirect(requests, request->thread, REDIRECT_FILE);
-    /* The kernel looks a name up again if the first answer contradicts its cache. */
+    /* Also accept a repeated lookup of `flock`. The kernel looks a name up again if the first
+     * answer contradicts its cache. */
     if (!redirect)
         redirect = find_redirect(requests, request->thread, REDIRECT_FOUND);
     if (!redirect || redirect->lock != lock || !text_equals(request->name, NAMES_LOCK_FILE))

@@ -18,8 +18,8 @@ static uint64_t id_in(uint64_t era, uint64_t offset)
     return era << ERA_SHIFT | offset % LATER_ERA;
 }
 
-/* Finds the era of an offset. It is normally that of the last reply, but after seekdir(3) it may be
- * any. */
+/* Finds the era of an offset. That is normally the era of the last reply. After seekdir(3) it may
+ * be any era, so the newest eras are searched for a matching entry. */
 static uint64_t find_era(const struct requests *requests, uint64_t directory, uint64_t offset,
                          uint64_t last_era)
 {

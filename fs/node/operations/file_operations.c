@@ -119,9 +119,10 @@ int operations__create(struct requests *requests, const struct node_request *req
     return error ? discard(requests, handle, error) : 0;
 }
 
-/* Whether a control file must be opened as non-seekable. If its size is only an estimate, programs
- * such as tail(1) must not seek based on that size. `history` and `locks` are seekable if opened
- * for writing, because such a program seeks back to read them again. */
+/* Whether a control file must be opened as non-seekable. That is the case if its size is only an
+ * estimate, because programs such as tail(1) would seek based on that size. `history` and `locks`
+ * are seekable if opened for writing, because a program that writes to them seeks back to read them
+ * again. */
 static bool is_stream(struct requests *requests, const struct node_request *open)
 {
     const enum control control = tree_control(open->inode);
@@ -147,8 +148,8 @@ int operations__open(struct requests *requests, const struct node_request *reque
         return operations__open_to_flock(requests, request, &lock);
     if (directory && request->open.opener == OPENER_LOCKER)
         return local__refuse_directory_lock(requests, request, inode->lock, (struct span){NULL, 0});
-    /* The kernel checks only the mode. Only root and the user who runs the daemon may write to
-     * `settings` and `members`. */
+    /* Allow only root and the daemon's user to open `settings` and `members` for writing. The
+     * kernel has checked only the file's mode. */
     if (names_is_of_lockfs(control) && names_mode_of_control(control) == 0644 &&
         request->open.write && request->uid != 0 && request->uid != requests->step->config.uid)
         return -EACCES;
@@ -408,7 +409,8 @@ int operations__answer_test(struct requests *requests, uint32_t slot, const stru
     return local__reply(requests, &reply);
 }
 
-/* F_OFD_GETLK with F_UNLCK asks which of these bytes the open file has locked itself. */
+/* Answers F_OFD_GETLK with F_UNLCK, which asks which of the given bytes the open file has locked
+ * itself. */
 static int answer_own_range(struct requests *requests, const struct node_request *request,
                             uint64_t lock, struct span name)
 {
@@ -507,8 +509,9 @@ static bool is_own_claim_on_own_file(const struct requests *requests,
            file.uid == request->uid;
 }
 
-/* Root, the daemon's user and the owner of a directory may revoke all claims in it. Declaring a
- * node dead can give a lock two holders, so only users who may change the members may do it. */
+/* Whether the caller may break a claim. Root, the daemon's user and the owner of a directory may
+ * revoke all claims in that directory. LOCKFS_IOC_DEAD, which declares a node dead, can give a lock
+ * two holders, so it is limited to users who may change the cluster's membership. */
 static bool may_force(const struct requests *requests, const struct node_request *request,
                       const struct lock_view *lock)
 {
@@ -616,8 +619,8 @@ int operations__choose_signal(struct requests *requests, const struct node_reque
         return error;
     if (signal < 0 || signal > 64)
         return -EINVAL;
-    /* The PID is 0 for a process outside the daemon's PID namespace, which the daemon cannot
-     * signal. */
+    /* Refuse to register a signal for a process outside the daemon's PID namespace. Such a process
+     * appears with PID 0, and the daemon cannot signal it. */
     if (signal && !request->process.pid)
         return -EOPNOTSUPP;
     const enum fence_exemption exemption = local__fence_exemption(requests, handle);

@@ -12,9 +12,10 @@ static_assert(sizeof((struct lockfs_manual *)0)->holder == LIMIT_HOLDER_BYTES + 
                   sizeof((struct lockfs_manual *)0)->reason == LIMIT_REASON_BYTES + 1,
               "lockfs.h");
 
-/* A manual claim requires write permission on the file. An empty file with the sticky bit is an
- * exception, because it exists only as long as its claims. Permission to create files is then
- * enough, since the user could just as well recreate it afterwards. */
+/* Whether the caller may acquire a manual claim on the file, which normally requires write
+ * permission on it. For an empty file with the sticky bit, permission to create files is enough.
+ * Such a file exists only as long as its claims, so the user could just as well recreate it
+ * afterwards. */
 static bool may_keep(const struct requests *requests, const struct node_request *request,
                      const struct handle *handle, const struct lock_view *lock)
 {
@@ -63,9 +64,10 @@ static void give_up_flock(struct requests *requests, const struct node_request *
         &(struct lock_request){.kind = CLAIM_FLOCK, .how = NODE_FLOCK_UNLOCK, .end = UINT64_MAX});
 }
 
-/* Each claim has reserved log space for one release (rule C10). A GIVE_BACK may therefore use that
- * reserve only if every FORCE or GIVE_BACK in flight on this node is known to end a different
- * claim. Memory is reserved for only one such command. */
+/* Whether a GIVE_BACK of the claim `token` may use the log space reserved for releases. Each claim
+ * has reserved space for only one release (rule C10), so every FORCE or GIVE_BACK in flight on this
+ * node must be known to end a different claim. If any is in flight, the session must also have
+ * spare memory, since memory is reserved for only one such command. */
 static bool may_use_reserve(const struct requests *requests, uint64_t token)
 {
     uint32_t others = 0;

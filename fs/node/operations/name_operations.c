@@ -61,7 +61,7 @@ int operations__lookup(struct requests *requests, const struct node_request *req
     if (child && operations__shows_link(requests, request, child))
         return local__reply_entry(requests, request->slot,
                                   tree_number(slot, CONTROL_NONE) | TREE_LINK, 0);
-    /* The reply below does not let the kernel cache the name of a file. */
+    /* Clear the flag, because the reply below does not let the kernel cache the name of a file. */
     tree_at(&requests->tree, slot)->is_cached = false;
     return local__reply_entry(requests, request->slot, tree_number(slot, CONTROL_NONE),
                               child ? local__cache_lock_name(requests, slot) : 0);
@@ -87,7 +87,8 @@ static struct attribute_change change_of(const struct node_request *request)
                                      .gid = request->setattr.gid};
 }
 
-/* Only a handle with a claim may truncate. truncate(2) of a path has no handle. */
+/* Truncates a file in a lock directory. That requires an open file that holds a claim, so
+ * truncate(2) by path is always refused. */
 static int truncate_claim(struct requests *requests, const struct node_request *request,
                           const struct kernel_inode *inode, const struct handle *handle)
 {
@@ -129,12 +130,12 @@ static int touch_claim(struct requests *requests, const struct node_request *req
     if (!local__visible_file(requests, inode->lock, name, &file) ||
         (file.create_token && local__is_foreign_claim(requests, request, &file)))
         return local__refuse_write(requests, inode, &request->process);
-    /* Any process may touch a claim by its path, unless it may be confusing the claim with one that
-     * it has lost. */
+    /* Refuse the touch if the caller may be confusing this claim with an earlier claim that it has
+     * lost. Otherwise a process may touch a claim by its path without being its holder. */
     if (local__acts_on_lost_claim(requests, request, inode->lock, &file))
         return -ESTALE;
-    /* Some programs set an mtime of their own choice and later check that it is unchanged. They see
-     * it on this node. Other nodes always see a fresh mtime. */
+    /* Remember the mtime, because some programs set one of their own choice and later check that it
+     * is unchanged. Only this node shows that mtime. Other nodes always show the current time. */
     struct handle *claimed = local__own_handle(requests, &file);
     if (claimed)
         claimed->create.mtime_ns = request->setattr.mtime_ns;
@@ -461,7 +462,8 @@ int operations__readdir(struct requests *requests, const struct node_request *re
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
     struct lock_view lock;
     if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock))
-        return -ENOENT; /* readdir(3) treats ENOENT as the end of the directory */
+        /* The lock was removed; readdir(3) treats ENOENT as the end of the directory. */
+        return -ENOENT;
     size_t count = 0;
     uint64_t position = operations__list_position(requests, request, lock.id);
     const uint64_t end = operations__end_of_list(requests, request);

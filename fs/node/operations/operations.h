@@ -129,8 +129,8 @@ operation_in_lock operations__readlink_redirect;
  * nobody holds that name. */
 bool operations__shows_lock_file(struct requests *requests, const struct node_request *request,
                                  uint64_t lock);
-/* Call this for each request that arrives. It ends the thread's redirect once that has reached its
- * file. */
+/* Call this for each request that arrives. It ends the calling thread's redirect once the thread
+ * uses the file `flock`. */
 void operations__follow_redirect(struct requests *requests, const struct node_request *request);
 void operations__redirects_tick(struct requests *requests);
 /* Restarts the timeouts of all redirects after a live restart, whose duration must not count
@@ -148,8 +148,9 @@ operation_in_lock operations__end_run;
 operation_in_lock operations__getxattr;
 operation_in_lock operations__listxattr;
 operation_in_lock operations__get_role; /* serves LOCKFS_IOC_ROLE */
-/* Whether a request is a GETXATTR for a job or for fences. It is answered without a linearizable
- * read, and so may be out of date. Only BEGIN_RUN decides whether a job runs. */
+/* Whether a request is a GETXATTR that asks for the state of a job or of fencing. It is answered
+ * without a linearizable read, and so may be out of date. That cannot make a job run twice, because
+ * only the BEGIN_RUN command decides whether a job runs. */
 bool operations__asks_for_records(const struct node_request *request);
 
 /* manual_claims.c: serves LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK. */

@@ -352,14 +352,16 @@ static void notice_protected(struct requests *requests, const struct command *co
 
 /* Prepares to resend a command that the lock table has rejected as outdated (EAGAIN). Returns false
  * if its caller has lost a lock, or may have lost it and closed the file. An unlink or rename is
- * also rejected if the caller has released its lock, so its retry names no handle. */
+ * resent without its handle, because the table also rejects these if the caller has merely released
+ * the handle's lock. */
 static bool prepare_retry(const struct requests *requests, struct command *command)
 {
     if (is_fenced(requests, command->handle))
         return false;
     if (command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME)
         command->handle = 0;
-    /* The caller is still waiting, so it may remove the file even if that has changed. */
+    /* Drop the condition that the file to unlink is unchanged. The caller is still waiting, so it
+     * may remove the file even after a change. */
     command->file.name_id = 0;
     return true;
 }
@@ -379,8 +381,8 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
     assert(request->seq == command->seq);
     requests_serve_for(requests, request->account);
     local__note_directory_unlocked(requests, command->inode);
-    /* EAGAIN may only mean that another process has lost a lock on the file or has truncated it, so
-     * try again. */
+    /* Retry after EAGAIN, which may mean no more than that another process has lost a lock on the
+     * file or has truncated it. */
     struct command again = *command;
     if (error == -EAGAIN && prepare_retry(requests, &again)) {
         continue_with(requests, request, &again);

@@ -30,8 +30,8 @@ static int read_content(struct requests *requests, uint32_t slot, uint64_t id, u
     return local__reply_data(requests, slot, (struct span){requests->data, len});
 }
 
-/* The directory position after a name is that name's id. All such ids are larger than 1 and 2, the
- * positions after "." and "..". */
+/* Lists an ordinary directory. The directory position after a name is that name's id. These ids are
+ * all larger than 1 and 2, which are the positions after "." and "..". */
 int operations__readdir_ordinary(struct requests *requests, const struct node_request *request,
                                  uint64_t id)
 {
@@ -70,8 +70,9 @@ int operations__lookup_ordinary(struct requests *requests, const struct node_req
 int operations__getattr_ordinary(struct requests *requests, const struct node_request *request,
                                  uint64_t id)
 {
-    /* A program whose link(2) has failed checks the link count to find out whether it holds the
-     * lock anyway. It must not count a link that is about to be undone or removed. */
+    /* Fail the stat(2) if a link to the file is about to be undone or removed. A program whose
+     * link(2) has failed checks the link count to find out whether it holds the lock anyway, and
+     * must not count such a link. */
     return lockfiles_is_inode_removed(requests, id) || inflight__undoes_link_to(requests, id)
                ? -ETIMEDOUT
                : operations__getattr(requests, request);
@@ -87,7 +88,7 @@ int operations__getxattr_ordinary(struct requests *requests, const struct node_r
 int operations__listxattr_ordinary(struct requests *requests, const struct node_request *request,
                                    uint64_t id)
 {
-    /* No attribute is listed, or `cp -a` and `mv` would try to copy it. */
+    /* Reply with an empty list, because `cp -a` and `mv` would try to copy any listed attribute. */
     return read_content(requests, request->slot, id, 0, 0);
 }
 

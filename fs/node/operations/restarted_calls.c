@@ -160,8 +160,9 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
     if (call->state == RESTART_PREPARED && request->op == NODE_OP_GETATTR)
         return propose(requests, call, request);
     if (call->state == RESTART_DONE && request->op == NODE_OP_GETATTR) {
-        /* unlink(2) checks permissions after its lookups, so no further lookup belongs to this
-         * call. open(2) checks them between its two lookups. */
+        /* For unlink(2), this permission check comes after all lookups, so attribute any further
+         * lookup to a later system call. That does not apply to open(2), which checks permissions
+         * between its two lookups. */
         if (call->lookups && call->op == NODE_OP_UNLINK)
             call->lookups = LOOKUPS_PER_CALL;
         /* Reply from the saved attributes. The change is committed, so a loss of the quorum must no
@@ -174,8 +175,8 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
         return false;
     if (call->state != RESTART_PREPARED)
         return show_old_name(requests, call, request);
-    /* The second attempt has sent no GETATTR, so nothing was proposed. Forget the call, because the
-     * answer to this LOOKUP may end it. */
+    /* The second attempt has sent no GETATTR, so nothing was proposed. Forget the call and serve
+     * this LOOKUP as usual, because its answer may end the system call. */
     recent_forget(&requests->restarts.calls, request->thread);
     return false;
 }

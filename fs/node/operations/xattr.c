@@ -36,8 +36,9 @@ static int newest_claim(const struct requests *requests, uint64_t lock, struct s
     return -ENODATA;
 }
 
-/* The claim that the attributes of a file describe: the newest one, whose token others read from
- * `token`. Returns 0 or a negative errno; -ENODATA if the file has no claim. */
+/* Finds the claim that a file's extended attributes describe. That is the newest claim, whose token
+ * the control file `token` also shows to non-holders. Returns 0 or a negative errno, which is
+ * -ENODATA if the file has no claim. */
 static int described_claim(const struct requests *requests, const struct node_request *request,
                            struct claim_view *ret_claim)
 {
@@ -54,8 +55,8 @@ static int described_claim(const struct requests *requests, const struct node_re
         return -ENODATA; /* lock directories and control files have no claim */
     if (!lock_table_get_lock(requests->table, inode->lock, &lock))
         return -ESTALE;
-    /* The kernel has checked only the file's mode, but the lock directory's mode decides who may
-     * see its holders. */
+    /* Require read permission on the lock directory, whose mode decides who may see its holders.
+     * The kernel has checked only the file's mode. */
     if (!local__has_right(&lock, request, NODE_RIGHT_TO_READ))
         return -EACCES;
 

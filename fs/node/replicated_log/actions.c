@@ -158,7 +158,7 @@ static void carry_out(struct replica *replica, const struct raft_actions *action
             replica->status.read_index = action->read_ready.index;
             break;
         case RAFT_ACTION_READ_FAILED:
-            break; /* the session handles this when it sees the role change */
+            break; /* the session handles failed reads when it sees the role change */
         }
     }
     replica_forget_entries(replica);

@@ -72,8 +72,9 @@ void replica__keep_entry(struct replica *replica, uint64_t index, const struct r
     struct span data = proposal->data;
     if (index <= replica->pending_last)
         replica__drop_entries(replica, index);
-    /* A new leader's no-op entry is appended without a prior check for free memory. Eviction always
-     * frees enough for it, because all entries from before the election are durable. */
+    /* If memory is short, evict durable entries. This is needed for a new leader's no-op entry,
+     * which is appended without a prior check. Eviction always frees enough, because all entries
+     * from before the election are durable. */
     if (!has_memory_for(replica, 1, data.len))
         leave_to_disk(replica);
     assert(index == replica->pending_last + 1);
@@ -158,7 +159,8 @@ static struct span recall(struct replica *replica, uint64_t index)
 {
     struct pending_entry *pending = pending_at(replica, index);
     chunks_read(&replica->pending_chunks, pending->chunks, 0, replica->recalled, pending->len);
-    /* From now on the size of the lock table accounts for this entry. */
+    /* Remove this entry from the estimate of snapshot growth. Once it is applied, the size of the
+     * lock table includes its effect. */
     replica->pending_growth -= pending->growth;
     pending->growth = 0;
     return (struct span){replica->recalled, pending->len};

@@ -36,7 +36,7 @@ struct replica {
     struct slab pending_chunks;
     uint64_t pending_first;  /* index of the oldest entry in memory */
     uint64_t pending_last;   /* index of the newest entry */
-    uint64_t pending_growth; /* sum of their `growth`, plus on_disk_growth */
+    uint64_t pending_growth; /* total `growth` of the entries in memory, plus on_disk_growth */
     uint64_t on_disk_last;   /* entries up to this index are read back from disk */
     uint64_t on_disk_growth; /* `growth` of the entries evicted from memory */
     struct replica_status status;

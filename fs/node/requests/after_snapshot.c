@@ -74,8 +74,9 @@ static bool lose_missing_in_doubt(struct requests *requests)
     return is_any_left;
 }
 
-/* All claims of an ended session are lost, except those that were released before its end. Drop the
- * fences of flock claims that a skipped command released, so that their holders are not killed. */
+/* Stops fencing the flock claims that a skipped command has released, so that their former holders
+ * are not killed. Call this if the snapshot shows that the session has ended, before its remaining
+ * claims are marked as lost. */
 static void leave_fences_of_upgraded(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
@@ -99,9 +100,9 @@ static void lose_if_shrunk(struct requests *requests, uint64_t asking_handle, ui
     }
 }
 
-/* Finds claims in doubt that have lost some of their bytes. A skipped conversion may have moved
- * those bytes to a new claim, which then expired. In that case the conversion's request is still
- * unanswered, or its CANCEL is not applied on this node. */
+/* Marks claims in doubt as lost if some of their bytes are gone. A skipped conversion may have
+ * moved those bytes to a new claim, which then expired. Such a conversion still has an unanswered
+ * request or an unapplied CANCEL on this node, so only the owners of those are checked. */
 static void lose_shrunk_in_doubt(struct requests *requests)
 {
     struct command command;
@@ -238,9 +239,10 @@ static void end_converted(struct requests *requests, const struct request *reque
                    claim->since, CAUSE_CONVERTED);
 }
 
-/* Sets `token` in each waiting request to the token of its claim in the table, or to STILL_WAITS if
- * it is still queued. One pass over the table is used, because a handle may have too many requests
- * to search for each. */
+/* Sets `token` in the waiting requests. With `waiters`, those that are still queued in the table
+ * get STILL_WAITS. Without it, those that were granted get their claim's token. This makes one pass
+ * over the table, because a separate search for each request would be too slow for a handle with
+ * many requests. */
 static void match_waits(struct requests *requests, bool waiters)
 {
     struct claim_view view = {.position = 0};
@@ -315,7 +317,8 @@ static void sort_retries(struct requests *requests)
 
 static void check_waits(struct requests *requests)
 {
-    assert(!requests->pending->retries.head); /* sort_retries() knows only blocking requests */
+    /* The list must be empty, because sort_retries() would drop non-blocking requests from it. */
+    assert(!requests->pending->retries.head);
     match_waits(requests, true);
     match_waits(requests, false);
     for (uint32_t slot = 0; slot < requests->step->limits.requests; slot++)
@@ -359,7 +362,8 @@ bool requests_reconcile(struct requests *requests)
         lose_shrunk_in_doubt(requests);
     inflight__keep_conversions(requests);
     take_results(requests, session.seq);
-    /* Again, because a draining node has just cancelled more waiters. */
+    /* Look for cancelled conversions again, because take_results() cancels more waiters if the node
+     * is shutting down. */
     inflight__keep_conversions(requests);
     check_waits(requests);
     check_handles(requests);

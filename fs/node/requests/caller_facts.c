@@ -67,8 +67,9 @@ static bool find_claim(const struct requests *requests, const struct node_reques
            ret_file->create_node == requests->step->config.id;
 }
 
-/* Whether the request names an O_EXCL claim of the calling process itself. For any other claim the
- * ancestors matter, because the caller may take it for one that an ancestor has closed or lost. */
+/* Whether the request names an O_EXCL claim of the calling process itself. If not, the caller's
+ * ancestors are needed, because the caller may be confusing the current claim with an earlier claim
+ * that an ancestor has closed or lost. */
 static bool is_own_claim(const struct requests *requests, const struct node_request *request)
 {
     struct file_view file;
@@ -90,7 +91,8 @@ static bool needs_ancestors(const struct requests *requests, const struct node_r
         return has_losses || inflight__may_bypass_queue(requests, request);
     case NODE_OP_UNLINK:
     case NODE_OP_RENAME:
-        /* An ancestor may hold or have lost a lock on an ordinary file. */
+        /* For an ordinary file, the ancestors are needed if any open file on this node holds or has
+         * lost a lock, because that open file may be an ancestor's. */
         return local__ordinary_inode(requests, request->inode)
                    ? requests->handles_by_token.count != 0
                    : !is_own_claim(requests, request);
@@ -125,8 +127,8 @@ static bool needs_namespace(const struct requests *requests, const struct node_r
 {
     struct file_view file;
     const enum node_op op = request->op;
-    /* These requests always need the namespace, because a lockfile may take the name before their
-     * command is applied. */
+    /* Requests that remove, rename or truncate a file by name always need the caller's PID
+     * namespace, because a lockfile may take that name before their command is applied. */
     const bool destroys = op == NODE_OP_UNLINK || op == NODE_OP_RMDIR || op == NODE_OP_RENAME ||
                           (op == NODE_OP_CREATE && request->open.truncate);
     if (node_makes_new_name(request))

@@ -47,8 +47,8 @@ static void end_waits(struct requests *requests)
             inflight__cancel(requests, local__request_at(requests, slot), -ENOLCK);
 }
 
-/* A member that is being removed from the cluster also drains, but the leader decides when that
- * drain is complete (rule C15). */
+/* If this node is being removed from the cluster, stops it from taking new claims and fails its
+ * waiting requests. The leader decides when this kind of drain is complete (rule C15). */
 static void check_leaving(struct requests *requests)
 {
     if (requests->leaving || !lock_table_member(requests->table, requests->step->config.id)->drains)
@@ -86,9 +86,10 @@ void requests_check_drained(struct requests *requests)
         (fencing_counts(requests->fencing).killing || lockfiles_delay_drain(requests) ||
          fencing_delays_drain(requests->fencing)))
         return;
-    /* Wait for claims and commands, with two exceptions. Without a session this node holds nothing,
-     * and its requests have not reached the leader. And if nothing can be committed, the drain does
-     * not wait for releases in flight. */
+    /* Keep draining while claims or commands are outstanding, with two exceptions:
+     * - The node has no session. It then holds nothing, and its requests have not reached the
+     *   leader.
+     * - Callers have released all their claims, but the cluster cannot commit the releases. */
     if (!requests->drain->hands_over && session_has_begun(requests->session) &&
         (session_requests_counted(requests->session) || session_claims_held(requests->session) ||
          lockfiles_is_reporting_holders(requests)) &&

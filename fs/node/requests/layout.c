@@ -4,7 +4,8 @@
  */
 #include "requests_internal.h"
 
-/* There are extra slots because a closed handle stays in use until its last command is applied. */
+/* Returns the number of slots for handles (open files). It exceeds the limit of open files, because
+ * a closed handle stays in use until its last command is applied. */
 uint32_t requests_handle_slots(const struct node_limits *limits)
 {
     return limits->handles + limits->pending_entries;
@@ -20,7 +21,8 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
     event_ring_layout(&requests->events, arena);
     slab_layout(&requests->slots, arena, sizeof(struct request), limits->requests);
     slab_layout(&requests->fcntl_records, arena, sizeof(struct fcntl_record), limits->handles);
-    /* Each handle can have two processes: its opener, and the process that locked it. */
+    /* Allocate two process records (claimants) per handle: one for the process that opened the
+     * file, and one for the process that locked it. */
     slab_layout(&requests->claimants, arena, sizeof(struct claimant), 2 * limits->handles);
     index_layout(&requests->fcntl_by_token, arena, &requests->fcntl_records,
                  offsetof(struct fcntl_record, by_token));

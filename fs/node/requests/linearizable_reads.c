@@ -23,9 +23,9 @@
 
 #include "requests_internal.h"
 
-/* A waiting request is saved with everything that it points to: groups, name, ancestors and data.
- * Of the caller's groups only the one of the lock or file matters, unless the request reads about
- * many locks. */
+/* Finds the group that owns the request's file or lock, and returns false if there is no such file
+ * or lock. When pack() saves a waiting request, it keeps only this one of the caller's groups,
+ * unless the request reads about many locks. */
 
 static bool find_group(const struct requests *requests, const struct node_request *request,
                        uint32_t *ret_gid)
@@ -48,7 +48,8 @@ static size_t append(char *buffer, size_t len, const void *data, size_t bytes)
     len = (len + 7) & ~(size_t)7;
     assert(len + bytes <= NODE_SAVED_BYTES);
     if (bytes)
-        /* The source overlaps the buffer if a request is saved again. */
+        /* Use memmove(), because `data` points into `buffer` if a request is saved a second
+         * time. */
         memmove(buffer + len, data, bytes);
     return len + bytes;
 }
@@ -66,7 +67,8 @@ static size_t pack(const struct requests *requests, const struct node_request *r
                 packed.groups_count = 1;
     const uint32_t *groups = &gid;
     if (requests__needs_all_groups(request)) {
-        /* The groups use the space meant for a write's data. */
+        /* Save as many groups as fit into the space for a write's data, which this request does not
+         * use. */
         const size_t most = LIMIT_CONTENT_BYTES / sizeof *groups;
         groups = request->groups;
         packed.groups_count = request->groups_count < most ? request->groups_count : most;
@@ -158,12 +160,17 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
     return false;
 }
 
-/* Whether a request is answered from this node's lock table even without a quorum. The files in
- * `.lockfs` must stay readable then. So must `token` in a lock where a claim was lost, since it
- * gives the former holder ESTALE (rule A4). To reach these files, the kernel asks about the root,
- * that lock, the locks above it and their control files. Those answers do not reveal who holds a
- * lock. Other locks are not shown, because mkdir and O_EXCL also look up names, and would turn a
- * stale answer into EEXIST. */
+/*
+ * Whether a request is answered from this node's lock table even without a quorum.
+ *
+ * Two kinds of files must stay readable then: those in `.lockfs`, and `token` in a lock where a
+ * claim was lost, which gives the former holder ESTALE (rule A4). The node therefore answers what
+ * the kernel asks on the way to these files: about the root, that lock, the locks above it and
+ * their control files. Those answers do not reveal who holds a lock.
+ *
+ * Other locks are not shown, because mkdir and O_EXCL also look up names, and would turn a stale
+ * answer into EEXIST.
+ */
 static bool is_shown_anyway(const struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
@@ -237,9 +244,10 @@ static bool note_keys(struct requests *requests, const struct target *target)
     return !session_has_keys(requests->session, &keys, &index);
 }
 
-/* Renews a read lease that is in use before it expires, so that no request has to wait for the next
- * one. For a keyed read lease any request counts as use, because that lease costs other nodes
- * little, and a distant node's commands may take longer than it lasts. */
+/* Renews a read lease shortly before it expires, so that no request has to wait for a new lease. A
+ * full read lease is renewed only for a request that needs it. A keyed read lease is renewed for
+ * any request, because it costs other nodes little, and could otherwise expire during a single
+ * command of a distant node. */
 static void extend_read_lease(struct requests *requests, const struct target *target)
 {
     if (!requests->reads->sent_round &&
@@ -248,9 +256,9 @@ static void extend_read_lease(struct requests *requests, const struct target *ta
         send_round(requests);
 }
 
-/* Whether the round trip in flight only renews a keyed read lease. A distant node nearly always has
- * such a round trip, so a request that needs the leader starts its own instead of waiting for
- * it. */
+/* Whether the round trip in flight only renews a keyed read lease. A distant node is nearly always
+ * renewing its lease, so a request that needs the leader starts another round trip instead of
+ * waiting for the renewal to finish. */
 static bool only_extends_keys(const struct requests *requests)
 {
     return !is_awaited(requests, requests->reads->sent_round) &&
@@ -276,7 +284,8 @@ static int enqueue(struct requests *requests, const struct node_request *request
     session_take_room(requests->session, requests->step->account, len);
     struct request *waiting = local__request_at(requests, request->slot);
     assert(waiting->state == REQUEST_FREE);
-    assert(!waiting->blocking); /* a blocking request would lose its link in `waits` */
+    /* The assignment below would erase a blocking request's link in the list `waits`. */
+    assert(!waiting->blocking);
     *waiting = (struct request){.op = (uint16_t)request->op,
                                 .inode = request->inode,
                                 .handle = request->handle,
@@ -304,7 +313,8 @@ void requests__read_linearizably(struct requests *requests, const struct target 
     if (!needs_leader)
         extend_read_lease(requests, target);
     if (is_known || requests__is_unaffected(requests, target)) {
-        /* A keyed read lease may yield approximate attributes, which the kernel must not cache. */
+        /* This flag lets the kernel cache the reply's attributes. Leave it unset under a keyed read
+         * lease, where they may be approximate. */
         requests->serves_unaffected = !is_known && !session_has_keyed_read_lease(requests->session);
         serve_or_postpone(requests, target);
         requests->serves_unaffected = false;
@@ -566,7 +576,8 @@ static void resend(struct requests *requests)
 
 void requests_resend_read(struct requests *requests)
 {
-    /* Old confirmations may name entries that are never committed. */
+    /* Forget the read indexes confirmed so far, because they may name entries that are never
+     * committed. */
     requests->reads->confirmed_count = 0;
     resend(requests);
 }

@@ -13,8 +13,8 @@
 enum { MEANING = 2 };
 
 /* HANDLE lists the members of nested structs one by one, so that each struct can grow later.
- * CHECKPOINT_MEMBERS checks the list by using it as an initializer, which then has no inner braces.
- */
+ * CHECKPOINT_MEMBERS checks that list by using it as an initializer, which has no inner braces, so
+ * turn off the warning about them. */
 #pragma GCC diagnostic ignored "-Wmissing-braces"
 
 /* clang-format off */
@@ -195,7 +195,8 @@ void requests_take_over(struct requests *requests)
     /* Restart all deadlines, because the time without a worker is no sign of a stalled cluster. */
     EACH_REQUEST (request, requests, requests->pending->deadlines, in_deadlines) {
         request->deadline_ms = now_ms + requests->step->config.op_timeout_ms;
-        /* The backup's copy of the table was lost with the old worker. */
+        /* Fail a waiting read of a backup, because its copy of the lock table was lost with the old
+         * worker. */
         if (request->state == REQUEST_BACKING_UP)
             control__end_backup_read(requests, request, -ESTALE, (struct span){NULL, 0});
     }

@@ -55,8 +55,8 @@ static bool is_ordinary_name(const struct requests *requests, const struct node_
            !is_about_locks_in_root(requests, request);
 }
 
-/* The mode and owner of a top-level directory for files are stored in its lock, so changing them is
- * not an operation on an ordinary file. */
+/* Whether a SETATTR is served as a change to an ordinary file. A chmod or chown of a top-level
+ * directory for files is not, because that directory's mode and owner are stored in its lock. */
 static bool is_ordinary_setattr(const struct requests *requests, const struct node_request *request)
 {
     return request->inode & TREE_ORDINARY || (!local__attributes_of(request->setattr.valid) &&
@@ -84,8 +84,8 @@ static bool never(const struct requests *requests, const struct node_request *re
     return false;
 }
 
-/* Whether a caller on this node holds the claim, and no command in flight may have ended it. That
- * includes an F_UNLCK through another handle. */
+/* Whether a caller on this node holds the claim, and no command in flight may have ended it, not
+ * even an F_UNLCK through another handle. */
 static bool is_surely_own(const struct requests *requests, const struct claim_view *claim)
 {
     const struct handle *handle =
@@ -137,10 +137,10 @@ static bool handle_needs_read(const struct requests *requests, const struct node
     return request->op == NODE_OP_READ;
 }
 
-/* Of the files in `.lockfs`, only those that list locks, jobs or history need a linearizable read.
- * For most of them one read at the start is enough, since the table then has everything that was
- * committed before. `locks` is also used to inspect a node in trouble, so it waits only if "below
- * INODE" was written to it. */
+/* Whether a read of a file in `.lockfs` must be linearizable. That applies only to the files that
+ * list locks, jobs or history, and for most of them only to the first READ, after which the table
+ * has everything that was committed before. The file `locks` is also used to inspect a node in
+ * trouble, so its readers wait only if they have written the query "below INODE" to it. */
 static bool lockfs_needs_read(const struct requests *requests, const struct node_request *request)
 {
     if (request->op != NODE_OP_READ || !local__reads_many_locks(request))
@@ -185,8 +185,8 @@ static bool unlink_needs_read(const struct requests *requests, const struct node
            !is_own_name(requests, request);
 }
 
-/* A write of more than LIMIT_CONTENT_BYTES does not wait. It would be too large to save, and is
- * refused anyway. */
+/* A write of more than LIMIT_CONTENT_BYTES never waits for a linearizable read. Its data would be
+ * too large to save during the wait, and the write is refused anyway. */
 static bool write_needs_read(const struct requests *requests, const struct node_request *request)
 {
     return request->write.data.len <= LIMIT_CONTENT_BYTES && handle_needs_read(requests, request);
@@ -211,9 +211,9 @@ static bool if_stalled(const struct requests *requests, const struct node_reques
     return session_is_stalled(requests->session);
 }
 
-/* A touch of this node's lockfile first waits for a quorum as a read does, because a command would
- * fail when the session ends. For a fenced lockfile it does so even before the node has noticed a
- * stall. */
+/* Whether a touch of one of this node's lockfiles must first wait for a quorum, as a read does. If
+ * the touch were proposed at once, it would fail when the session ends. It waits if the node has
+ * noticed that commits have stalled, and always if the lockfile is both protected and fenced. */
 static bool if_renewal_may_wait(const struct requests *requests, const struct node_request *request)
 {
     struct own_lockfile lockfile;

@@ -13,7 +13,8 @@
 #include "fs/state/write_set.h"
 #include "requests_internal.h"
 
-/* Collecting the keys of a read. Each function returns false if no keys can cover its subject. */
+/* The following functions collect the keys of a read. Each returns false if the data that is read
+ * cannot be covered by keys. */
 
 static bool add(struct read_keys *keys, uint32_t key)
 {
@@ -89,14 +90,14 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
         return add_lock_attributes(requests, keys, &lock);
     add(keys, lock_table_key_of(requests->table, lock.id));
     if (inode->parent) {
-        /* The claims on an ordinary file have no key, so a read of them cannot be covered. */
+        /* Return false for the claims on an ordinary file, because no key stands for them. */
         return lock.release != RELEASE_NEVER &&
                add_claimed_name(requests, keys, lock.id, TREE_NAME(&requests->tree, inode));
     }
     if (request->op == NODE_OP_READDIR)
         return add_entries(keys, &lock);
-    /* `holders` and `waiters` cannot be covered, because they show details of claims that no key
-     * tracks. */
+    /* Return false for the control files `holders` and `waiters`, because they show details of
+     * claims that no key tracks. */
     if (request->op != NODE_OP_LOOKUP)
         return control == CONTROL_TOKEN ? add_all_claims(keys, &lock)
                                         : !names_shows_claims(control);
@@ -188,8 +189,8 @@ static bool follow_listing(struct requests *requests, const struct node_request 
     return true;
 }
 
-/* Prefetching works because ls -l, find and similar programs visit the names in the order of the
- * listing. */
+/* After a directory was listed, requests the keys of its next entries before they are read. This
+ * works because ls -l, find and similar programs visit the names in the order of the listing. */
 void requests__want_keys_ahead(struct requests *requests, const struct node_request *request)
 {
     struct wanted_keys *wanted = &requests->reads->wanted;

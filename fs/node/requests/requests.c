@@ -59,7 +59,8 @@ void requests_tick(struct requests *requests)
     requests__reads_tick(requests);
     lockfiles_removals_tick(requests);
     local__quota_tick(requests);
-    /* The holder watches need current fences to confirm a revocation. */
+    /* Update the fencing records of lockfiles first. lockfiles_holders_tick() uses them to confirm
+     * that the holder of a revoked lockfile has been killed. */
     lockfiles_update_fences(requests);
     lockfiles_holders_tick(requests);
     if (fencing_tick(requests->fencing)) {
@@ -122,9 +123,9 @@ static void abandon(struct requests *requests, struct request *request, int erro
     inflight__give_up(requests, request, error);
 }
 
-/* Whether a request is waiting for another holder, or must be assumed to be. A blocking request has
- * no deadline, so even without a result it counts as waiting once a non-blocking request would have
- * timed out. */
+/* Whether a request is waiting for another holder, or must be assumed to be. A blocking request
+ * whose command has no result yet never times out. It therefore counts as waiting from the time at
+ * which a non-blocking request would have timed out. */
 static bool is_waiting(const struct requests *requests, const struct request *request)
 {
     if (request->state == REQUEST_WAITING)
@@ -134,8 +135,9 @@ static bool is_waiting(const struct requests *requests, const struct request *re
             request->asked_ms + requests->step->config.op_timeout_ms <= requests->step->now_ms);
 }
 
-/* A change that cannot be cancelled should not take effect after its process has ended. So a caller
- * that is being killed still waits for the commit, for up to one election timeout. */
+/* Whether a caller that is being killed should still wait for the commit of its request. It waits
+ * for up to one election timeout if the change cannot be cancelled, because a change should not
+ * take effect after its process has ended. */
 static bool is_worth_waiting_for(const struct requests *requests, const struct request *request)
 {
     const struct step *step = requests->step;
@@ -162,9 +164,10 @@ void requests_interrupt(struct requests *requests, uint32_t slot, bool caller_su
     }
 }
 
-/* Restarts a timed-out touch of a fenced lockfile, which may have been proposed just as the quorum
- * was lost. Applying it twice is harmless, and the new attempt waits for a quorum as a later touch
- * would. Returns false for any other request. */
+/* If a timed-out request is a touch (mtime update) of a fenced lockfile, starts it again and
+ * returns true. The touch may have been proposed just as the quorum was lost, and the new attempt
+ * waits for a quorum instead of failing. Applying a touch twice is harmless. Returns false for any
+ * other request. */
 static bool repeat_touch(struct requests *requests, struct request *request)
 {
     struct own_lockfile lockfile;

@@ -72,8 +72,8 @@ void requests_begin_session(struct requests *requests);
 void requests_take_read_index(struct requests *requests, const struct session_message *message);
 /* On the leader, serves this node's own reads once Raft has confirmed their read index. */
 void requests_take_own_read(struct requests *requests);
-/* After a change of leader, the ReadIndex request in progress gets no answer. The first function
- * forgets that request, and the second sends a new one. */
+/* These deal with a change of leader, after which the ReadIndex request in flight gets no answer.
+ * The first function forgets that request. The second also sends a new one if reads are waiting. */
 void requests_forget_read_round(struct requests *requests);
 void requests_resend_read(struct requests *requests);
 

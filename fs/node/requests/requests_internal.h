@@ -16,7 +16,8 @@
  * applied. */
 enum { READS_KEPT = 4 };
 
-/* Room for a saved request with everything that it points to. */
+/* The sizes for saving a request that must wait: the saved part of the struct, and the total
+ * including everything that the struct points to. */
 enum {
     NODE_REQUEST_SAVED_BYTES = offsetof(struct node_request, lineage),
     NODE_SAVED_BYTES = NODE_REQUEST_SAVED_BYTES + LIMIT_NAME_BYTES + LIMIT_CONTENT_BYTES +
@@ -71,8 +72,8 @@ struct target {
 };
 
 /* Facts about a caller that cost a read of /proc. operation_table.c lists the facts that each
- * operation may need, and caller_facts.c decides which of them a given request needs, and
- * whether it needs the ancestors. */
+ * operation may need, and caller_facts.c decides which of them a given request needs. The caller's
+ * ancestors have no bit here, because caller_facts.c alone decides about them. */
 enum caller_fact {
     CALLER_GROUPS = 1,
     CALLER_NAMESPACE = 2,
@@ -128,7 +129,8 @@ void requests__want_keys(struct requests *requests, const struct read_keys *keys
 /* Call this for a directory listing, and for a read that needs the leader. If a program is visiting
  * the listed names one by one, the keys of the next names are requested in advance. */
 void requests__want_keys_ahead(struct requests *requests, const struct node_request *request);
-/* Returns the keys to request in the next round trip to the leader, and ages them. */
+/* Returns the keys to request in the next round trip to the leader. Keys that no read has used for
+ * LIMIT_KEY_QUESTIONS round trips are dropped. */
 struct raft_keys requests__ask_for_keys(struct requests *requests);
 
 #endif

@@ -35,7 +35,7 @@ static void mkdir_applied(struct requests *requests, struct request *request, ui
 {
     uint32_t inode = tree_make_lock(&requests->tree, lock);
     if (!inode) {
-        /* No room for the inode that the reply needs. */
+        /* There is no room for the inode that the reply needs, so undo the mkdir and fail it. */
         inflight__cancel(requests, request, -ENOLCK);
         return;
     }
@@ -85,7 +85,8 @@ static uint32_t revoked_lifetime_ms(const struct requests *requests, const struc
     return lock_table_revoked_lifetime_ms(requests->table, request->target_token & ~NODE_IDLE_FILE);
 }
 
-/* A command has revoked claims or a lockfile. LOCKFS_IOC_FORCE waits until they have ended. */
+/* Handles the result of a command that revokes claims or a lockfile. LOCKFS_IOC_REVOKE is answered
+ * at once, whereas LOCKFS_IOC_FORCE waits until the claims or the lockfile have ended. */
 static void force_applied(struct requests *requests, struct request *request,
                           const struct command_result *result)
 {
@@ -117,8 +118,8 @@ static bool any_revoked(const struct requests *requests, const struct request *r
     if (request->target_token)
         return lock_table_find_token(requests->table, request->target_token, &claim) &&
                claim.revoked;
-    /* The FORCE has revoked all claims that the file had then. Any that remain are older than all
-     * others, so it is enough to check the oldest. */
+    /* It is enough to check the file's oldest claim. The FORCE revoked every claim that the file
+     * had at that time, so any of those that remain are older than all other claims. */
     chunks_read(&requests->tree.chunks, request->name, 0, buffer, request->name_len);
     return lock_table_is_oldest_revoked(requests->table, request->parent, name);
 }
@@ -241,13 +242,14 @@ void requests_take_result(struct requests *requests, const struct command *comma
 
 /* Effects */
 
-/* `lockfs break` has revoked a claim of this node. */
+/* Handles the revocation of one of this node's claims by `lockfs break`. */
 static void revoked(struct requests *requests, struct handle *handle, const struct effect *effect)
 {
     inflight__revoke_pending_grants(requests, effect->token);
     if (local__is_reported(requests, handle, effect))
         inflight__take_claims(requests, handle, NODE_NOTICE_FORCED);
-    /* Otherwise the grant was never reported to the caller, or the claim is already released. */
+    /* Otherwise there is no holder to notify: the grant was never reported to the caller, or the
+     * caller has already released the claim. */
 }
 
 static void own_effect(struct requests *requests, const struct effect *effect)

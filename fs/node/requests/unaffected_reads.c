@@ -15,9 +15,10 @@ static bool is_top_settled(const struct requests *requests, uint64_t id)
                                                  : !local__inode_may_change(requests, id);
 }
 
-/* The claims of a lock affect only its mtime, for which local__attr() shows the current time while
- * they may change. That is not acceptable for an mtime that mkdir or utimens has set: a program
- * that locks with mkdir concludes from any other mtime that it has lost the lock. */
+/* Whether the attributes of a lock are settled. Unapplied claims usually do not matter: they affect
+ * only the mtime, for which local__attr() then shows the current time. They do matter if mkdir or
+ * utimens has set the mtime, because a program that locks with mkdir concludes from any other mtime
+ * that it has lost the lock. */
 static bool are_attributes_settled(const struct requests *requests, const struct lock_view *lock)
 {
     if (lock->release == RELEASE_NEVER)

@@ -26,8 +26,9 @@ struct census {
     size_t yielding; /* voters that are stopping or down */
     size_t well;     /* voters that are ready and MEMBER_STAYS */
     size_t spares;   /* spares that could be promoted now */
-    /* `keeping` has the voters that keep their votes. `present` adds the spares that are ready.
-     * `expected` also has the members that may be back soon. */
+    /* Three counts of members per zone. `keeping` counts the voters that keep their votes.
+     * `present` also counts the spares that are ready, and `expected` also the members that may be
+     * back soon. */
     struct zones keeping;
     struct zones present;
     struct zones expected;
@@ -48,7 +49,7 @@ static bool keeps_vote(const struct member *member)
     return member->role == MEMBER_VOTER && member->wanted != MEMBER_LEAVES && !yields(member);
 }
 
-/* Whether a member that may vote is ready, or may be so again after a reboot. */
+/* Whether a voter or spare can be expected to be available, now or after a reboot. */
 static bool is_expected(const struct member *member)
 {
     return member->wanted == MEMBER_STAYS || member->wanted == MEMBER_STOPS ||
@@ -95,9 +96,10 @@ static size_t most_that_survive(const struct zones *zones)
     return 0;
 }
 
-/* Returns the largest number of voters that the zones allow. Members that are expected back count
- * if the present ones do not suffice. Otherwise the reboot of a zone's only node would cause
- * promotions that its return would undo. */
+/* Returns the largest number of voters with which the cluster survives the loss of any zone, or
+ * RAFT_VOTERS_MAX if no number achieves that. If the members that are up do not suffice, those that
+ * are expected back count too. Otherwise the reboot of a zone's only node would cause promotions
+ * that its return would undo. */
 static size_t voters_max(const struct census *census)
 {
     size_t most = most_that_survive(&census->present);
@@ -139,7 +141,7 @@ static bool is_dispensable(const struct census *census, const struct member *vot
 struct choice {
     const struct member *unused;  /* a leaving member that no quorum needs */
     const struct member *leaving; /* a live voter that is leaving, and safe to remove */
-    const struct member *added;   /* has a record, but is not in the configuration yet */
+    const struct member *added;   /* a new member that is not in the Raft configuration yet */
     /* The spare to promote: from the zone with the fewest voters, preferably one that replaces a
      * member. */
     const struct member *spare;

@@ -11,7 +11,7 @@
 
 enum { MINUTE_MS = 60 * 1000, RENEWALS_MIN = 5, PERMILLE_MAX = 999 };
 
-/* Larger readings are ignored, so that the arithmetic cannot overflow. */
+/* Clock readings above this value are ignored, so that the arithmetic cannot overflow. */
 #define CLOCK_MS_MAX (UINT64_C(1) << 50)
 
 static void report_if_wrong(struct session *session, const struct lessee *lessee)

@@ -16,7 +16,8 @@ static bool is_error(int64_t offset_ms)
     return offset_ms > LIMIT_DATE_ERROR_MS || offset_ms < -LIMIT_DATE_ERROR_MS;
 }
 
-/* Returns false if the member has sent no wall-clock time recently. */
+/* Stores how far a member's wall clock is ahead of this machine's. Returns false if the member has
+ * not sent its time recently. */
 static bool find_offset(const struct step *step, uint64_t id, int64_t *ret_ms)
 {
     const struct node_io_peer *peer = step_io_peer(step, id);
@@ -46,7 +47,8 @@ static int64_t middle_gap_ms(const struct offsets *offsets)
     return offsets->ms[offsets->count / 2] - offsets->ms[(offsets->count - 1) / 2];
 }
 
-/* With an even count, this picks the middle offset that is closer to this machine's date. */
+/* Returns the median offset. With an even count, this is whichever of the two middle offsets is
+ * closer to 0. */
 static int64_t median_ms(const struct offsets *offsets)
 {
     const int64_t low_ms = offsets->ms[(offsets->count - 1) / 2];
@@ -74,9 +76,9 @@ static void add_tiebreakers(const struct session *session, struct offsets *offse
     }
 }
 
-/* A node that is cut off still needs a date, because its commands may be committed later, so it
- * uses the last known dates of the others. Those cannot prove its own clock wrong, because all
- * clocks may have been set since. */
+/* Estimates the cluster's date from the other members' last known dates, for a node that is cut
+ * off. Such a node still needs a date, because its commands may be committed later. The result is
+ * never DATE_WRONG, because all clocks may have been set since those dates were sent. */
 static enum date_verdict compare_last_dates(const struct session *session, struct offsets *offsets,
                                             size_t voters_count, int64_t *ret_offset_ms)
 {
@@ -145,8 +147,9 @@ int64_t session_date_error_s(const struct session *session, uint64_t id)
     return is_error(ms) ? ms / 1000 : 0;
 }
 
-/* The caller may have computed `due_s` before a wrong clock was corrected, so a time in the future
- * is refused too. A time in the past is fine, because the run may have waited for its lock. */
+/* A periodic job may start only if this node's date agrees with the cluster's, and the run's due
+ * time is not in the future. The caller may have computed `due_s` before a wrong clock was
+ * corrected. A due time in the past is fine, because the run may have waited for its lock. */
 bool session_date_allows(const struct session *session, const struct run_begin *begin)
 {
     if (!begin->period_end_s || !session->step->config.compares_dates)

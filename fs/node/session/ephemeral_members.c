@@ -45,7 +45,8 @@ static void forget_lessees(struct session *session)
     }
 }
 
-/* This needs no timer of its own, since a leader with other members sends heartbeats. */
+/* Periodically logs the expiry of ephemeral members that have been down for too long. No timer is
+ * needed, because a leader with other members wakes up for each heartbeat anyway. */
 void session__expire_members(struct session *session)
 {
     struct leader *leader = &session->leader;
@@ -60,7 +61,8 @@ void session__expire_members(struct session *session)
         if (!record.ephemeral || !session__is_away(session, record.id) ||
             !lock_table_member_can_expire(session->table, record.id))
             continue;
-        /* These entries must not use the log space that is reserved for releases (rule C10). */
+        /* Log the expiry only if there is room beyond the log space that is reserved for releases
+         * (rule C10). */
         struct command command = {.type = COMMAND_EXPIRE_MEMBER, .member.id = record.id};
         if (!session__has_room(session, LIMIT_COMMAND_BYTES) || !session__log(session, &command))
             return;

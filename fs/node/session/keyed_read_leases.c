@@ -17,8 +17,9 @@
 static_assert((int)LIMIT_WRITE_SET_KEYS <= (int)RAFT_WRITE_SET_KEYS_MAX,
               "Raft takes any write set");
 
-/* The sender does not track an INCARNATION command, which has no sequence number. It is excluded
- * here because its write set is unbounded. */
+/* Whether the command's sender stops using its read lease for the affected keys until it has
+ * applied the command. That is not true of INCARNATION, which starts a session and has no sequence
+ * number by which to track it. Its write set is unbounded, so the test below excludes it. */
 bool session__is_known_to_sender(const struct command *command, const struct write_set *write_set)
 {
     return command_is_for_names(command->type) ||

@@ -131,8 +131,9 @@ static bool concerns_all(const struct command *command)
            command->type == COMMAND_LEFT;
 }
 
-/* Whether the leader checks the members after a command of this type. That is needed after a change
- * of a member's record or session, of the format, or of `away`. A further check does no harm. */
+/* Whether the leader should check for a due membership change after applying a command of this
+ * type. That is needed when a member's record or session, the format version or the setting `away`
+ * has changed. An unnecessary check does no harm. */
 static bool triggers_member_check(enum command_type type)
 {
     switch (type) {
@@ -157,9 +158,9 @@ static bool triggers_member_check(enum command_type type)
     }
 }
 
-/* A voter's LEAVE suspends all changes of members for a moment. A learner's LEAVE delays only its
- * own removal, and only once. Otherwise no member would ever be removed while one learner after
- * another leaves. */
+/* Delays membership changes after a member was marked as leaving. For a voter or spare, all changes
+ * pause for an election timeout. For a learner, only its own removal is delayed, and only once.
+ * Otherwise no member would ever be removed while one learner after another leaves. */
 static void note_leave(struct session *session, uint64_t id, bool is_repeated)
 {
     struct session_view view;
@@ -182,9 +183,9 @@ static bool makes_member_leave(const struct command *command, const struct comma
 void session__leader_applied(struct session *session, const struct command *command,
                              const struct command_result *result)
 {
-    /* Decide which nodes need the new commit index promptly. The command's sender does, unless its
-     * request was queued. When the first waiter is queued, the holders' nodes do, so that they do
-     * not defer the release. */
+    /* Send the new commit index at once to the nodes that need it. Normally that is the command's
+     * sender. If the command has become the first waiter for a lock, notify the holders' nodes
+     * instead, so that they do not defer the release. */
     if (concerns_all(command) && !result->error)
         session__commit_awaited(session, 0);
     else if (!result->queued)
@@ -192,11 +193,12 @@ void session__leader_applied(struct session *session, const struct command *comm
     else if (session_leads(session) &&
              lock_table_count_waiters(session->table, command->lock, command->name) == 1)
         notify_holders(session, command);
-    /* A learner's forbidden command has no further effect. Otherwise the learner could suspend all
-     * changes of members, and so prevent its own removal. */
+    /* Stop here if the command came from a learner that was not allowed to send it. Otherwise the
+     * learner could suspend all membership changes, and so prevent its own removal. */
     if (result->distrusted)
         return;
-    /* A blocking claim may have passed its TTL while this request was in flight, so check again. */
+    /* Check again for expired claims that block this request, because their TTL may have passed
+     * while the request was in flight. */
     if ((result->queued || command->type == COMMAND_FORCE) && session_leads(session))
         session__expire_wanted(session, command);
     /* Start the new claim's TTL. For grants to waiters, session_take_effect() does this. */
@@ -244,8 +246,8 @@ void session_take_effect(struct session *session, const struct effect *effect)
         session__time_delay(session, effect->delay);
         break;
     case EFFECT_ENDED:
-        /* A request that was blocked by this claim may be among the deferred log entries. It can be
-         * granted now, so write them. */
+        /* Write the deferred log entries now. They may include a request that the ended claim was
+         * blocking, and that can now be granted. */
         if (replica_is_deferred(session->replica) &&
             !lock_table_count_waiters(session->table, effect->lock, effect->name))
             replica_write_deferred(session->replica);

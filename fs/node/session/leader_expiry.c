@@ -81,7 +81,8 @@ static uint64_t counts_from(const struct session *session, const struct lessee *
     return latest(own_ms, session->leader.period_ms);
 }
 
-/* Returns how long a survey stays valid. Nothing that it has missed can expire before then. */
+/* Returns until when a scan of claims or lockfiles that completes now stays valid. Nothing that the
+ * scan has missed can expire before then. */
 static uint64_t survey_until_ms(const struct session *session)
 {
     return session->step->now_ms + ttl_min_ms(session) / 4;
@@ -118,8 +119,9 @@ static uint64_t claim_due_ms(const struct session *session, const struct lessee 
            session__time_left_ms(session, lessee, ttl_ms) + 1;
 }
 
-/* Expires a resumable claim that somebody wants, if its TTL has passed. If there is no room to log
- * that now, a later request tries again, and so does the next survey if there is a waiter. */
+/* Expires a resumable claim whose lock somebody wants, if its TTL has passed. If the log has no
+ * room now, the expiry is retried at the next request for the lock or, if there is a waiter, at the
+ * next scan of the session's claims. */
 static void end_if_expired(struct session *session, uint64_t token)
 {
     struct claim_view claim;
@@ -246,9 +248,9 @@ static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee,
     const uint64_t due_ms = silent_ms + session__time_left_ms(session, lessee, *lifetime_ms) + 1;
     if (!session__has_counted_to(session, due_ms))
         return due_ms;
-    /* The lock table compares each lockfile's lifetime with the time in the command, so a stale
-     * survey does no harm. That time stays below UINT32_MAX, which is the lifetime of a lockfile
-     * that is locked. */
+    /* Log how long the session has been silent. The lock table itself compares that time with each
+     * lockfile's lifetime, so an outdated scan does no harm. The time is kept below UINT32_MAX,
+     * which is the lifetime of a lockfile that is locked. */
     const uint64_t over_ms = session__time_over_ms(session, lessee, now_ms - silent_ms - 1);
     struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
                               .session.node = lessee->node,
@@ -269,7 +271,8 @@ static uint64_t expire_session(struct session *session, const struct session_vie
     uint64_t later_ms = session->step->now_ms + ttl_min_ms(session) / 2;
     if (!lessee)
         return later_ms;
-    /* The session's node may not know yet that the cluster's TTL is shorter now. */
+    /* If the cluster's TTL was lowered since the session's last renewal, use the old value, because
+     * its node may not know the new one yet. */
     uint64_t ttl_ms = latest(lessee->ttl_ms, session_ttl_ms(session));
     /* Wait until the expiries that are already logged have been applied. */
     if (lessee->expiring_index > replica_applied(session->replica))
@@ -326,8 +329,8 @@ static uint64_t check_heartbeat_age(struct session *session, const struct sessio
         latest(ttl_ms * RENEWALS_MISSED / RENEWALS_PER_TTL, ttl_min_ms(session) / 2));
 }
 
-/* Continues the check of all sessions. They take turns, so one with many claims delays no other for
- * long. Returns when to call this again. */
+/* Continues the pass that checks all sessions for expiry. The sessions take turns, so that a
+ * session with many claims cannot delay the others for long. Returns when to call this again. */
 static uint64_t continue_pass(struct session *session)
 {
     struct expiry_pass *pass = &session->leader.expiry;
@@ -339,8 +342,8 @@ static uint64_t continue_pass(struct session *session)
         pass->wants_lockfiles = false;
         pass->lockfiles_until_ms = survey_until_ms(session);
     }
-    /* Deadlines are not kept between steps, so a pass that takes several steps is followed by
-     * another one at once. */
+    /* If this pass began in an earlier step, schedule another pass right after it, because the
+     * deadlines that the earlier steps found were not saved. */
     uint64_t next_ms = pass->cursor ? soon_ms : UINT64_MAX;
     pass->steps = LIMIT_TIMER_STEPS;
     while (may_continue(session)) {
@@ -369,8 +372,8 @@ void session__expiry_tick(struct session *session)
     if (session->step->now_ms > session->leader.check_ms + ttl_min_ms(session) / 2)
         session->leader.awake_ms = session->step->now_ms;
     uint64_t next_ms = continue_pass(session);
-    /* A session that begins meanwhile cannot become suspect within half of the shortest TTL, so
-     * checking that often is enough. */
+    /* Check again after half of the shortest TTL at the latest. That is soon enough for a session
+     * that begins meanwhile, which cannot become suspect any earlier. */
     if (next_ms > session->step->now_ms + ttl_min_ms(session) / 2)
         next_ms = session->step->now_ms + ttl_min_ms(session) / 2;
     session->leader.check_ms =

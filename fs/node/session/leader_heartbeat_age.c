@@ -14,7 +14,8 @@
  * this many election timeouts without one. */
 enum { STALL_ELECTIONS = 2 };
 
-/* Returns the latest time since which a quorum of the voters has answered this leader. */
+/* Returns when this leader last heard from a quorum: the latest time T such that a majority of the
+ * voters has answered at or after T. */
 static uint64_t quorum_heard_ms(const struct session *session)
 {
     const struct raft *raft = replica_raft(session->replica);
@@ -43,8 +44,8 @@ bool session__has_counted_to(struct session *session, uint64_t due_ms)
         return false;
     if (quorum_heard_ms(session) >= due_ms)
         return true;
-    /* Ask the quorum now, so that a waiter for the lock need not wait for the next regular
-     * heartbeat. */
+    /* Schedule a heartbeat round now, so that a request for the expiring lock need not wait for the
+     * next regular heartbeat. */
     if (replica_status(session->replica)->read_ready >= session->leader.read)
         session->leader.shared_read_ms = session->step->now_ms;
     return false;

@@ -26,7 +26,8 @@ static bool note_received(struct session *session, struct lessee *lessee)
 
 static void request_resend(struct session *session, struct lessee *lessee)
 {
-    /* One request to resend is enough for all the commands that arrive after a gap. */
+    /* Limit the rate of requests to resend. Every command that arrives after a missing one leads
+     * here, but a single request covers them all. */
     if (lessee->wanted_ms + step_election_ms(session->step) / 4 > session->step->now_ms)
         return;
     lessee->wanted_ms = session->step->now_ms;
@@ -82,8 +83,8 @@ static bool log_command(struct session *session, const struct session_message *m
      * anything. */
     uint64_t growth = starts ? 0 : lock_table_snapshot_growth(command);
     int error = session__request_room(session, message->command.len, growth, is_release);
-    /* The sender has checked the format too, but a learner's daemon is not trusted to (rule
-     * C24). */
+    /* Refuse a command type that the cluster's format version lacks. The sender should have checked
+     * this, but learners are not trusted (rule C24). */
     if (!lock_table_has_format(session->table, command_since(command->type)))
         error = -EOPNOTSUPP;
     if (is_late_lockfile(session, command))
@@ -93,7 +94,7 @@ static bool log_command(struct session *session, const struct session_message *m
         return false;
     }
     if (error == -ENOSPC && !is_release && session_start_transfer_if_full(session))
-        return false; /* the sender will resend it to the next leader */
+        return false; /* the sender will resend the command to the next leader */
     bool logged;
     if (!error)
         logged = replica_append(session->replica, message->command, growth, urgent) == RAFT_OK;
@@ -103,9 +104,9 @@ static bool log_command(struct session *session, const struct session_message *m
         lessee->next_seq++;
     if (logged && starts)
         lessee->start_index = raft_get_last_index(replica_raft(session->replica));
-    /* The sender can answer its caller only when it has the entry, so send it there at once. Let it
-     * commit the entry ahead of the leader only if its disk has room, because all reads would wait
-     * for that disk. */
+    /* Send the new entry to the command's sender at once, which needs it to answer its caller.
+     * Allow that node to commit the entry ahead of the leader only if its disk has room, because
+     * all reads would then wait for that disk. */
     if (logged && urgent)
         session__send_commit(session, lessee->node, lessee->has_room);
     return logged;
@@ -132,9 +133,9 @@ static bool log_learners_command(struct session *session, const struct session_m
     return false;
 }
 
-/* A restarted daemon may need a long time to catch up before its INCARNATION succeeds. Each attempt
- * shows that the machine is alive, so it keeps the lockfiles from the same boot from expiring (rule
- * C21). */
+/* Treats an attempt to start a new session as a sign of life from the node's old session, if the
+ * machine has not rebooted. This keeps the old session's lockfiles from expiring while a restarted
+ * daemon catches up, which may take a long time (rule C21). */
 static void note_restart(struct session *session, const struct command *command)
 {
     struct session_view view;
@@ -146,7 +147,8 @@ static void note_restart(struct session *session, const struct command *command)
     }
 }
 
-/* Returns true if the command is in the log, whether by this call or an earlier one. */
+/* Appends a received command to the log if it is valid and next in sequence. Returns true if the
+ * command is in the log, whether by this call or an earlier one. */
 static bool take_command(struct session *session, const struct session_message *message,
                          struct lessee *lessee)
 {

@@ -52,9 +52,9 @@ static bool answer_by_lease(struct session *session, const struct lessee *lessee
     return true;
 }
 
-/* Starts the Raft read that confirms a renewal. For an idle learner without claims nobody waits, so
- * the read is postponed until the next regular heartbeat. An extra heartbeat round would cost four
- * times as many bytes as the renewal. */
+/* Starts the Raft read that confirms a renewal. If the renewal is from an idle learner without
+ * claims, nobody waits for it, so the read is postponed until the next regular heartbeat. An extra
+ * heartbeat round would cost four times as many bytes as the renewal. */
 static uint64_t read_for_renewal(struct session *session, const struct lessee *lessee)
 {
     const struct raft *raft = replica_raft(session->replica);

@@ -62,12 +62,13 @@ static void end_delay(struct session *session, struct timed_delay *delay)
 {
     struct command command = {.type = COMMAND_END_DELAY, .delay.id = delay->id};
     if (!lock_table_delay_slot(session->table, delay->id)) {
-        delay->id = 0; /* another delay has replaced it */
+        delay->id = 0; /* a newer delay has replaced this one */
     } else if (session__log(session, &command)) {
         session__add_to_batch(session, &session->leader.delays_batch, 1);
         delay->id = 0;
     } else {
-        /* The log has room reserved for this, but memory may be full for a moment. */
+        /* Retry soon. Disk space is reserved for END_DELAY, but the memory for log entries may be
+         * full for a moment. */
         delay->deadline_ms = session->step->now_ms + RETRY_MS;
     }
 }
@@ -91,7 +92,8 @@ static void check_block(struct session *session, uint32_t block)
     leader->blocks_ms[block] = first_ms;
 }
 
-/* The blocks take turns, so that one user's many delays do not keep others from ending. */
+/* Ends the lock delays that are due. The blocks of timers are checked round-robin, so that one
+ * user's many delays do not keep others from ending. */
 static void end_due_delays(struct session *session)
 {
     struct leader *leader = &session->leader;
@@ -187,8 +189,8 @@ static void count_manual_time(struct session *session)
                                       .due_ms = now_ms + 1};
         return;
     }
-    /* At least `total_ms` have passed on every node's clock, even if the leader's is the
-     * fastest. */
+    /* Reduce the elapsed time by the allowed clock drift, so that at least `total_ms` have passed
+     * on every node's clock, even if the leader's is the fastest. */
     const uint64_t rate = 1000 + (uint64_t)step_max_drift_permille(session->step);
     const uint64_t total_ms = now_ms > timer->from_ms ? (now_ms - timer->from_ms) * 1000 / rate : 0;
     const uint64_t passed_ms = total_ms - timer->logged_ms;
@@ -200,8 +202,9 @@ static void count_manual_time(struct session *session)
     uint64_t needed_ms = times.shortest_ms;
     if (timer->batch.before_id && timer->batch.at_ms - timer->logged_ms < needed_ms)
         needed_ms = timer->batch.at_ms - timer->logged_ms;
-    /* An entry that only records progress must not use the room that is reserved for releases (rule
-     * C10). */
+    /* Log the elapsed time if a claim ends or a batch of new claims starts to count. Otherwise the
+     * entry only records progress, and is logged only if there is room beyond the space reserved
+     * for releases (rule C10). */
     if (passed_ms >= needed_ms ||
         (passed_ms >= step_ms && session__has_room(session, LIMIT_COMMAND_BYTES))) {
         log_passed_time(session, passed_ms);

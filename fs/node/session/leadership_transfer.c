@@ -43,9 +43,9 @@ static uint64_t next_transferee(const struct session *session, bool has_room)
     return transferee;
 }
 
-/* Starts a transfer to `to`, at most once per election timeout, after which Raft abandons the
- * previous one. `*end_ms` must be 0 at first, and is set to the deadline for waiting. Returns false
- * if that has passed, or if `to` is 0. */
+/* Starts a leadership transfer to `to`. Attempts are at least an election timeout apart, because
+ * Raft abandons a transfer after that time. `*end_ms` must be 0 at first, and is set to the
+ * deadline for waiting. Returns false if the deadline has passed, or if `to` is 0. */
 static bool offer(struct session *session, uint64_t to, uint64_t *end_ms)
 {
     const uint32_t election_ms = step_election_ms(session->step);

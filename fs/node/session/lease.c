@@ -21,7 +21,8 @@ static uint64_t less_drift_ms(const struct session *session, uint64_t ttl_ms)
     return ttl_ms * 1000 / (1000 + drift);
 }
 
-/* Both clock readings are rounded down, so the last millisecond does not count. */
+/* Returns how long a lease with this TTL lasts. One millisecond is subtracted because clock
+ * readings are rounded down. */
 uint64_t session_lease_ms(const struct session *session, uint32_t ttl_ms)
 {
     return less_drift_ms(session, ttl_ms) - 1;
@@ -173,7 +174,8 @@ void session_note_pause(struct session *session, uint64_t paused_ms)
 {
     struct own_session *own = &session->own;
     own->paused_ms += paused_ms;
-    /* Renewals that were sent before the pause extend nothing, and the next one is due now. */
+    /* Forget the renewals that were sent before the pause, so that they cannot extend the lease,
+     * and make the next renewal due now. */
     memset(own->sent_ms, 0, sizeof own->sent_ms);
     own->confirmations_count = 0;
     own->renewed_ms = 0;

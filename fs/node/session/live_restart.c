@@ -49,8 +49,8 @@ void session_take_over(struct session *session, bool renewed)
     struct own_session *own = &session->own;
     struct session_view view = {.silent_ms = 0};
 
-    /* The send times of the old worker's renewals are not saved, so late confirmations of them do
-     * not extend the lease. */
+    /* Stop waiting for confirmations of the old worker's renewals. Their send times were not saved,
+     * so they cannot extend the lease. */
     own->confirmed = own->renewal;
     /* If the log says that this node has been unresponsive for some time, the next leader subtracts
      * that from the TTL. The lease must then not restart from now (rule C1). */

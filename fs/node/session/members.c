@@ -18,9 +18,10 @@ enum { RESTART_ELECTIONS = 4 };
 
 /* Describing the members for the decision in choose_voters.c */
 
-/* Whether a leaving member has released all that its removal waits for. If it is down, its claims
- * are not waited for, because their holders are notified of the loss. A lockfile's holder would not
- * be, so lockfiles keep the usual time in which the machine may come back (rule C21). */
+/* Whether a leaving member has released everything that its removal must wait for. If the member is
+ * down, only its lockfiles count. The holders of other locks are notified when they lose them, but
+ * a lockfile's holder is not, so lockfiles keep their usual time for the machine to come back (rule
+ * C21). */
 static bool is_drained(const struct session *session, uint64_t id)
 {
     const struct held_counts held = lock_table_held_by(session->table, id);
@@ -36,8 +37,9 @@ static bool leaves_now(const struct session *session, const struct member_view *
             !raft_get_member(replica_raft(session->replica), record->id));
 }
 
-/* After the whole cluster restarts, each member's record still says `stops` until its new session
- * begins. So a member that answers a new leader may in fact be running again. */
+/* Whether a member that is recorded as stopping may in fact be running again, because it answers a
+ * newly elected leader. After the whole cluster restarts, each member's record still says `stops`
+ * until its new session begins. */
 static bool may_have_restarted(const struct session *session, uint64_t id)
 {
     const uint64_t doubt_ms = RESTART_ELECTIONS * (uint64_t)step_election_ms(session->step);
@@ -66,15 +68,16 @@ static enum member_wanted wanted_by(const struct session *session, const struct 
     return awaits_zone ? MEMBER_LEARNS : MEMBER_STAYS;
 }
 
-/* A spare with a full or hanging disk is not ready, because as a voter it could not help to form a
- * quorum. */
+/* Whether a member has caught up with the log. A spare must also have a working disk: with a full
+ * or hanging one, it could not help to form a quorum after a promotion. */
 static bool is_ready(const struct session *session, const struct raft_member *member)
 {
     return raft_has_caught_up(replica_raft(session->replica), member->id) &&
            (member->voter || session_disk_health(session, member->id) == DISK_WORKS);
 }
 
-/* A member without a name is starting for the first time, which does not make it unstable. */
+/* Marks a member that is down or has restarted as unstable, so that no vote moves back to it soon.
+ * A member without a name is exempt, because it is starting for the first time. */
 void session__note_unstable(struct session *session, uint64_t id)
 {
     struct lessee *lessee = session_leads(session) ? session__lessee_of(session, id) : NULL;
@@ -82,7 +85,8 @@ void session__note_unstable(struct session *session, uint64_t id)
         lessee->stable_ms = session->step->now_ms + LIMIT_STABLE_MS;
 }
 
-/* A new leader does not know which members have just rebooted, so it assumes that all have. */
+/* Whether a member may have gone down or come back within LIMIT_STABLE_MS. A new leader does not
+ * know which members have just rebooted, so it assumes that all have. */
 static bool is_unstable(const struct session *session, uint64_t id)
 {
     const uint64_t now_ms = session->step->now_ms;
@@ -165,7 +169,8 @@ static bool log_left(struct session *session, const struct member *members, size
     return logged;
 }
 
-/* A member is replaced when its successor has caught up, and not before. */
+/* Logs REPLACE for a member that joined in order to replace another, once the new member has caught
+ * up. Returns whether it logged anything. */
 static bool log_replacement(struct session *session, const struct member *members, size_t count)
 {
     struct member_view record;
@@ -267,8 +272,9 @@ static bool advance(struct session *session, const struct member *members, size_
     return true;
 }
 
-/* Whether a change would be due if all members with this role had caught up (for non-voters, only
- * those that stay). Even among voters alone, a change may be needed to balance the zones. */
+/* Whether a configuration change would be due if all members with this role had caught up. Of the
+ * non-voters, only those that are to stay are considered. The question also matters for voters,
+ * because one may have to be demoted to balance the zones. */
 static bool changes_once_caught_up(const struct member *members, size_t count,
                                    enum member_role role)
 {
@@ -319,9 +325,9 @@ static void choose_quiet(struct session *session, const struct member *members, 
     for (size_t i = 0; i < count; i++) {
         if (members[i].role != MEMBER_NONVOTER)
             continue;
-        /* Decide which non-voters must not be treated as quiet. A member that is stopping waits for
-         * the commit of its demotion. One that is down would seem to recover for a while if it
-         * became quiet. */
+        /* Decide whether this non-voter needs messages at the normal rate. A stopping member does,
+         * because it waits for the commit of its demotion. So does a member that is down: quiet
+         * members are allowed longer silences, so it would seem to have recovered for a while. */
         const bool is_needed = (seeks && members[i].wanted == MEMBER_STAYS) ||
                                members[i].wanted == MEMBER_STOPS ||
                                members[i].wanted == MEMBER_IS_DOWN ||

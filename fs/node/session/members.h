@@ -10,7 +10,7 @@
 
 /* What should happen to a member, according to its record and its health. */
 enum member_wanted {
-    MEMBER_UNKNOWN, /* keep its current role, for example while its claims drain */
+    MEMBER_UNKNOWN, /* keep the member's role, for example while it releases its locks */
     MEMBER_STAYS,
     MEMBER_LEAVES,
     MEMBER_LEARNS, /* it should receive the log, but not vote */

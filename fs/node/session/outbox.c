@@ -96,10 +96,10 @@ void session__outbox_clear(struct session *session)
 
 /* Sending */
 
-/* A node whose disk hangs for a long time can no longer apply the log. Its lease then runs out and
- * its lock holders are paused, but its renewals would keep everybody else from those locks forever.
- * So once this has lasted for the setting `away`, the node sends nothing until it has caught up,
- * and the leader expires its claims. */
+/* Whether this node has been unable to apply the log for longer than the setting `away`, for
+ * example because its disk hangs. Its lease has then run out and its lock holders are paused, but
+ * its renewals would keep everybody else from those locks forever. So a stuck node sends nothing
+ * until it has caught up, and the leader expires its claims. */
 static bool is_stuck(const struct session *session)
 {
     const struct own_session *own = &session->own;
@@ -200,7 +200,8 @@ static bool batch_is_in_flight(const struct session *session)
     return session->batch.last > session->own.applied;
 }
 
-/* A single voter needs no batches, since all its commands wait for the one sync that is running. */
+/* Whether enough commands are in flight to count as a batch. A sole voter uses no batches, because
+ * its commands already accumulate while a disk sync is running. */
 static bool has_sent_batch(const struct session *session)
 {
     return session->own.sent - session->own.applied >= LIMIT_BATCH_COMMANDS &&
@@ -322,8 +323,9 @@ bool session_has_spare_room(const struct session *session)
     return !check_outbox(session, LIMIT_RELEASE_BYTES, false);
 }
 
-/* Checks the calling user's quota. Commands that unlock or remove something are exempt. Claims that
- * no caller holds also reserve room; it is charged to no user, so it is added to the cost here. */
+/* Checks the calling user's quota. Commands that unlock or remove something are exempt. The room
+ * reserved for releasing claims that no caller holds is charged to no user, so this check adds it
+ * to the command's cost. */
 static bool is_within_quota(const struct session *session, const struct command *command,
                             size_t len)
 {
@@ -372,7 +374,7 @@ int session_propose(struct session *session, struct command *command, bool is_re
     command->acked = session->own.applied;
     command->stamp_ms = session->step->wall_ms;
     const uint64_t growth = lock_table_snapshot_growth(command);
-    if (growth && !command->account) /* a release names no user to charge, to stay small */
+    if (growth && !command->account) /* releases omit the charged user, to keep them small */
         command->account = session->step->account;
     size_t len = codec_encode_command(command, session->encoded);
     int error = !is_release && !is_within_quota(session, command, len) ? -EDQUOT : 0;

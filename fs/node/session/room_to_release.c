@@ -27,7 +27,8 @@ bool session__has_room_to_lead(const struct session *session)
     return session__has_room(session, 2 * (uint64_t)LIMIT_HANDOVER_BYTES);
 }
 
-/* Assumes the largest command size, so that a full log refuses small and large commands alike. */
+/* Whether the log has room for a command that is not a release. This assumes the largest command
+ * size, so that a full log refuses small and large commands alike. */
 static bool log_takes_new_work(const struct session *session)
 {
     return session->step->log_room >= LIMIT_COMMAND_BYTES + LIMIT_RECORD_OVERHEAD_BYTES +

@@ -65,9 +65,10 @@ void session_renew_soon(struct session *session)
         session_renew(session);
 }
 
-/* The lease is renewed every tenth of the shortest TTL that is held or waited for. So most of it is
- * left whenever the network fails, and `lockfs run` need not end its command before half a TTL has
- * passed. A node that refuses new work asks more often, to learn soon that there is room again. */
+/* Returns when the next renewal is due: after a tenth of the shortest TTL that is held or waited
+ * for. Most of the lease is therefore left whenever the network fails, and `lockfs run` need not
+ * end its command before half a TTL has passed. While the leader's full disk blocks new work, the
+ * node renews more often, because the replies show when there is room again. */
 static uint64_t renewal_due_ms(const struct session *session)
 {
     const struct own_session *own = &session->own;
@@ -165,7 +166,8 @@ void session_incarnation_applied(struct session *session, const struct command_r
         else if (result->error == -ENOSPC)
             step_fail(session->step, "the cluster has no room for another node");
         else if (result->error != -EAGAIN)
-            /* It named the wrong previous session, or that session has more claims to end. */
+            /* Try again: the INCARNATION named the wrong previous session, or that session has more
+             * claims to end. */
             propose_incarnation(session);
         return; /* EAGAIN is retried later: claims of earlier incarnations must expire first */
     }

@@ -75,9 +75,9 @@ bool session_is_covered(const struct session *session);
 /* Returns whether the lease was renewed since the last call. */
 bool session_take_renewed(struct session *session);
 
-/* The clock may have missed `paused_ms`, for example while a virtual machine was paused. That time
- * is subtracted from this node's lease. It is not added to a leader's timers: if it has not really
- * passed, they would end the claims of other nodes too early. */
+/* Reports that the clock may have missed `paused_ms`, for example while a virtual machine was
+ * paused. This node's lease is shortened by that time. A leader's timers are not advanced, because
+ * they would end other nodes' claims too early if the time has not really passed. */
 void session_note_pause(struct session *session, uint64_t paused_ms);
 /* Whether the machine was paused and no renewal has been confirmed since. Reads must then not rely
  * on the leader lease or on a read lease. */
@@ -165,7 +165,8 @@ void session_count_requests(struct session *session, uint32_t account, int chang
  * that no caller currently holds them. */
 uint32_t session_claims_held(const struct session *session);
 uint32_t session_claims_hidden(const struct session *session);
-/* The sum that session_count_requests() has counted for all users. */
+/* The number of requests for claims, summed over all users, as reported through
+ * session_count_requests(). */
 uint32_t session_requests_counted(const struct session *session);
 /* A consistency check: whether the quota in use equals what commands and claims account for, plus
  * `others` units for saved requests. */

@@ -91,7 +91,7 @@ struct own_session {
     uint64_t applied;
     uint64_t sent;
     uint64_t due;         /* commands after this one are deferred */
-    uint64_t due_ms;      /* when the deferred ones are sent; 0 if there are none */
+    uint64_t due_ms;      /* when the deferred commands are sent; 0 if there are none */
     uint64_t progress_ms; /* when `applied` last grew, or all commands were resent */
     uint64_t leader;      /* the leader to which the commands were sent */
     uint64_t leader_term;
@@ -106,7 +106,7 @@ struct own_session {
     struct {
         uint64_t number;
         uint64_t index;   /* the renewal counts once this entry is applied */
-        uint64_t sent_ms; /* copied, since the ring above may wrap meanwhile */
+        uint64_t sent_ms; /* the renewal's send time, copied because the ring above may wrap */
     } confirmations[CONFIRMATIONS_KEPT];
     uint32_t confirmations_count;
     uint64_t renewed_ms;      /* when the last renewal was sent */
@@ -114,7 +114,7 @@ struct own_session {
     uint32_t held_ms;         /* lower bound of the TTLs of held claims; 0 if there are none */
     uint64_t review_ms;       /* the earliest deadline of an individual claim, or 0 */
     uint64_t reported;        /* the highest token that a caller was given */
-    uint64_t reported_before; /* the same for the previous session */
+    uint64_t reported_before; /* the value of `reported` in the previous session */
     bool sent_has_room;       /* the last renewal reported enough disk space to lead */
     bool lease_grew;          /* renewed since the last session_take_renewed() */
     /* One more than lock_table_member_changes() when this node last checked that its member record
@@ -169,7 +169,7 @@ struct lessee {
     } grants[GRANTS_KEPT];
     uint32_t grants_count;
     uint64_t expiring_index; /* log index of the session's last expiry command */
-    uint64_t leaves_ms;      /* a learner that is to leave is not removed before then */
+    uint64_t leaves_ms;      /* a leaving learner is not removed before this time */
     uint64_t stable_ms; /* after a restart or outage, the node counts as unstable until this time */
     uint64_t start_index; /* log index of the last INCARNATION for this record */
     uint64_t wanted_ms;   /* when the session was last asked to resend commands */
@@ -177,10 +177,11 @@ struct lessee {
     bool has_room;        /* its last renewal reported enough disk space to lead */
     uint32_t format;      /* the format version that its last renewal reported */
     struct {
-        uint32_t carried_ms; /* the age accumulated before the leader's `period_ms` */
-        bool is_logged;      /* the last age in the log may be nonzero */
-        uint64_t index;      /* log index of the last entry with the age */
-        uint64_t next_ms;    /* the earliest time to log the age again */
+        /* The heartbeat age accumulated before the leader's current measurement period. */
+        uint32_t carried_ms;
+        bool is_logged;   /* the last heartbeat age in the log may be nonzero */
+        uint64_t index;   /* index of the last entry that logged the heartbeat age */
+        uint64_t next_ms; /* the earliest time to log the age again */
     } age;
     struct clock_comparison clock;
     struct claim_survey survey;
@@ -207,7 +208,7 @@ struct timed_delay {
  * logs at once. */
 struct timer_batch {
     uint32_t count;
-    uint64_t index; /* log index of the last such entry */
+    uint64_t index; /* log index of the timer's last entry */
 };
 
 /* The state of a pass that checks all sessions for expiry. A pass may take several steps. */
@@ -319,7 +320,7 @@ struct comparison {
 
 /* The result of the last comparison of the members' wall clocks. */
 struct dates {
-    uint64_t first_ms; /* when this node first compared them */
+    uint64_t first_ms; /* when this node first compared the clocks */
     uint64_t at_ms;
     int64_t own_wall_ms;
     int64_t offset_ms; /* the cluster's date minus this machine's */
@@ -370,7 +371,7 @@ struct session {
 
     bool reported_full;   /* the operator was last notified that the log is full */
     uint64_t full_leader; /* the leader that has reported a full disk, or 0 */
-    bool leader_refuses;  /* that leader also refuses all new work */
+    bool leader_refuses;  /* `full_leader` also refuses all new work */
     uint64_t transferee;  /* target of the last leadership transfer, or 0 */
     uint64_t next_offer_ms;
     uint64_t stop_ms;       /* when this voter or spare began to stop, or 0 */
@@ -440,8 +441,9 @@ void session__outbox_clear(struct session *session);
 /* leader_reads.c */
 /* Starts one Raft read that confirms all postponed (READ_NOT_BEGUN) renewals. */
 void session__begin_shared_read(struct session *session);
-/* Call this when a session sends a read or a command. Its caller may need a renewal that is waiting
- * for the next heartbeats, so the read for that renewal begins now. */
+/* Call this when a session sends a read or a command. If the confirmation of one of its renewals
+ * was postponed to the next heartbeat, this starts the confirmation now, because the process that
+ * made the request may need the lease. */
 void session__note_caller(struct session *session, struct lessee *lessee);
 /* Handles a lease renewal from a session. */
 void session__take_renewal(struct session *session, const struct session_message *message,
@@ -521,7 +523,8 @@ void session__add_to_batch(const struct session *session, struct timer_batch *ba
                            uint32_t weight);
 /* When a timer checks again whether its entries are applied. */
 uint64_t session__poll_ms(const struct session *session);
-/* Like session__commit_awaited(). With `last`, the node may commit the last entry early. */
+/* Sends the commit index to node `by` (0: to all). With `last`, that node may commit the log's last
+ * entry before the leader does, if its own disk completes the quorum. */
 void session__send_commit(struct session *session, uint64_t by, bool last);
 /* Sends a message to another node's session, after filling in the sender and the receiver's
  * incarnation. */

@@ -54,8 +54,9 @@ static void report_difference(struct session *session, uint64_t node)
                 (struct node_notice){.type = NODE_NOTICE_STATE_DIFFERS, .node = node});
     if (!session_leads(session))
         return;
-    /* A learner's wrong digest must neither cause a comparison every second, nor postpone one that
-     * is due. */
+    /* Schedule the next comparison early, but never later than it was already due. For a learner,
+     * which is not trusted, use the longer interval, so that its wrong digests cannot cause a
+     * comparison every second. */
     const uint64_t due_ms = session->leader.compare_ms;
     compare_in(session, node && session_trusts(session, node) ? AT_ONCE : SOON);
     if (due_ms < session->leader.compare_ms)
@@ -78,8 +79,8 @@ static bool find_majority(const struct comparison *comparison, size_t members, u
     return false;
 }
 
-/* Ends a comparison. Reports it if the digests differ and none has a majority, which can happen
- * while a member is down. */
+/* Ends a comparison, and reports a mismatch if the digests differ and none has a majority. That can
+ * happen while a member is down. */
 static void conclude(struct session *session)
 {
     struct comparison *comparison = &session->comparison;

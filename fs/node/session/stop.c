@@ -8,9 +8,9 @@
  * second attempt. */
 enum { LEADERLESS_ELECTIONS = 4 };
 
-/* How many election timeouts a stopping node waits for its member record to show the stop, and for
- * its demotion. The latter allows for the leader, and then its successor, each pausing membership
- * changes for one timeout. */
+/* A stopping node waits up to STOP_KNOWN_ELECTIONS election timeouts for its member record to show
+ * the stop, and up to VOTE_MOVED_ELECTIONS for its demotion. The longer limit allows for both the
+ * leader and its successor to pause membership changes for one timeout. */
 enum { STOP_KNOWN_ELECTIONS = 2, VOTE_MOVED_ELECTIONS = 12 };
 
 bool session_wait_for_log(struct session *session)

@@ -38,8 +38,8 @@ bool session_member_works(const struct session *session, uint64_t id)
            !session_is_stuck(session, id);
 }
 
-/* Only a list that came directly from the leader is forwarded. Otherwise it could circulate
- * forever. */
+/* Whether the list of stuck members came directly from the leader, and recently. Only such a list
+ * is forwarded, since it could otherwise circulate forever. */
 static bool is_first_hand(const struct session *session, uint64_t now_ms)
 {
     return now_ms < session->stuck.judged_ms + LIMIT_SILENT_MS;
@@ -62,8 +62,8 @@ void session_note_stuck(struct session *session, uint64_t from, const struct stu
     session->stuck.until_ms = now_ms + timeout_ms(session);
 }
 
-/* A new leader's measurement starts from zero. Until that can give a result, it keeps its
- * predecessor's verdict unless the member catches up. */
+/* Whether the member has stored nothing for the whole timeout. A leader that has not led for that
+ * long cannot tell, so it keeps the previous leader's verdict unless the member catches up. */
 static bool stores_nothing(const struct session *session, uint64_t id)
 {
     const struct raft *raft = replica_raft(session->replica);
@@ -73,7 +73,8 @@ static bool stores_nothing(const struct session *session, uint64_t id)
     return raft_get_standstill_ms(raft, id, now_ms) >= timeout_ms(session);
 }
 
-/* This needs no timer of its own, since a leader with other members sends heartbeats. */
+/* Rebuilds the list of stuck members, at most once per heartbeat interval. No timer is needed,
+ * because a leader with other members wakes up for each heartbeat anyway. */
 void session__find_stuck(struct session *session)
 {
     struct raft_member members[RAFT_MEMBERS_MAX];

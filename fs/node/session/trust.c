@@ -5,7 +5,9 @@
  */
 #include "session_internal.h"
 
-/* The I/O layer recognizes a learner by its key, even before its member record is applied here. */
+/* Trusts every node except learners and removed members. The I/O layer's flag is checked too,
+ * because that layer recognizes a learner by its key even before the member record is applied
+ * here. */
 bool session_trusts(const struct session *session, uint64_t id)
 {
     const struct node_io_peer *peer = step_io_peer(session->step, id);
@@ -13,8 +15,9 @@ bool session_trusts(const struct session *session, uint64_t id)
            !session_member_has_left(session, id);
 }
 
-/* A learner may only answer a leader, and not with a later term than this node's. It learns each
- * term from the voters, so this node will learn a real new term from them, too. */
+/* From a learner, accept only replies to APPEND and SNAPSHOT, and only if their term is not above
+ * this node's. Nothing is lost by that: a genuine new term comes from the voters, and this node
+ * will hear of it from them. */
 bool session_admits_raft(const struct session *session, const struct raft_message *message)
 {
     const bool is_answer =
@@ -60,9 +63,10 @@ bool session__is_in_window(const struct session *session, const struct session_m
     return message->number - view.seq <= 2 * (uint64_t)LIMIT_WINDOW;
 }
 
-/* A learner can flag any command as a release, and even a refusal takes log space. So it may use
- * only the space reserved for its own claims and waiters, plus half of the space reserved for
- * starting sessions. */
+/* Whether a learner's entry of `len` bytes leaves the other nodes' reserved log space intact. A
+ * learner can flag any command as a release, and even a refusal takes log space. So of the reserve
+ * it may use only the part for its own claims and waiters, plus half of the part for starting
+ * sessions. */
 bool session__spares_reserve(const struct session *session, uint64_t id, size_t len)
 {
     struct session_view view = {.waiters_count = 0};

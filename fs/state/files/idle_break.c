@@ -55,9 +55,10 @@ int lock_table__break_idle_file(struct applying *applying)
     if (!may_break(command, inode,
                    lock_table__permissions(table, inode_at(table, dentry->directory))))
         return -EPERM;
-    /* A program may have opened the file and be about to lock it. In the root directory, the
-     * removed file shares its lock with the next file of that name (rule C22). In any other
-     * directory, the attempt to lock it must fail with ESTALE (rule C19). */
+    /* A program may have opened the file and be about to lock it. In the root directory a normal
+     * unlink is safe, because the removed file shares its lock with the next file of that name
+     * (rule C22). Elsewhere, withdraw the name, which makes that program's attempt to lock fail
+     * with ESTALE (rule C19). */
     if (inode->lock == LOCK_TABLE_ROOT)
         return unlink_from_root(applying, name);
     if (lock_table__is_name_protected(applying, slot))

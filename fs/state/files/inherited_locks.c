@@ -61,9 +61,10 @@ static bool is_reserved(const struct applying *applying, const struct inode *rem
     return removed->awaits_name && command_can_be_undone(applying->command);
 }
 
-/* Whether a file that is being linked or renamed must keep its own lock instead of inheriting one.
- * If it is locked, two queues would have to be merged. If the caller may not read it, inheriting
- * through a link would let the caller lock it. */
+/* Whether a file that is being linked or renamed must keep its own lock instead of inheriting the
+ * lock of its new name. A locked file keeps its lock, because two queues would have to be merged.
+ * So does a file that is linked by a caller without read permission, who could otherwise lock the
+ * file through the inherited lock. */
 static bool keeps_own_lock(const struct applying *applying, const struct inode *inode)
 {
     const struct command *command = applying->command;
@@ -116,8 +117,9 @@ void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t
         return;
     if (lock_table__locks_of(table, removed)) {
         made->awaits_name = made->awaits_name && removed->awaits_name;
-        /* The recreated file counts towards the limit on idle flock files, even if only the
-         * unlinked files were ever locked. */
+        /* Copy `was_locked` from one flock file (an empty file that exists only to be locked) to
+         * the next. The recreated file then counts towards the limit on unused flock files, even if
+         * it is never locked itself. */
         made->was_locked = made->role == ROLE_FLOCK_FILE && removed->role == ROLE_FLOCK_FILE &&
                            removed->was_locked;
         lock_table__pass_lock(table, slot, recreated);

@@ -178,8 +178,9 @@ int lock_table__admit_growth(struct applying *applying, struct inode *inode, uin
                                                            charged_user_number(inode->charged_user);
     const uint32_t moved_files = moves ? files_of(inode) : 0;
     const uint32_t moved_bytes = moves ? inode->content_len : 0;
-    /* Root may exceed anybody's quota, except on a learner. Nobody else may use the part of the
-     * pool that is reserved for root, not even by creating links to root's files. */
+    /* Choose whose quota to check: normally that of the file's account. A caller who is root may
+     * exceed that quota, except on a learner. For root's files the caller's own quota is checked,
+     * so that nobody can use root's reserved part of the pool by creating links to them. */
     const uint32_t caller = applying->command->account;
     const uint32_t account =
         charged_user.account && (caller || charged_user.learner) ? charged_user.account : caller;

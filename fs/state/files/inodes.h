@@ -95,7 +95,8 @@ uint64_t lock_table_content_hash(const struct lock_table *table, uint64_t id);
 /* Copies up to `size` bytes of a file's content, starting at `offset`, and returns how many. */
 size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64_t offset,
                              char *buffer, size_t size);
-/* When the oldest orphan was last used, as a value of `next_id`; 0: there are no orphans. */
+/* Returns the value that the table's id counter had when the oldest orphan was last used, or 0 if
+ * there are no orphans. */
 uint64_t lock_table_oldest_orphan(const struct lock_table *table);
 
 struct lockfile_view {
@@ -147,7 +148,7 @@ struct lockfile_survey {
 /* Examines up to LIMIT_TIMER_STEPS more names. Returns true if the scan for lockfiles is complete;
  * the next call then begins a new one. */
 bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey);
-/* Whether an empty file has no name, although locking it still locks its former name. */
+/* Whether the inode is an empty, unlinked file that still carries the lock of its former name. */
 bool lock_table_is_unnamed(const struct lock_table *table, uint64_t id);
 
 enum { INODE_LOCK_NAME_BYTES = 21 };

@@ -119,7 +119,8 @@ bool lock_table__has_pid(const struct lock_table *table, uint32_t slot)
 {
     const struct inode *inode = inode_of_dentry(table, slot);
     const uint32_t number = holder_at(table, dentry_at(table, slot)->holder)->number;
-    /* An empty file still counts, because the holder may truncate it in order to rewrite it. */
+    /* An emptied lockfile still counts as having its PID, because the holder may truncate the file
+     * in order to rewrite it. */
     return number && (lock_table__has_no_bytes(table, inode) ||
                       lock_table__contains_pid(table, inode, number));
 }
@@ -184,9 +185,10 @@ static bool may_exist(const struct lock_table *table, uint64_t directory, struct
     return directory;
 }
 
-/* Whether a symbolic link is meant to be followed. The target of a link that serves as a lock is
- * not a path, but a text with a PID or thread id. The table knows neither the mount point nor other
- * filesystems, so it tries each suffix of an absolute path. */
+/* Whether a symbolic link points to a file, rather than serving as a lock. The target of a link
+ * that serves as a lock is not a path, but a text with a PID or thread id. The lock table does not
+ * know where it is mounted, nor any other filesystem, so each suffix of an absolute target is
+ * looked up in the table. */
 static bool leads_to_file(const struct lock_table *table, uint64_t directory, struct span target)
 {
     if (lockfile_has_name(target))

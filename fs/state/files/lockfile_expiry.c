@@ -238,8 +238,8 @@ bool lock_table_is_end_early(const struct lock_table *table, const struct holder
     if (!is_lockfile(table, name))
         return false;
     const bool is_locked = is_in_use(table, inode_of_dentry(table, name));
-    /* The first report of a kill is accepted even if the name must stay because it is locked. It
-     * ends the lockfile's protection from other nodes. */
+    /* Accept the first report of a kill even if the lockfile is locked and so cannot be removed
+     * yet. That report marks the lockfile as lost, which lets other nodes change it. */
     if (end->how == ENDING_KILLED)
         return (is_locked && is_lost_lockfile(table, name)) ||
                contains(table, name, has_living_holder);

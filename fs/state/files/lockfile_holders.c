@@ -124,10 +124,14 @@ static int check_room(struct applying *applying)
     return lock_table__admit(applying, POOL_HOLDERS, 1) ? 0 : -EDQUOT;
 }
 
-/* Whether a record may be evicted to make room for a new one. A node learns only from the record
- * that it must kill a paused holder that has lost its lockfile, so such a record stays while the
- * node is a member. A removed machine may join again, so even then the record is evicted only if
- * that helps the sender. */
+/*
+ * Whether a holder record may be evicted to make room for a new one.
+ *
+ * If a holder has lost its lockfile and must be killed, its node learns that only from the record.
+ * Such a record therefore stays while the node is a member. A removed machine may join again, so
+ * even its records of this kind are evicted only if they are charged to the sender or the table is
+ * full.
+ */
 static bool gives_way(const struct lock_table *table, const struct holder *holder, uint64_t sender,
                       int error)
 {
@@ -251,8 +255,9 @@ static bool view_holder(const struct lock_table *table, uint32_t slot, struct ho
 {
     const struct holder *holder = holder_at(table, slot);
     const struct lockfile *lockfile = &dentry_at(table, holder->dentry)->lockfile;
-    /* After a holder has exited, only its container is left to watch. PID 1 stands for the daemon's
-     * own namespace, whose end the daemon cannot observe. */
+    /* After a holder has exited, its node watches only the holder's container. Return false if
+     * there is no container to watch. PID 1 stands for the daemon's own namespace, whose end the
+     * daemon cannot observe. */
     if (!slot || (holder->state == HOLDER_ENDED &&
                   (lockfile->pid_namespace.pid <= 1 || !lockfile->daemon_namespace)))
         return false;
@@ -322,7 +327,8 @@ static uint64_t node_at_work(const struct lock_table *table, const struct dentry
     return session->state == TABLE_SESSION_LIVE ? session->node : 0;
 }
 
-/* 0 if the caller is among the processes of a holder, 1 if its parent is, and so on. */
+/* Returns 0 if the caller is one of the holder's processes, 1 if the caller's parent is, and so on.
+ * Returns SIZE_MAX if no ancestor is. */
 static size_t generations_to(const struct file_changer *caller, const struct holder *holder)
 {
     for (size_t i = 0; i < caller->ancestors_count; i++)

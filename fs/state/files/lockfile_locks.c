@@ -42,8 +42,8 @@ static bool is_holders_claim(const struct lock_table *table, uint32_t slot,
                                  claim->charged_user.account));
 }
 
-/* Only the oldest claims are examined. The holder's claim is among them, however many readers have
- * joined since. */
+/* Examines only the oldest claims on the file. If the lockfile's holder has a claim, it is among
+ * those, however many readers have locked the file since. */
 bool lock_table__is_locked_by_holder(const struct lock_table *table, uint32_t slot,
                                      const struct inode *inode)
 {
@@ -89,9 +89,9 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
     return false;
 }
 
-/* If a holder locks its own lockfile, and that has no PID, treat it as an ordinary file until a PID
- * is written. Programs such as Lucene create a file with O_EXCL only in order to lock it, and its
- * existence means nothing. */
+/* If a holder locks its own lockfile, and the file contains no PID, treat it as an ordinary file
+ * until a PID is written. Programs such as Lucene create a file with O_EXCL only in order to lock
+ * it, and the file's existence means nothing. */
 static void review_request(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -132,8 +132,8 @@ static void review_end(struct lock_table *table, uint32_t slot, const struct cla
     } else if (cause == CAUSE_RELEASED || cause == CAUSE_CONVERTED || cause == CAUSE_CANCELLED) {
         lockfile->state = is_awaited ? LOCKFILE_OFFERED : LOCKFILE_HELD;
     } else if (cause == CAUSE_FORCED && !lock_table__is_fenced(table, slot)) {
-        /* After a break, a lockfile is normally removed when its holder has been killed. This
-         * holder is not fenced and will not be killed, so take the lockfile from it now. */
+        /* After `lockfs break`, a lockfile is normally removed once lockfs has killed its holder.
+         * Killing (fencing) is off for this holder, so take the lockfile from it now. */
         lock_table__note_lost_lockfile(table, slot);
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
     } else {

@@ -80,9 +80,9 @@ static bool is_for_manual_claim(const struct inode *inode)
            !inode->content_len;
 }
 
-/* Whether a claim taken through the unlinked inode `opened` may become a manual claim on the
- * current inode. Not if that is a lockfile, whose holder could then not remove it, and not if it is
- * a symlink, whose lock no path can reach. */
+/* Whether a claim taken through the unlinked inode `opened` may become a manual claim (`lockfs
+ * lock`) on the inode `current`. This is refused for a lockfile, because its holder could then not
+ * remove it, and for a symlink, because no path leads to a symlink's own lock. */
 static bool may_keep_current(const struct applying *applying, uint32_t opened,
                              const struct inode *current)
 {
@@ -147,7 +147,8 @@ void lock_table__withdraw_name(struct applying *applying, uint32_t slot)
     struct lock_table *table = applying->table;
     const uint32_t inode = dentry_at(table, slot)->inode;
     const struct inode *file = inode_at(table, inode);
-    /* A lock that is in use must pass to the next file of this name (rule C22). */
+    /* If the file is locked and in the root, remember its name, so that the lock passes to the next
+     * file of this name (rule C22). */
     remove_name(applying, slot,
                 lock_table__locks_of(table, file) && lock_table__keeps_former_name(file));
     lock_table__renumber_inode(table, inode);
@@ -254,7 +255,8 @@ static int create(struct applying *applying, uint32_t directory, uint32_t *ret_i
     add_name(applying, directory, *ret_inode);
     struct inode *made = inode_at(table, *ret_inode);
     if (command->file.unnamed && made->role == ROLE_FLOCK_FILE) {
-        /* The file exists only to be locked, and so does any file that inherits its lock. */
+        /* Mark the file as locked from the start. It exists only to be locked, and so does any file
+         * that inherits its lock. */
         made->was_locked = true;
         remove_name(applying, made->names.head, true);
     }
@@ -327,8 +329,8 @@ static int check_removal(const struct applying *applying, uint32_t slot, bool as
     return inode->dentries.head ? -ENOTEMPTY : 0;
 }
 
-/* A node may remove its lockfile locally long before the command is applied. Returns whether the
- * name is no longer that same lockfile (rule C21). */
+/* Whether the name is no longer the lockfile that this FILE_UNLINK was meant for. That can happen
+ * because a node may remove its lockfile locally long before the command is applied (rule C21). */
 static bool has_changed(const struct applying *applying, uint32_t slot)
 {
     const struct lock_table *table = applying->table;
@@ -504,8 +506,9 @@ int lock_table__change_file(struct applying *applying)
 /* Whether somebody else has begun to use a file whose creation is being undone. */
 static bool is_adopted(const struct lock_table *table, const struct inode *inode)
 {
-    /* An inherited lock stays with the name after the removal, so only claims through this inode
-     * count. That is not so if the file has a second name. */
+    /* If the file has inherited its lock and has only this name, count only the claims taken
+     * through this inode, because the lock stays with the name after the removal. Otherwise any use
+     * of the lock counts. */
     const bool is_locked = inode->inherited_lock && inode->links == 1
                                ? inode->claims_count
                                : lock_table__locks_of(table, inode);

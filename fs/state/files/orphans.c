@@ -82,9 +82,9 @@ void lock_table__end_change(struct lock_table *table, uint32_t slot)
         lock_table__end_inode(table, oldest_orphan(table));
 }
 
-/* Beyond LIMIT_BATCH orphans, each one counts as larger than it is. Otherwise a single growing file
- * could have to delete one tiny orphan for each of its bytes, which is too much work for one
- * command (rule C28). */
+/* Deletes orphans early, by counting LIMIT_ORPHAN_EXTRA_BYTES more for each one beyond the first
+ * LIMIT_BATCH. Otherwise a single growing file could have to delete one tiny orphan for each of its
+ * bytes, which is too much work for one command (rule C28). */
 void lock_table__thin_orphans(struct lock_table *table)
 {
     const struct inode_list *orphans = &table->inode_lists[INODES_ORPHANED];

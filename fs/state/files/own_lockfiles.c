@@ -48,8 +48,8 @@ static bool is_at_or_below(const struct lock_table *table, uint32_t directory, u
 }
 
 /* Whether the dentry `slot` is a lockfile of `session` below the directory `id`. Consecutive
- * lockfiles are often in the same directory, so `examined` remembers the last one, which is
- * skipped. */
+ * lockfiles are often in the same directory, so `examined` remembers the directory that was checked
+ * last, and further lockfiles in it are skipped. */
 static bool is_held_below(const struct lock_table *table, uint32_t slot, uint32_t session,
                           uint64_t id, uint32_t *examined)
 {

@@ -15,8 +15,9 @@ struct own_lockfile {
     uint64_t name_id;
     uint64_t inode;
     struct undo_command made_by;
-    uint32_t lifetime_ms; /* it expires this long after the node's last heartbeat */
-    bool is_protected;    /* other nodes can neither remove nor change it, however old it is */
+    uint32_t lifetime_ms; /* the lockfile expires this long after the node's last heartbeat */
+    /* Other nodes can neither remove nor change the lockfile, however old it is. */
+    bool is_protected;
 };
 
 /* Finds the lockfile of a node's current session that is the inode `id`, or is a directory that

@@ -91,7 +91,8 @@ bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, 
 {
     const uint32_t in = lock_table__inode(table, directory);
     uint32_t slot = lock_table__dentry_by_id(table, after);
-    /* A former name can still be found by its id, but is no longer in its directory's list. */
+    /* Start from the directory's first entry if `after` is no longer in its list. That includes a
+     * former name, which can still be found by its id. */
     if (!slot || dentry_at(table, slot)->directory != in || dentry_at(table, slot)->is_former)
         slot = in ? inode_at(table, in)->dentries.head : 0;
     while (slot && dentry_at(table, slot)->id <= after)

@@ -98,9 +98,10 @@ static void drop_page(struct history *history, uint32_t slot)
 
 /* Dropping pages when the history is full */
 
-/* The source with the highest weight loses a page. Root on trusted nodes is exempt up to half of
- * the pages, however many other sources there are. The key breaks ties, because snapshots do not
- * preserve the order of the list and all nodes must choose alike. */
+/* Ranks a source: the one with the highest weight loses a page. Root on trusted nodes is exempt
+ * while it has at most half of the pages, however many other sources there are. The source's key
+ * breaks ties, because all nodes must choose alike and snapshots do not preserve the order of the
+ * sources. */
 static uint64_t weight_of(const struct history_source *source, uint32_t pages_max)
 {
     const bool is_spared = source->key < HISTORY_CLASSES && source->pages_count <= pages_max / 2;

@@ -146,9 +146,9 @@ static int64_t deadline_of_start(const struct job *job, const struct job_tally *
     int64_t usual_s = 0;
     if (job->longest_gap_s)
         return done->end_s + leeway_s(length_s);
-    /* The job has run in only one period, and its first attempt was not due just after a full
-     * minute, so a person has presumably tried the job out. cron may then start it at any time in
-     * the period. */
+    /* Allow the whole period for the start if a person has presumably only tried the job out, since
+     * the time at which cron will start it is then unknown. The signs are that the job has run in
+     * only one period, and that its first attempt was not due just after a full minute. */
     if (job->tallies_count == 1 && done->first_due_s % 60 >= CRON_DELAY_S)
         usual_s = length_s;
     for (ptrdiff_t i = 0; i < RECENT_PERIODS && i <= done - job->tallies; i++) {

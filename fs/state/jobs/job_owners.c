@@ -96,8 +96,8 @@ int lock_table__check_job_rights(const struct command *command, const struct job
     return subject->uid == job->uid || job->is_shared ? 0 : -EPERM;
 }
 
-/* Anybody may have created the job's record before root created the group's lock, so the first run
- * under that lock takes ownership. */
+/* The first user to run the job under the group's lock becomes the job's owner, because anybody may
+ * have created the job's record before root created that lock. */
 bool lock_table__passes_to_group(const struct command *command, const struct job_subject *subject,
                                  const struct job *job)
 {

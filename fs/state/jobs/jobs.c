@@ -242,9 +242,10 @@ static void note_tallies(struct lock_table *table, const struct job *job)
             table->tallies_begin_s = most(table->tallies_begin_s, job->tallies[i].begin_s);
 }
 
-/* Only the timestamps of ACQUIRE and of the leader's commands are used, because other commands may
- * come from a node that does not know the cluster's time yet. The margin is twice the time by which
- * a run may be early, so that no caller can trigger the scan of all jobs. */
+/* Marks the periods that begin well after the command's timestamp as early. Only ACQUIRE and the
+ * leader's commands are used for this, because other commands may come from a node that does not
+ * know the cluster's time yet. The margin is twice the time by which a run may be early, so that no
+ * caller can trigger the scan of all jobs. */
 void lock_table__mark_early_periods(struct lock_table *table, const struct command *command)
 {
     const int64_t latest_s = command->stamp_ms / 1000 + 2 * LIMIT_DATE_ERROR_MS / 1000;
@@ -359,8 +360,8 @@ static void remove_job(struct lock_table *table, uint32_t slot)
     slab_give(&table->jobs, slot);
 }
 
-/* Whether an attempt of any period is in progress. A lock that admits several holders would not
- * keep the runs of different periods apart, so this check does. */
+/* Whether an attempt of any period is in progress. This check keeps the runs of different periods
+ * from overlapping, even under a lock that admits several holders. */
 static bool is_running(const struct lock_table *table, const struct job *job)
 {
     for (uint32_t slot = job->kept_runs.head; slot; slot = run_at(table, slot)->in_job.next) {
@@ -410,7 +411,7 @@ int lock_table__forget_job(struct applying *applying)
         return -ENOENT;
     if (command->uid && command->uid != job_at(table, slot)->uid)
         return -EPERM;
-    /* If root's job is only a trial run of a user's job, root means to delete that job too. */
+    /* If root's job is only a trial run of a user's job, delete the user's job too. */
     const uint32_t tried = lock_table_job_is_trial(table, job_at(table, slot)) ? users : 0;
     if (!is_idle(table, job_at(table, slot)) || !is_idle(table, job_at(table, tried)))
         return -EBUSY;
@@ -429,8 +430,8 @@ static int64_t periods_end_s(const struct job *job)
     return end_s;
 }
 
-/* Whether a job was left by a former learner that used the same join token as the sender. Unless
- * the sender could drop such jobs, they would fill the quota of machines that rejoin under new
+/* Whether a job was left by a former learner that used the same join token as the sender. The
+ * sender may drop such jobs. They would otherwise fill the quota of machines that rejoin under new
  * ids. */
 static bool is_inherited(const struct applying *applying, const struct job *job)
 {
@@ -644,7 +645,8 @@ int lock_table__begin_run(struct applying *applying)
         return -ESTALE;
     if (subject.path_len > LIMIT_JOB_PATH_BYTES)
         return -ENAMETOOLONG;
-    if (subject.has_other_names) /* a claim does not record which hard link was opened */
+    /* A job needs one path, and a claim does not record which hard link was opened. */
+    if (subject.has_other_names)
         return -EMLINK;
     if (unreported_run(table, command->token))
         return -EBUSY;
@@ -768,8 +770,9 @@ static void mark_broken(struct lock_table *table, uint64_t token)
 }
 
 /* `lockfs run --also` stops its command if any of its claims is revoked, so mark the runs under all
- * claims of the process. If it has more claims than a run can have, skip the others altogether:
- * nodes may list them in different orders, and would mark different ones. */
+ * claims of the process as broken. If the process has more than LIMIT_CLAIMS_OF_RUN claims, mark
+ * only the run under `token`. Nodes may list the claims in different orders, so marking the first
+ * few would make their tables differ. */
 void lock_table__break_run(struct lock_table *table, uint64_t token)
 {
     const struct claim *revoked = claim_at(table, lock_table__claim(table, token));

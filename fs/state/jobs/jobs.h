@@ -75,9 +75,10 @@ struct job {
 struct run {
     uint64_t id; /* increases in the order in which runs began */
     uint64_t token;
-    uint64_t node; /* with `incarnation`: who may still report the outcome; 0: nobody */
+    /* With `incarnation`: the session that may still report the run's outcome; 0: none. */
+    uint64_t node;
     uint64_t incarnation;
-    uint64_t begin_seq; /* `seq` of the BEGIN_RUN, by which that report identifies the run */
+    uint64_t begin_seq; /* `seq` of the BEGIN_RUN, by which END_RUN identifies the run */
     uint32_t uid;
     struct charged_user charged_user;
     int64_t due_s;
@@ -125,7 +126,8 @@ const struct run *lock_table_previous_run(const struct lock_table *table, const 
 bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job);
 /* Whether the job's latest run was under a lock that a group shares, and that lock still exists. */
 bool lock_table_job_is_of_group(const struct lock_table *table, const struct job *job);
-/* Whether this is a user's job, and root has a job with the same path that is more than a trial. */
+/* Whether this is a user's job, and root has a job with the same path for which
+ * lock_table_job_is_trial() is false. */
 bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct job *job);
 
 /* These describe the period of the job's latest attempt. */

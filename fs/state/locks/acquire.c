@@ -188,7 +188,7 @@ static bool is_free(struct applying *applying, const struct queue *queue, uint32
     const struct lock_table *table = applying->table;
     const uint32_t limit = lock_at(table, lock)->limit;
     bool creates = request->kind == CLAIM_CREATE;
-    /* A claimed file exists, so it cannot be created. */
+    /* Refuse O_EXCL for a file that has a claim, because such a file already exists. */
     bool exists = creates && request->file && file_at(table, request->file)->claims_count;
     return check.compatible && !exists && !is_delayed(table, lock, queue) &&
            is_in_turn(applying, queue, limit, request, check.may_bypass_queue, waits);
@@ -211,8 +211,9 @@ bool lock_table_would_refuse(const struct lock_table *table, const struct comman
         .end = by_fcntl ? acquire->claim.range_end : UINT64_MAX};
     if (!has_bytes(lock_at(table, lock)->limit) && !is_whole(request.start, request.end))
         return false;
-    /* A handle with a flock claim always needs the command: even a refused upgrade ends its shared
-     * claim. */
+    /* Predict no refusal if the fcntl request is already held, or if the handle of a flock request
+     * already has a flock claim. In the second case the command must be applied, because even a
+     * refused upgrade ends the shared claim. */
     if (by_fcntl ? lock_table__held_already(table, &request, request.file)
                  : lock_table__flock_of(table, request.session, request.handle))
         return false;
@@ -240,8 +241,8 @@ int lock_table__acquire(struct applying *applying)
 
     uint32_t older;
     uint32_t held;
-    /* A flock upgrade first ends the shared claim. This is a loop because that may grant a waiter
-     * that another thread has queued through the same handle. */
+    /* A flock upgrade first ends the handle's shared claim. Check again afterwards, because ending
+     * the claim may grant a waiter that another thread has queued through the same handle. */
     while (!(held = lock_table__held_already(table, &request, file)) &&
            request.kind == CLAIM_FLOCK &&
            (older = lock_table__flock_of(table, request.session, request.handle))) {

@@ -13,7 +13,7 @@ static bool revoke(struct applying *applying, uint32_t slot)
     lock_table__drop_waits_of(applying, claim->session, claim->handle, CAUSE_FORCED);
     if (claim->revoked)
         return false;
-    if (claim->manual) { /* a manual claim has no node that must confirm, so it ends now */
+    if (claim->manual) { /* end a manual claim at once: it has no node that would have to confirm */
         lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
         lock_table__end_claim(applying, slot, CAUSE_FORCED);
         return true;
@@ -25,8 +25,8 @@ static bool revoke(struct applying *applying, uint32_t slot)
     return true;
 }
 
-/* All claims of a handle are on the same file, so scanning that file finds every claim to
- * revoke. */
+/* Revokes all claims on the command's file or, if a token is given, all claims of the handle that
+ * has this token. All claims of a handle are on the same file, so scanning that file finds them. */
 int lock_table__force(struct applying *applying)
 {
     struct lock_table *table = applying->table;

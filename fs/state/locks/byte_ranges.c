@@ -29,7 +29,8 @@ static uint32_t isolate(struct lock_table *table, uint32_t slot, uint64_t start,
     return range_at(table, slot)->range.start < start ? part(table, slot, start) : slot;
 }
 
-/* Merges adjacent ranges of a claim that have the same mode and the same state for CANCEL. */
+/* Merges adjacent ranges of a claim if they have the same mode, and if cancelling the claim's
+ * request would treat them alike. */
 static void merge_ranges(struct lock_table *table, const struct claim *claim)
 {
     uint32_t slot = claim->ranges.head;

@@ -1,6 +1,7 @@
 /*
- * The files in a lock that are claimed or waited for, and their contents. The claims on an ordinary
- * file also hang on such a record, whose name is derived from the inode.
+ * The records (struct file) of the files in a lock that are claimed or waited for, and their
+ * contents. The claims on an ordinary file are also stored in such a record, whose name is derived
+ * from the inode.
  */
 #include <assert.h>
 #include <errno.h>
@@ -29,8 +30,8 @@ uint32_t lock_table__put_file(struct lock_table *table, uint32_t lock, struct sp
                               uint64_t id, struct charged_user charged_user)
 {
     uint32_t chunks;
-    /* There is a file record for every possible claim and waiter, but they can still run out
-     * because delays keep some in use. */
+    /* Check for a free file record. There is one for every possible claim and waiter, but a file
+     * also keeps its record during the delay that follows a lost claim. */
     if (table->files.used == table->files.capacity || !lock_table__store_name(table, name, &chunks))
         return 0;
     uint32_t slot = slab_take(&table->files);

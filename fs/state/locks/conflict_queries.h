@@ -38,9 +38,9 @@ struct range_view {
 bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint64_t start,
                            struct range_view *ret_view);
 
-/* Finds the first byte from `start` to `end` that an fcntl owner of `node` holds on a file, and
- * gets the claim to which it belongs. `ret_last` receives the last byte of the claim's range that
- * contains it. */
+/* Finds the first byte from `start` to `end` that an fcntl owner of `node` holds on a file.
+ * `ret_view` receives the claim that has this byte, and `ret_last` the end of that claim's range
+ * around the byte. */
 bool lock_table_next_held(const struct lock_table *table, uint64_t node, uint64_t owner,
                           uint64_t lock, struct span name, uint64_t start, uint64_t end,
                           struct claim_view *ret_view, uint64_t *ret_last);

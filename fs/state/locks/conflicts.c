@@ -77,8 +77,8 @@ uint32_t lock_table__waiter_of(const struct lock_table *table, uint32_t session,
     return next_of_handle(table, &table->waiters_by_handle, session, handle, slot);
 }
 
-/* Returns the fcntl owner as the kernel knows it, without the mask that distinguishes recreated
- * files. */
+/* Returns the fcntl owner as the kernel knows it. For a file that was recreated under the name of
+ * an unlinked one, the stored owner is XORed with a mask, which is removed here. */
 static uint64_t kernel_owner(const struct claim *claim)
 {
     return claim->owner ^ inode_owner_mask(claim->recreated);
@@ -356,7 +356,8 @@ struct grant_check lock_table__check_grant(const struct lock_table *table,
         return check;
     }
     struct queue others = *queue;
-    /* The claim that the request replaces does not count. */
+    /* Find the mode in which the owner holds the lock, ignoring the claim that the request would
+     * replace. */
     uint32_t older = older_of(table, request, request->file);
     uint8_t own = mode_without(table, request, queue, older);
     check.may_bypass_queue = leave_out_own(table, queue, request, &others);

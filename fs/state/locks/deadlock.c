@@ -234,8 +234,8 @@ static bool is_behind(const struct lock_table *table, const struct queue *queue,
            !lock_table__owns_within(table, queue, request, before->start, before->end);
 }
 
-/* Marks the waiters queued after a stuck waiter. This includes waiters of suspect sessions, which
- * may become valid again. */
+/* Marks the waiters that must wait for their turn after a stuck waiter. This includes the waiters
+ * of sessions that the leader has lost contact with, since those sessions may come back. */
 static void mark_waiters_behind(struct deadlock_search *search, const struct claim *stuck)
 {
     const struct lock_table *table = search->table;
@@ -246,7 +246,8 @@ static void mark_waiters_behind(struct deadlock_search *search, const struct cla
         queue->search = search->number;
         queue->stuck_from = UINT64_MAX;
     }
-    /* In a plain FIFO, an earlier call has already marked the waiters after `stuck_from`. */
+    /* In a plain FIFO, stop at `stuck_from`: an earlier call has already marked the waiters after
+     * it. */
     uint64_t end = in_line ? queue->stuck_from : UINT64_MAX;
     const struct file *file = file_at(table, stuck->file);
     if (!in_line && !spend_steps(search, limit ? lock_at(table, file->lock)->waiters_count
@@ -343,8 +344,9 @@ static bool run(struct deadlock_search *search, const struct claim *request)
     return is_within_budget(search);
 }
 
-/* Also finds waiters of semaphores that could get a place only from each other. It assumes that all
- * of them are stuck, and repeats the pass without the wrong assumptions until none is left. */
+/* Extends the search to waiters in semaphores that could be granted only if another such waiter
+ * released a claim. It first assumes that all of them are stuck, and repeats the pass without the
+ * wrong assumptions until none is left. */
 static void run_with_assumptions(struct deadlock_search *search, const struct claim *request)
 {
     search->assumes = true;

@@ -36,8 +36,8 @@ uint32_t lock_table__put_delay(struct lock_table *table, const struct delay *fro
     (delay->file ? &file_at(table, delay->file)->queue : &lock->queue)->delay = slot;
     if (delay->file) {
         file_at(table, delay->file)->fcntl_queue.delay = slot;
-        /* Charge the delay like a claim. It keeps its file record in use, and those are sized only
-         * for the claims and waiters. */
+        /* Charge the delay like a claim. It keeps a file record in use, and the table has only
+         * enough of these records for all claims and waiters. */
         lock_table__charge(table, file_at(table, delay->file)->charged_user, POOL_CLAIMS, 1);
     }
     lock->delays_count++;

@@ -83,8 +83,8 @@ struct granted lock_table__grant(struct applying *applying, const struct claim *
     if (claim.kind == CLAIM_FCNTL) {
         struct list ranges;
         uint32_t range_set = lock_table__ref_range_set(table, &claim, claim.order);
-        /* The new claim may replace earlier claims on these bytes. The holder's node relies on
-         * their TTL until it learns of the new claim, so the new TTL must not be shorter. */
+        /* Give the new claim at least the TTL of the claims that it replaces on these bytes. The
+         * holder's node relies on their TTL until it learns of the new claim. */
         uint32_t ttl_ms = lock_table__ttl_within(table, range_set, claim.start, claim.end);
         if (ttl_ms > claim.ttl_ms)
             claim.ttl_ms = ttl_ms;
@@ -247,7 +247,8 @@ static bool grant_waiter(struct applying *applying, uint32_t slot)
         emit_already_held(applying, &request, claim_at(table, held));
         return downgraded;
     }
-    /* A flock upgrade, unlike an fcntl upgrade, is a release followed by a new request. */
+    /* For a flock upgrade, end the handle's shared claim first. Unlike an fcntl upgrade, it is a
+     * release followed by a new request. */
     if (request.kind == CLAIM_FLOCK) {
         uint32_t older = lock_table__flock_of(table, request.session, request.handle);
         replaces_flock = older != 0;
@@ -355,7 +356,8 @@ void lock_table__settle(struct applying *applying)
 
 void lock_table__limit_raised(struct applying *applying, uint32_t lock)
 {
-    /* In an unlimited lock each file has its own queue, which the limit does not affect. */
+    /* Skip an unlimited lock: each of its files has its own queue, which the limit does not
+     * affect. */
     if (lock_at(applying->table, lock)->limit)
         grant_waiters(applying, &lock_at(applying->table, lock)->queue);
 }

@@ -25,8 +25,9 @@ uint32_t lock_table__find_manual(const struct lock_table *table, const struct co
     const uint32_t file = lock ? lock_table__file(table, lock, command->name) : 0;
     const bool is_exact = command->token && !command->manual.prefers_held;
     const bool is_by_token = command->type == COMMAND_GIVE_BACK && command->token;
-    /* In a lock with a limit, the command matches the lock's claims whichever file it names. The
-     * exception is a name that stands for an ordinary file's inode. */
+    /* A name that stands for an ordinary file's inode matches nothing unless that file is claimed
+     * or waited for. Any other name need not exist: in a lock with a limit, the loop below matches
+     * the claims on all its files. */
     if (!lock || (!file && inode_of_lock_name(command->name)))
         return 0;
     for (uint32_t slot = 0; (slot = next_manual(table, slot));) {
@@ -73,8 +74,8 @@ static uint32_t own_claim(const struct applying *applying)
                : 0;
 }
 
-/* Whether the handle of a claim has another claim or a wait. These do not conflict with the claim
- * now, but would once it is manual. */
+/* Whether the claim's handle has another claim or a waiting request. Claims of one handle do not
+ * conflict, but they would once this claim is manual and no longer belongs to the handle. */
 static bool has_more(const struct lock_table *table, const struct claim *claim, uint32_t slot)
 {
     return lock_table__claim_of(table, claim->session, claim->handle, 0) != slot ||

@@ -25,8 +25,8 @@ struct manual_view {
     uint64_t token;
     uint64_t left_ms;   /* remaining time; 0 if the claim has no time limit */
     int64_t counted_ms; /* when `left_ms` was set, by the wall clock, for display */
-    bool by_learner;    /* only learners have taken or renewed it, so learners may end it */
-    char node[LIMIT_MEMBER_NAME_BYTES + 1]; /* the member that last took or renewed it */
+    bool by_learner;    /* only learners have taken or renewed the claim, so learners may end it */
+    char node[LIMIT_MEMBER_NAME_BYTES + 1]; /* the node that last took or renewed the claim */
     char holder[LIMIT_HOLDER_BYTES + 1];
     char reason[LIMIT_REASON_BYTES + 1];
 };

@@ -20,8 +20,8 @@ int lock_table__unlock_range(struct applying *applying, uint64_t owner, uint32_t
     if (!lock_table__holds_some(table, range_set, start, end))
         return 0;
     const bool leaves_hole = lock_table__leaves_hole(table, range_set, start, end);
-    /* The file's limit on ranges also applies to merely shortening a range. That leaves a gap,
-     * which becomes a new range if a waiter is granted it. */
+    /* Check the file's limit on ranges even if the unlock only shortens a range. The freed bytes
+     * become an additional range if they are granted to a waiter. */
     if (!lock_table__can_cut(table, range_set, start, end, true) ||
         (!lock_table__file_has_room(table, file, leaves_hole) &&
          lock_table__cuts_range(table, range_set, start, end)) ||

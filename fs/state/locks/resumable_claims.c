@@ -33,8 +33,9 @@ static bool blocks_waiter(const struct lock_table *table, const struct claim *cl
     return false;
 }
 
-/* Whether a claim holds up a name. It reserves the former name of an unlinked file (rule C22), and
- * it postpones the removal of a lockfile whose holder has lost it. */
+/* Whether a claim keeps others from using a file name. That is so if its file is unlinked and still
+ * reserves its former name (rule C22), or if the claim postpones the removal of a lockfile whose
+ * holder has lost it. */
 static bool blocks_name(const struct lock_table *table, const struct claim_view *claim)
 {
     const uint64_t number = inode_of_lock_name((struct span){claim->name, claim->name_len});
@@ -76,12 +77,14 @@ uint32_t lock_table_find_wanted(const struct lock_table *table, const struct com
         .start = has_range ? command->claim.range_start : 0,
         .end = has_range ? command->claim.range_end : UINT64_MAX};
     uint32_t count = 0;
-    /* Only the oldest claims are examined. An expired claim is among them, however many were
-     * granted since. */
+    /* Examine only the file's oldest claims. A claim stays past its TTL only while its file has at
+     * most LIMIT_RESUMABLE_CLAIMS claims, so it is among the oldest, however many were granted
+     * since. */
     uint32_t slot = file_at(table, file)->claims.head;
     for (uint32_t seen = 0; slot && seen < LIMIT_RESUMABLE_CLAIMS; seen++) {
         const struct claim *claim = claim_at(table, slot);
-        /* flock(2) has no equivalent of F_GETLK, so a test applies to claims of both kinds. */
+        /* Let a TEST_LOCK match both flock and fcntl claims, because flock(2) has no equivalent of
+         * F_GETLK. */
         if (command->type == COMMAND_TEST_LOCK)
             request.kind = claim->kind;
         if (session_at(table, claim->session)->suspect &&

@@ -432,9 +432,9 @@ static bool take_record(struct words *words, enum snapshot_part part, struct sav
     return is_finished(words);
 }
 
-/* In release 0.9.0 the table may have changed between two lines, so that they contradict each other
- * or do not all fit. Such a line is left out instead of failing the whole restore. Real damage is
- * detected by the checksum. */
+/* Counts a line that could not be restored, and returns true so that the restore continues. Release
+ * 0.9.0 let the table change during a backup, so its lines may contradict each other or not all
+ * fit. Real damage is detected by the checksum. */
 static bool count_line(struct backup_restoring *restoring, bool is_restored)
 {
     if (!is_restored) {
@@ -449,8 +449,8 @@ static bool fits(struct span name)
     return name.len && name.len <= LIMIT_NAME_BYTES;
 }
 
-/* Release 0.9.0 allowed users to create the name `.fence`, which the control file of that name
- * would now hide. */
+/* Whether a name cannot be restored because a control file would hide it. Release 0.9.0 still
+ * allowed users to create the name `.fence`. */
 static bool is_hidden_name(struct span name)
 {
     return text_equals(name, ".fence");
@@ -469,8 +469,9 @@ static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t
         struct applying applying = {.table = table, .command = &command};
         if (!fits(command.name) || is_hidden_name(command.name))
             return 0;
-        /* In an old backup, a directory for lockfiles may contain locks. A directory for files
-         * cannot, so turn it back into a lock, unless it is the root or already contains files. */
+        /* In an old backup, a directory for lockfiles may contain locks, which a directory for
+         * files no longer can. Turn such a parent back into a lock, unless it is the root or
+         * already contains files. */
         const uint32_t top = lock_table__inode(table, lock_at(table, lock)->id);
         if (top && lock_at(table, lock)->parent && !inode_at(table, top)->dentries.head) {
             lock_table__end_inode(table, top);
@@ -501,8 +502,8 @@ static bool put_lock(struct lock_table *table, int64_t time_ms, struct span path
         saved->lock.release =
             table->settings.default_directory_created ? RELEASE_NEVER : RELEASE_CLOSE;
     if (lock->release == RELEASE_NEVER) {
-        /* The lock was removed and recreated while the backup was being taken. It stays a directory
-         * for files. */
+        /* An earlier line has made this path a directory for files, so keep it one. The path
+         * appears twice if the lock was removed and recreated while the backup was being taken. */
         saved->lock.release = RELEASE_NEVER;
         saved->lock.limit = 0;
     } else if (saved->lock.release == RELEASE_NEVER &&
@@ -670,7 +671,7 @@ static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct spa
     lock_table__add_range(table, slot,
                           &(struct byte_range){.range = {.end = UINT64_MAX, .exclusive = true}});
     lock_at(table, lock)->last_token = table->token = claim->order;
-    /* A slot number that is already taken is dropped. */
+    /* Ignore a failure: if its slot number is already taken, the claim is restored without one. */
     lock_table__restore_number(table, slot, slot_number);
     saved->manual.id = table->next_id++;
     return lock_table__put_manual(table, slot, &saved->manual);

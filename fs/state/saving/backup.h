@@ -86,9 +86,9 @@ struct backup_restoring {
  * Returns false if the line is not valid at this point; the table is then unusable. */
 bool backup_restore(struct lock_table *table, struct backup_restoring *restoring, struct span line);
 
-/* A restored cluster starts its tokens at the clock's value in microseconds. Returns the earliest
- * time, in ms since 1970, at which that is far enough above the table's tokens. A cluster that
- * starts earlier must ignore the clock, and its tokens are then ahead of it. */
+/* A restored cluster starts its tokens at the wall-clock time in microseconds. Returns the earliest
+ * time, in ms since 1970, at which that starting value is far enough above the table's tokens. A
+ * cluster that starts earlier must ignore the clock, and its tokens are then ahead of the clock. */
 int64_t backup_earliest_ms(const struct lock_table *table);
 
 /* Turns a restored table into the initial state of a new cluster (rule C14). Nothing is granted for

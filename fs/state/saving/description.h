@@ -5,17 +5,17 @@
  *
  * A row is F(type, member, argument, backup), where `member` is a member of struct saved.
  *
- *     type       what the member is                    argument
- *     NUMBER     an integer, enum or bool              its largest valid value, or ANY
- *     MODE       permissions, in octal in a backup     its largest valid value
- *     WORD       an enum or bool, a word in a backup   the array of words in description.c
- *     `CHARGED_USER`    the user charged for the record
- *     REFERENCE  a slot, which is saved as an id       the kind of record that it refers to
- *     TEXT       a string in an array
- *     ARRAY      an array of bytes
- *     SPAN       a struct span                         its largest length
- *     GROUP      a struct                              the list of its members
- *     LIST       an array of structs                   the list for its first element
+ *     type          what the member is                    argument
+ *     NUMBER        an integer, enum or bool              its largest valid value, or ANY
+ *     MODE          permissions, in octal in a backup     its largest valid value
+ *     WORD          an enum or bool, a word in a backup   the array of words in description.c
+ *     CHARGED_USER  the user charged for the record
+ *     REFERENCE     a slot, which is saved as an id       the kind of record that it refers to
+ *     TEXT          a string in an array
+ *     ARRAY         an array of bytes
+ *     SPAN          a struct span                         its largest length
+ *     GROUP         a struct                              the list of its members
+ *     LIST          an array of structs                   the list for its first element
  *
  * The length of a LIST is in the member with the same name plus `_count`, whose row must come
  * first. A record has at most one GROUP or LIST.
@@ -188,8 +188,8 @@ struct saved {
     F(NUMBER, file.stamp_ms, ANY, NO) \
     F(NUMBER, file.had_manual_claim, ANY, NO)
 
-/* Each byte range of a claim after the first follows the claim in a separate record, which has only
- * these members. */
+/* A claim's record contains its first byte range. Each further range follows in a separate record,
+ * which has only these members. */
 #define FURTHER_RANGE_FIELDS(F) \
     F(NUMBER, claim.order, ANY, NO) \
     F(GROUP, byte_range, RANGE, NO)
