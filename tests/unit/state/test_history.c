@@ -227,7 +227,7 @@ static void make_lockfile(uint64_t node, uint64_t directory, const char *name)
                                .inode = directory,
                                .name = span_of(name),
                                .file.exclusive = true,
-                               .process = {.pid = 7, .comm = "maker"}});
+                               .process = {.pid = 7, .comm = "creator"}});
     now_ms += LIMIT_LOCKFILE_EMPTY_MS;
 }
 

@@ -592,16 +592,16 @@ static void test_sources_of_join_tokens(void)
            "a handed-over join token replaces the wiped command line");
     tap_ok(config_handover(&config) && strstr(config_handover(&config), "=a:2/q" CODE),
            "a handed-over join token is handed over again");
-    snprintf(line, sizeof line, "--data /nowhere/d --join-file %s/invitation /m", base);
+    snprintf(line, sizeof line, "--data /nowhere/d --join-file %s/join-token /m", base);
     accepted(line);
     tap_ok(config.joins && !config.join_token.number, "a missing --join-file begins no cluster");
-    put_in_base("invitation", "a:3/q" CODE "\n");
+    put_in_base("join-token", "a:3/q" CODE "\n");
     setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
     accepted(line);
     tap_ok(is_invited_to(3), "--join-file counts before the environment");
-    put_in_base("invitation", "a:3/q");
-    refused(line, "join token: this is not a complete join token");
-    in_base("invitation", line);
+    put_in_base("join-token", "a:3/q");
+    refused(line, "join-token: this is not a complete join token");
+    in_base("join-token", line);
     remove(line);
 }
 
