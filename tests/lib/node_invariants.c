@@ -312,7 +312,7 @@ static void check_commands(struct audit *audit)
         forces +=
             type == COMMAND_FORCE || type == COMMAND_DECLARE_DEAD || type == COMMAND_GIVE_BACK;
     }
-    REQUIRE(audit->requests->pending->forces == forces);
+    REQUIRE(audit->requests->inflight->forces == forces);
 }
 
 static void check_request_for_claim(struct audit *audit, const struct request *request)
@@ -369,7 +369,7 @@ static void check_order(struct audit *audit, const struct request *request)
 static void check_requests(struct audit *audit)
 {
     const struct requests *requests = audit->requests;
-    const struct pending_part *pending = requests->pending;
+    const struct inflight_part *inflight = requests->inflight;
     const struct slab *slots = &requests->slots;
     uint32_t in_state[REQUEST_BACKING_UP + 1] = {0};
     struct {
@@ -392,19 +392,19 @@ static void check_requests(struct audit *audit)
         count.saved_chunks += chunks_for(request->saved_len);
         audit->name_chunks += chunks_for(request->name_len);
     }
-    REQUIRE(LENGTH(slots, struct request, in_deadlines, pending->deadlines) == count.deadlines);
+    REQUIRE(LENGTH(slots, struct request, in_deadlines, inflight->deadlines) == count.deadlines);
     REQUIRE(LENGTH(slots, struct request, in_waits, requests->waits) == count.waits);
     REQUIRE(LENGTH(slots, struct request, in_list, requests->reading) == in_state[REQUEST_READING]);
-    REQUIRE(LENGTH(slots, struct request, in_list, pending->granted) == in_state[REQUEST_GRANTED]);
-    REQUIRE(LENGTH(slots, struct request, in_list, pending->forcing) == in_state[REQUEST_FORCING]);
-    REQUIRE(!pending->retries.head);
-    REQUIRE(pending->granted_by_token.count == in_state[REQUEST_GRANTED]);
-    REQUIRE(pending->requests_by_seq.count ==
+    REQUIRE(LENGTH(slots, struct request, in_list, inflight->granted) == in_state[REQUEST_GRANTED]);
+    REQUIRE(LENGTH(slots, struct request, in_list, inflight->forcing) == in_state[REQUEST_FORCING]);
+    REQUIRE(!inflight->retries.head);
+    REQUIRE(inflight->granted_by_token.count == in_state[REQUEST_GRANTED]);
+    REQUIRE(inflight->requests_by_seq.count ==
             in_state[REQUEST_COMMAND] + in_state[REQUEST_WAITING] + in_state[REQUEST_GRANTED] +
                 in_state[REQUEST_FORCING]);
-    REQUIRE(pending->requests_by_handle.count == count.of_handles);
-    REQUIRE(pending->requests_by_owner.count == count.of_owners);
-    REQUIRE(pending->saved_chunks.used == count.saved_chunks);
+    REQUIRE(inflight->requests_by_handle.count == count.of_handles);
+    REQUIRE(inflight->requests_by_owner.count == count.of_owners);
+    REQUIRE(inflight->saved_chunks.used == count.saved_chunks);
 }
 
 static void check_reservations(struct audit *audit)
@@ -472,7 +472,7 @@ static void check_fences(struct audit *audit)
 static void check_other_records(struct audit *audit)
 {
     const struct requests *requests = audit->requests;
-    const struct pending_part *pending = requests->pending;
+    const struct inflight_part *inflight = requests->inflight;
     const struct lockfiles *lockfiles = requests->lockfiles;
     const struct fence_notes *notes = &requests->fencing->notes;
     const struct announcements *all = &requests->announcements;
@@ -482,8 +482,8 @@ static void check_other_records(struct audit *audit)
     REQUIRE(notes->paused_count == paused && notes->quota.used == paused + due);
     REQUIRE(notes->slots.used == paused + due + logged);
     REQUIRE(notes->by_fence.count == notes->slots.used);
-    REQUIRE(LENGTH(&pending->undos, struct undo, links, pending->undos_in_order) ==
-            pending->undos.used);
+    REQUIRE(LENGTH(&inflight->undos, struct undo, links, inflight->undos_in_order) ==
+            inflight->undos.used);
     REQUIRE(LENGTH(&lockfiles->removals, struct removal, in_order, lockfiles->removals_in_order) ==
             lockfiles->removals.used);
     REQUIRE(lockfiles->removals_by_name.count == lockfiles->removals.used);

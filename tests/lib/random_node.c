@@ -121,10 +121,10 @@ void random_node_check_quiet(const struct random_node *run, uint32_t inodes)
         random_node_fail(run, "%u claims, %u waiters, %" PRIu64 " bytes are left", counts.claims,
                          counts.waiters, counts.contents_bytes);
     if (node->session->claims_reported || node->session->acquires ||
-        node->requests->fcntl_requests || node->requests->pending->forces)
+        node->requests->fcntl_requests || node->requests->inflight->forces)
         random_node_fail(run, "claims held %u, acquires %u, fcntl requests %u, forces %u",
                          node->session->claims_reported, node->session->acquires,
-                         node->requests->fcntl_requests, node->requests->pending->forces);
+                         node->requests->fcntl_requests, node->requests->inflight->forces);
     if (node->requests->handles.used || node->requests->open_files.used ||
         node->requests->readers.used)
         random_node_fail(run, "handles %u, open %u, readers %u", node->requests->handles.used,
@@ -137,9 +137,9 @@ void random_node_check_quiet(const struct random_node *run, uint32_t inodes)
                          counts.delays);
     if (node->requests->claimants.used || node->requests->claimants_by_process.count)
         random_node_fail(run, "numbers of %u processes are left", node->requests->claimants.used);
-    if (node->requests->pending->requests_by_seq.count || node->requests->pending->deadlines.head)
+    if (node->requests->inflight->requests_by_seq.count || node->requests->inflight->deadlines.head)
         random_node_fail(run, "%u requests are left",
-                         node->requests->pending->requests_by_seq.count);
+                         node->requests->inflight->requests_by_seq.count);
     if (node->replica->pending_chunks.used)
         random_node_fail(run, "%u chunks of entries are left", node->replica->pending_chunks.used);
     if (node->requests->tree.inodes.used != inodes)

@@ -15,7 +15,7 @@
 #define MUTANT(name) false
 #endif
 
-/* An extra field that the mutant RELEASE_OVERTAKEN stores after struct pending_part. */
-#define HELD_BACK(requests) (*(uint64_t *)((requests)->pending + 1))
+/* An extra field that the mutant RELEASE_OVERTAKEN stores after struct inflight_part. */
+#define HELD_BACK(requests) (*(uint64_t *)((requests)->inflight + 1))
 
 #endif

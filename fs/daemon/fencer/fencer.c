@@ -44,7 +44,7 @@ struct fencer {
     struct finder_tree *trees;
     struct progress *progress;
     size_t count;
-    size_t jobs_capacity;
+    size_t trees_capacity;
     size_t progress_capacity;
     uint64_t now_ms;
     struct fence_times times;
@@ -192,7 +192,7 @@ static enum fence_verdict judge(const struct fencer *self, struct fence *fence, 
 
 static bool add_tree(struct fencer *self, uint32_t row, const struct fence *fence)
 {
-    if (!array_reserve(&self->trees, &self->jobs_capacity, self->count + 1, sizeof *self->trees) ||
+    if (!array_reserve(&self->trees, &self->trees_capacity, self->count + 1, sizeof *self->trees) ||
         !array_reserve(&self->progress, &self->progress_capacity, self->count + 1,
                        sizeof *self->progress))
         return false;

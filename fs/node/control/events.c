@@ -65,10 +65,10 @@ static bool has_room(const struct requests *requests)
  * confused with a local one. */
 static struct event_actor ender_of(const struct requests *requests)
 {
-    bool known =
-        requests->pending->ender.pid && requests->pending->ender_node == requests->step->config.id;
-    return (struct event_actor){known ? &requests->pending->ender : NULL,
-                                requests->pending->ender_uid};
+    bool known = requests->inflight->ender.pid &&
+                 requests->inflight->ender_node == requests->step->config.id;
+    return (struct event_actor){known ? &requests->inflight->ender : NULL,
+                                requests->inflight->ender_uid};
 }
 
 static void record_effect(struct requests *requests, const char *what, const struct effect *effect)
@@ -131,8 +131,8 @@ static void record_declared_dead(struct requests *requests, const struct effect 
 {
     const struct node_notice notice = {.type = NODE_NOTICE_DECLARED_DEAD,
                                        .token = effect->token,
-                                       .process = requests->pending->ender,
-                                       .node = requests->pending->ender_node,
+                                       .process = requests->inflight->ender,
+                                       .node = requests->inflight->ender_node,
                                        .holder = effect->process,
                                        .command = effect->label.command,
                                        .holder_node = effect->node};

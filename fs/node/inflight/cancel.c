@@ -50,10 +50,10 @@ void inflight__cancel_all_of(struct requests *requests, const struct handle *han
 {
     const uint32_t of = local__handle_slot(requests, handle);
     uint32_t next;
-    for (uint32_t at = index_first(&requests->pending->requests_by_handle, hash_number(of)); at;
+    for (uint32_t at = index_first(&requests->inflight->requests_by_handle, hash_number(of)); at;
          at = next) {
         struct request *request = local__linked(requests, at);
-        next = index_next(&requests->pending->requests_by_handle, at);
+        next = index_next(&requests->inflight->requests_by_handle, at);
         if (request->handle == handle->number &&
             (request->kind == KIND_FLOCK || request->kind == KIND_FCNTL))
             inflight__cancel(requests, request, -ESTALE);

@@ -144,7 +144,7 @@ void requests_note_ttls(struct requests *requests)
 /* Ends the claims of a holder that the fencer has killed. A lease that LOCKFS_IOC_LEASE has
  * promised is still honoured, because the fencer may have left running the process that relies on
  * that lease. */
-void inflight__job_killed(struct requests *requests, const struct fence_report *report)
+void inflight__holder_killed(struct requests *requests, const struct fence_report *report)
 {
     const struct fence_record *record = fencing_at(requests->fencing, report->row);
     struct handle *handle = local__handle(requests, record->fence.handle);

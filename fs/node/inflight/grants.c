@@ -102,7 +102,7 @@ static void answer_unreported(struct requests *requests, struct handle *handle,
  * the first. Returns the request's link, or 0 at the end. */
 static uint32_t next_pending(const struct requests *requests, uint64_t token, uint32_t at)
 {
-    const struct index *index = &requests->pending->granted_by_token;
+    const struct index *index = &requests->inflight->granted_by_token;
     if (at)
         at = local__linked(requests, at)->by_token.before;
     else
@@ -411,7 +411,7 @@ static void answer_pending(struct requests *requests, struct request *request)
 
 void requests_answer_granted(struct requests *requests)
 {
-    EACH_REQUEST (request, requests, requests->pending->granted, in_list) {
+    EACH_REQUEST (request, requests, requests->inflight->granted, in_list) {
         const struct effect claim = claim_of(request);
         if (is_covered(requests, &claim))
             answer_pending(requests, request);
@@ -489,6 +489,7 @@ void inflight__schedule_retry(struct requests *requests, struct request *request
 
 void inflight__retry_in_order(struct requests *requests)
 {
-    while (requests->pending->retries.head)
-        inflight__retry_or_fail(requests, local__linked(requests, requests->pending->retries.head));
+    while (requests->inflight->retries.head)
+        inflight__retry_or_fail(requests,
+                                local__linked(requests, requests->inflight->retries.head));
 }

@@ -35,7 +35,7 @@ struct unapplied_run_end {
 };
 
 /* This folder's part of struct requests. */
-struct pending_part {
+struct inflight_part {
     struct index requests_by_seq;
     struct index requests_by_handle;
     struct index requests_by_owner; /* fcntl requests, by file and owner */
@@ -115,7 +115,7 @@ void inflight__flush_all_of(struct requests *requests, const struct process *pro
 /* grace.c */
 /* Call this when the fencer has killed a process tree that held a claim. The claim's handle loses
  * all its claims, at once or as soon as no other process can rely on them. */
-void inflight__job_killed(struct requests *requests, const struct fence_report *report);
+void inflight__holder_killed(struct requests *requests, const struct fence_report *report);
 /* Takes away the claims of a handle although its lease may still be valid, as `lockfs break` or a
  * shutdown does. The claims are withheld from others until the holders are killed and any promised
  * lease is over, or until the holders release them. */

@@ -33,15 +33,15 @@ void inflight__propose_run_end(struct requests *requests, struct handle *handle,
 void inflight__remember_run_ends(struct requests *requests)
 {
     struct command command;
-    requests->pending->run_ends_count = 0;
+    requests->inflight->run_ends_count = 0;
     for (uint64_t seq = session_applied_seq(requests->session) + 1;
          seq <= session_seq(requests->session); seq++) {
         session_get_command(requests->session, seq, &command);
         if (command.type != COMMAND_BEGIN_RUN && command.type != COMMAND_END_RUN)
             continue;
         const struct run_outcome undone = {.begin_seq = seq, .end = RUN_UNDONE};
-        assert(requests->pending->run_ends_count < requests->step->limits.pending_entries);
-        requests->pending->run_ends[requests->pending->run_ends_count++] =
+        assert(requests->inflight->run_ends_count < requests->step->limits.pending_entries);
+        requests->inflight->run_ends[requests->inflight->run_ends_count++] =
             (struct unapplied_run_end){command.token,
                                        command.type == COMMAND_END_RUN ? command.outcome : undone};
     }
@@ -51,10 +51,10 @@ void inflight__remember_run_ends(struct requests *requests)
  * into the previous session's queue of unapplied commands. */
 void inflight__repeat_run_ends(struct requests *requests)
 {
-    for (uint32_t i = 0; i < requests->pending->run_ends_count; i++) {
+    for (uint32_t i = 0; i < requests->inflight->run_ends_count; i++) {
         struct command command = {.type = COMMAND_END_RUN,
-                                  .token = requests->pending->run_ends[i].token,
-                                  .outcome = requests->pending->run_ends[i].outcome};
+                                  .token = requests->inflight->run_ends[i].token,
+                                  .outcome = requests->inflight->run_ends[i].outcome};
         inflight__propose(requests, &command, true);
     }
 }

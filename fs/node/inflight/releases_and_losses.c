@@ -211,9 +211,9 @@ static void report_loss(struct requests *requests, struct handle *handle, enum n
                                  .holder = *holder,
                                  .command = local__label_of(requests, handle).command};
     if (by_somebody)
-        notice.process = requests->pending->ender;
-    if (why == NODE_NOTICE_FORCED && requests->pending->ender_node != requests->step->config.id)
-        notice.node = requests->pending->ender_node;
+        notice.process = requests->inflight->ender;
+    if (why == NODE_NOTICE_FORCED && requests->inflight->ender_node != requests->step->config.id)
+        notice.node = requests->inflight->ender_node;
     local__notice(requests, &notice, inode->lock, TREE_NAME(&requests->tree, inode));
     if (handle->on_loss.signal) {
         struct node_action signal = {
@@ -232,7 +232,7 @@ static void handle_lost(struct requests *requests, struct handle *handle,
                         const struct effect *effect)
 {
     if (effect->cause == CAUSE_UNLINKED &&
-        local__same_process(&handle->opener, &requests->pending->ender)) {
+        local__same_process(&handle->opener, &requests->inflight->ender)) {
         local__set_claims_state(handle, CLAIMS_UNLINKED);
         local__wake_pollers(requests, handle);
         return;
@@ -313,7 +313,7 @@ void inflight__lose_all(struct requests *requests)
 
 void inflight__forget_commands(struct requests *requests)
 {
-    assert(!requests->fcntl_records.used && !requests->pending->granted.head);
+    assert(!requests->fcntl_records.used && !requests->inflight->granted.head);
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->state == HANDLE_FREE)
@@ -331,8 +331,8 @@ void inflight__forget_commands(struct requests *requests)
         handle->run.token = 0;
         local__handle_drop_unused(requests, handle);
     }
-    requests->fcntl_requests = requests->pending->forces = 0;
-    requests->pending->last_unlink_seq = 0;
+    requests->fcntl_requests = requests->inflight->forces = 0;
+    requests->inflight->last_unlink_seq = 0;
     local__recount_commands(requests);
 }
 

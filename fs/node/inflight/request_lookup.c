@@ -9,7 +9,7 @@
 
 struct request *inflight__find_by_seq(const struct requests *requests, uint64_t seq)
 {
-    return local__linked(requests, index_find(&requests->pending->requests_by_seq,
+    return local__linked(requests, index_find(&requests->inflight->requests_by_seq,
                                               offsetof(struct request, seq), seq));
 }
 
@@ -27,7 +27,7 @@ void inflight__set_owner(struct requests *requests, struct request *request, uin
     request->range_start = start;
     request->range_end = end;
     request->is_of_owner = true;
-    index_add(&requests->pending->requests_by_owner,
+    index_add(&requests->inflight->requests_by_owner,
               local__owner_hash(tree_slot(request->inode), owner),
               local__link_of(requests, request));
 }
@@ -35,7 +35,7 @@ void inflight__set_owner(struct requests *requests, struct request *request, uin
 struct request *inflight__next_of_owner(const struct requests *requests, uint32_t inode,
                                         uint64_t owner, const struct request *after)
 {
-    const struct index *by_owner = &requests->pending->requests_by_owner;
+    const struct index *by_owner = &requests->inflight->requests_by_owner;
     uint32_t at = after ? index_next(by_owner, local__link_of(requests, after))
                         : index_first(by_owner, local__owner_hash(inode, owner));
     for (; at; at = index_next(by_owner, at)) {

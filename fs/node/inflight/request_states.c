@@ -34,9 +34,9 @@ static struct list *list_of(struct requests *requests, enum request_state state)
 {
     assert(has_list(state));
     return state == REQUEST_READING   ? &requests->reading
-           : state == REQUEST_GRANTED ? &requests->pending->granted
-           : state == REQUEST_FORCING ? &requests->pending->forcing
-                                      : &requests->pending->retries;
+           : state == REQUEST_GRANTED ? &requests->inflight->granted
+           : state == REQUEST_FORCING ? &requests->inflight->forcing
+                                      : &requests->inflight->retries;
 }
 
 /* Increments or decrements a counter, and asserts that it does not underflow. */
@@ -62,7 +62,7 @@ static void count_state(struct requests *requests, const struct request *request
     if (request->state == REQUEST_WAITING)
         session_count_requests(requests->session, handle->account, change);
     else
-        (change > 0 ? index_add : index_remove)(&requests->pending->granted_by_token,
+        (change > 0 ? index_add : index_remove)(&requests->inflight->granted_by_token,
                                                 hash_number(request->token),
                                                 local__link_of(requests, request));
     if (request->kind == KIND_FCNTL)
@@ -115,7 +115,7 @@ struct handle *inflight__count_command(struct requests *requests, const struct c
     if (handle && type == COMMAND_UNLOCK && command->claim.kind == CLAIM_FLOCK)
         add(&handle->flock.unlocks_pending, change);
     if (type == COMMAND_FORCE || type == COMMAND_DECLARE_DEAD || type == COMMAND_GIVE_BACK)
-        add(&requests->pending->forces, change);
+        add(&requests->inflight->forces, change);
     return handle;
 }
 
@@ -124,7 +124,7 @@ struct handle *inflight__count_command(struct requests *requests, const struct c
 static void note_unlink(struct requests *requests, const struct command *command)
 {
     if (command->type == COMMAND_UNLINK)
-        requests->pending->last_unlink_seq = command->seq;
+        requests->inflight->last_unlink_seq = command->seq;
 }
 
 int inflight__propose_when(struct requests *requests, struct command *command, bool is_release,

@@ -72,12 +72,12 @@ static int submit(struct requests *requests, const struct node_request *from,
         .in_waits = request->in_waits,
         .process = from->process,
     };
-    index_add(&requests->pending->requests_by_seq, hash_number(request->seq),
+    index_add(&requests->inflight->requests_by_seq, hash_number(request->seq),
               local__link_of(requests, request));
     const struct handle *of = handle ? local__handle(requests, handle) : NULL;
     if (of) {
         request->handle_slot = local__handle_slot(requests, of);
-        index_add(&requests->pending->requests_by_handle, hash_number(request->handle_slot),
+        index_add(&requests->inflight->requests_by_handle, hash_number(request->handle_slot),
                   local__link_of(requests, request));
     }
     inflight__set_state(requests, request, REQUEST_COMMAND);
@@ -119,7 +119,7 @@ void inflight__start_deadline(struct requests *requests, struct request *request
 {
     assert(request->state != REQUEST_FREE && !request->deadline_ms);
     request->deadline_ms = requests->step->now_ms + requests->step->config.op_timeout_ms;
-    list_append(&requests->slots, in_deadlines, &requests->pending->deadlines,
+    list_append(&requests->slots, in_deadlines, &requests->inflight->deadlines,
                 local__link_of(requests, request));
     step_arm_timer(requests->step, request->deadline_ms);
 }
@@ -127,7 +127,7 @@ void inflight__start_deadline(struct requests *requests, struct request *request
 void inflight__stop_deadline(struct requests *requests, struct request *request)
 {
     if (request->deadline_ms)
-        list_remove(&requests->slots, in_deadlines, &requests->pending->deadlines,
+        list_remove(&requests->slots, in_deadlines, &requests->inflight->deadlines,
                     local__link_of(requests, request));
     request->deadline_ms = 0;
 }
@@ -140,19 +140,19 @@ void inflight__finish(struct requests *requests, struct request *request)
     assert(request->state != REQUEST_BACKING_UP);
     inflight__set_state(requests, request, REQUEST_FREE);
     inflight__stop_deadline(requests, request);
-    index_remove(&requests->pending->requests_by_seq, hash_number(request->seq),
+    index_remove(&requests->inflight->requests_by_seq, hash_number(request->seq),
                  local__link_of(requests, request));
     if (request->handle_slot)
-        index_remove(&requests->pending->requests_by_handle, hash_number(request->handle_slot),
+        index_remove(&requests->inflight->requests_by_handle, hash_number(request->handle_slot),
                      local__link_of(requests, request));
     if (request->is_of_owner)
-        index_remove(&requests->pending->requests_by_owner,
+        index_remove(&requests->inflight->requests_by_owner,
                      local__owner_hash(tree_slot(request->inode), request->owner),
                      local__link_of(requests, request));
     request->handle_slot = 0;
     request->is_of_owner = false;
     chunks_resize(&requests->tree.chunks, &request->name, request->name_len, 0);
-    chunks_resize(&requests->pending->saved_chunks, &request->saved, request->saved_len, 0);
+    chunks_resize(&requests->inflight->saved_chunks, &request->saved, request->saved_len, 0);
     if (request->keeps_leftover)
         inflight__end_leftovers(requests, tree_slot(request->inode), request->owner);
     request->keeps_leftover = false;

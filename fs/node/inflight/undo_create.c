@@ -9,15 +9,15 @@ static const size_t undo_links = offsetof(struct undo, links);
 
 void inflight__forget_undo(struct requests *requests, uint32_t slot)
 {
-    list_remove(&requests->pending->undos, undo_links, &requests->pending->undos_in_order, slot);
-    slab_give(&requests->pending->undos, slot);
+    list_remove(&requests->inflight->undos, undo_links, &requests->inflight->undos_in_order, slot);
+    slab_give(&requests->inflight->undos, slot);
 }
 
 /* Proposes a FILE_UNDO. If there is no room for it, the name stays, as it would if this machine
  * died. */
 static void propose_undo(struct requests *requests, uint32_t slot)
 {
-    const struct undo *undo = slab_at(&requests->pending->undos, slot);
+    const struct undo *undo = slab_at(&requests->inflight->undos, slot);
     struct command command = {
         .type = COMMAND_FILE_UNDO, .undo.incarnation = undo->incarnation, .undo.seq = undo->seq};
     if (inflight__propose(requests, &command, true))
@@ -28,12 +28,12 @@ static void propose_undo(struct requests *requests, uint32_t slot)
 static uint32_t remember(struct requests *requests, uint64_t incarnation, uint64_t seq,
                          uint64_t linked)
 {
-    const uint32_t slot = slab_take(&requests->pending->undos);
+    const uint32_t slot = slab_take(&requests->inflight->undos);
     if (!slot)
         return 0;
-    *(struct undo *)slab_at(&requests->pending->undos, slot) =
+    *(struct undo *)slab_at(&requests->inflight->undos, slot) =
         (struct undo){.incarnation = incarnation, .seq = seq, .linked = linked};
-    list_append(&requests->pending->undos, undo_links, &requests->pending->undos_in_order, slot);
+    list_append(&requests->inflight->undos, undo_links, &requests->inflight->undos_in_order, slot);
     return slot;
 }
 
@@ -76,7 +76,7 @@ void inflight__undo(struct requests *requests, struct request *request)
 
 bool inflight__undoes_link_to(const struct requests *requests, uint64_t id)
 {
-    EACH_IN_LIST (struct undo, undo, &requests->pending->undos, requests->pending->undos_in_order,
+    EACH_IN_LIST (struct undo, undo, &requests->inflight->undos, requests->inflight->undos_in_order,
                   links)
         if (undo->linked == id)
             return true;
@@ -85,7 +85,7 @@ bool inflight__undoes_link_to(const struct requests *requests, uint64_t id)
 
 bool inflight__undoes(const struct requests *requests, const struct undo_command *made_by)
 {
-    EACH_IN_LIST (struct undo, undo, &requests->pending->undos, requests->pending->undos_in_order,
+    EACH_IN_LIST (struct undo, undo, &requests->inflight->undos, requests->inflight->undos_in_order,
                   links)
         if (undo->incarnation == made_by->incarnation && undo->seq == made_by->seq)
             return true;
@@ -95,8 +95,8 @@ bool inflight__undoes(const struct requests *requests, const struct undo_command
 void inflight__repeat_undos(struct requests *requests)
 {
     uint32_t next;
-    for (uint32_t slot = requests->pending->undos_in_order.head; slot; slot = next) {
-        next = ((const struct undo *)slab_at(&requests->pending->undos, slot))->links.next;
+    for (uint32_t slot = requests->inflight->undos_in_order.head; slot; slot = next) {
+        next = ((const struct undo *)slab_at(&requests->inflight->undos, slot))->links.next;
         propose_undo(requests, slot);
     }
 }

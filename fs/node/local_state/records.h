@@ -564,7 +564,7 @@ struct announcements {
  * parts in their own headers. Those parts are opaque pointers here, so that no layer can use the
  * members of a higher one. */
 struct requests {
-    struct pending_part *pending;
+    struct inflight_part *inflight;
     struct lockfiles *lockfiles;
     struct control_part *control;
     struct operations_part *operations;

@@ -561,7 +561,7 @@ static int force(struct requests *requests, const struct node_request *request,
     /* Only one FORCE at a time may use the log space reserved for releases, so that the space for
      * one claim is not used twice. */
     const int error = inflight__submit(requests, request, &command, 0,
-                                       request->uid == 0 && !requests->pending->forces);
+                                       request->uid == 0 && !requests->inflight->forces);
     if (!error)
         local__request_at(requests, request->slot)->target_token = request->force.token;
     return error;

@@ -71,12 +71,12 @@ static void give_up_flock(struct requests *requests, const struct node_request *
 static bool may_use_reserve(const struct requests *requests, uint64_t token)
 {
     uint32_t others = 0;
-    for (uint32_t at = requests->pending->forces ? requests->pending->deadlines.head : 0; at;) {
+    for (uint32_t at = requests->inflight->forces ? requests->inflight->deadlines.head : 0; at;) {
         const struct request *request = local__linked(requests, at);
         others += request->op == NODE_OP_IOC_GIVE_BACK && request->target_token != token;
         at = request->in_deadlines.next;
     }
-    return others == requests->pending->forces &&
+    return others == requests->inflight->forces &&
            (!others || session_has_spare_room(requests->session));
 }
 

@@ -69,7 +69,7 @@ static void propose_followers(struct requests *requests, struct request *request
     size_t len = request->saved_len > start ? request->saved_len - start : 0;
     if (len > LIMIT_WRITE_BATCH_BYTES - LIMIT_CONTENT_BYTES)
         len = LIMIT_WRITE_BATCH_BYTES - LIMIT_CONTENT_BYTES;
-    chunks_read(&requests->pending->saved_chunks, request->saved, start, requests->data, len);
+    chunks_read(&requests->inflight->saved_chunks, request->saved, start, requests->data, len);
     part.file.follows = true;
     for (size_t at = 0; at < len; at += part.file.data.len, request->followers++) {
         part.file.offset += part.file.data.len;
@@ -96,9 +96,9 @@ static int write_file(struct requests *requests, const struct node_request *requ
         return error;
     struct request *submitted = local__request_at(requests, request->slot);
     if (data.len > command->file.data.len &&
-        requests->pending->saved_chunks.used < requests->pending->saved_chunks.capacity / 2 &&
-        chunks_resize(&requests->pending->saved_chunks, &submitted->saved, 0, data.len)) {
-        chunks_write(&requests->pending->saved_chunks, submitted->saved, 0, data);
+        requests->inflight->saved_chunks.used < requests->inflight->saved_chunks.capacity / 2 &&
+        chunks_resize(&requests->inflight->saved_chunks, &submitted->saved, 0, data.len)) {
+        chunks_write(&requests->inflight->saved_chunks, submitted->saved, 0, data);
         submitted->saved_len = (uint32_t)data.len;
         propose_followers(requests, submitted, *command);
     }
@@ -130,7 +130,7 @@ static void continue_with(struct requests *requests, struct request *request,
     const int error = operations__submit_change(requests, &asked, command);
     if (error) {
         local__reply_error(requests, local__slot_of(requests, request), error);
-        chunks_resize(&requests->pending->saved_chunks, &before.saved, before.saved_len, 0);
+        chunks_resize(&requests->inflight->saved_chunks, &before.saved, before.saved_len, 0);
         return;
     }
     request->written = before.written;
@@ -151,9 +151,9 @@ static bool continue_write(struct requests *requests, struct request *request,
     request->written += written->file.data.len;
     if (request->followers) {
         request->followers--;
-        index_remove(&requests->pending->requests_by_seq, hash_number(request->seq),
+        index_remove(&requests->inflight->requests_by_seq, hash_number(request->seq),
                      local__link_of(requests, request));
-        index_add(&requests->pending->requests_by_seq, hash_number(++request->seq),
+        index_add(&requests->inflight->requests_by_seq, hash_number(++request->seq),
                   local__link_of(requests, request));
         return true;
     }
@@ -162,7 +162,7 @@ static bool continue_write(struct requests *requests, struct request *request,
     next.file.offset += written->file.data.len;
     next.file.data = (struct span){part, part_len(request->saved_len - request->written)};
     next.file.rest -= (uint32_t)next.file.data.len;
-    chunks_read(&requests->pending->saved_chunks, request->saved, request->written, part,
+    chunks_read(&requests->inflight->saved_chunks, request->saved, request->written, part,
                 next.file.data.len);
     continue_with(requests, request, &next);
     return true;
@@ -370,9 +370,9 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
                                   const struct command_result *result, struct request *request)
 {
     int error = result->error;
-    if (command->type == COMMAND_FILE_UNDO && requests->pending->undos_in_order.head)
+    if (command->type == COMMAND_FILE_UNDO && requests->inflight->undos_in_order.head)
         inflight__forget_undo(
-            requests, requests->pending->undos_in_order.head); /* undos are applied in order */
+            requests, requests->inflight->undos_in_order.head); /* undos are applied in order */
     lockfiles_removals_applied(requests, command, error);
     if (!error && command->type == COMMAND_FILE_WRITE)
         lockfiles_note_pid_write(requests, command, request);

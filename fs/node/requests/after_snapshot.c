@@ -122,9 +122,9 @@ static void lose_shrunk_in_doubt(struct requests *requests)
 /* Notifies the holders of claims that are revoked or no longer in the table. */
 static void check_handles(struct requests *requests)
 {
-    requests->pending->ender =
+    requests->inflight->ender =
         (struct process){0}; /* a snapshot does not record who revoked a claim */
-    requests->pending->ender_node = requests->step->config.id;
+    requests->inflight->ender_node = requests->step->config.id;
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
         const struct losses losses = local__losses_of(requests, handle);
@@ -187,10 +187,10 @@ static void end_by(struct requests *requests, const struct command *command,
     const enum effect_cause cause = unlocks ? CAUSE_RELEASED : CAUSE_CONVERTED;
     struct handle *handle = command->handle ? local__handle(requests, command->handle) : NULL;
     const struct request *request = inflight__find_by_seq(requests, command->seq);
-    requests->pending->ender = (struct process){0};
-    requests->pending->ender_node = requests->step->config.id;
+    requests->inflight->ender = (struct process){0};
+    requests->inflight->ender_node = requests->step->config.id;
     if (request)
-        requests->pending->ender = request->process;
+        requests->inflight->ender = request->process;
     /* Ignore a refused UNLINK. If its claim is gone, a later command has ended it. */
     if (command->type == COMMAND_UNLINK && !result->error)
         end_unlinked(requests, command->token);
@@ -291,7 +291,7 @@ static uint32_t revoke_grants(struct requests *requests, uint64_t token, uint32_
 static void check_pending(struct requests *requests)
 {
     struct claim_view view;
-    for (uint32_t at = requests->pending->granted.head; at;) {
+    for (uint32_t at = requests->inflight->granted.head; at;) {
         struct request *request = local__linked(requests, at);
         const uint64_t token = request->token;
         uint32_t next = request->in_list.next;
@@ -306,11 +306,11 @@ static void check_pending(struct requests *requests)
 /* Puts the requests that must be proposed again in the order in which they arrived. */
 static void sort_retries(struct requests *requests)
 {
-    requests->pending->retries = (struct list){0};
+    requests->inflight->retries = (struct list){0};
     for (uint32_t at = requests->waits.head; at;) {
         const struct request *request = local__linked(requests, at);
         if (request->state == REQUEST_RETRYING)
-            list_append(&requests->slots, in_list, &requests->pending->retries, at);
+            list_append(&requests->slots, in_list, &requests->inflight->retries, at);
         at = request->in_waits.next;
     }
 }
@@ -318,7 +318,7 @@ static void sort_retries(struct requests *requests)
 static void check_waits(struct requests *requests)
 {
     /* The list must be empty, because sort_retries() would drop non-blocking requests from it. */
-    assert(!requests->pending->retries.head);
+    assert(!requests->inflight->retries.head);
     match_waits(requests, true);
     match_waits(requests, false);
     for (uint32_t slot = 0; slot < requests->step->limits.requests; slot++)

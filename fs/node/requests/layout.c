@@ -11,8 +11,8 @@ uint32_t requests_handle_slots(const struct node_limits *limits)
     return limits->handles + limits->pending_entries;
 }
 
-static void lay_out_view(struct requests *requests, struct arena *arena,
-                         const struct node_limits *limits)
+static void lay_out_local(struct requests *requests, struct arena *arena,
+                          const struct node_limits *limits)
 {
     tree_layout(&requests->tree, arena, limits->inodes);
     slab_layout(&requests->handles, arena, sizeof(struct handle), requests_handle_slots(limits));
@@ -60,22 +60,22 @@ static void lay_out_restarts(struct restarts *restarts, struct arena *arena,
     restarts->commands = arena_take(arena, sizeof *restarts->commands * (most + 1));
 }
 
-static void lay_out_pending(struct requests *requests, struct arena *arena,
-                            const struct node_limits *limits)
+static void lay_out_inflight(struct requests *requests, struct arena *arena,
+                             const struct node_limits *limits)
 {
-    slab_layout(&requests->pending->undos, arena, sizeof(struct undo), limits->requests);
-    index_layout(&requests->pending->requests_by_seq, arena, &requests->slots,
+    slab_layout(&requests->inflight->undos, arena, sizeof(struct undo), limits->requests);
+    index_layout(&requests->inflight->requests_by_seq, arena, &requests->slots,
                  offsetof(struct request, by_seq));
-    index_layout_shared(&requests->pending->requests_by_handle, arena, &requests->slots,
+    index_layout_shared(&requests->inflight->requests_by_handle, arena, &requests->slots,
                         offsetof(struct request, by_handle));
-    index_layout_shared(&requests->pending->requests_by_owner, arena, &requests->slots,
+    index_layout_shared(&requests->inflight->requests_by_owner, arena, &requests->slots,
                         offsetof(struct request, by_owner));
-    index_layout_shared(&requests->pending->granted_by_token, arena, &requests->slots,
+    index_layout_shared(&requests->inflight->granted_by_token, arena, &requests->slots,
                         offsetof(struct request, by_token));
-    chunks_layout(&requests->pending->saved_chunks, arena, CHUNK_DATA_BYTES,
+    chunks_layout(&requests->inflight->saved_chunks, arena, CHUNK_DATA_BYTES,
                   limits->pending_bytes / CHUNK_DATA_BYTES);
-    requests->pending->run_ends =
-        arena_take(arena, sizeof *requests->pending->run_ends * limits->pending_entries);
+    requests->inflight->run_ends =
+        arena_take(arena, sizeof *requests->inflight->run_ends * limits->pending_entries);
 }
 
 static void lay_out_control(struct requests *requests, struct arena *arena)
@@ -101,7 +101,7 @@ struct requests *requests_layout(struct arena *arena, const struct node_limits *
 {
     struct parts {
         struct requests view;
-        struct pending_part pending;
+        struct inflight_part inflight;
         struct control_part control;
         struct operations_part operations;
         struct linearizable_reads reads;
@@ -111,14 +111,14 @@ struct requests *requests_layout(struct arena *arena, const struct node_limits *
     struct parts *parts = taken ? taken : &counted;
     memset(parts, 0, sizeof *parts);
     struct requests *requests = &parts->view;
-    requests->pending = &parts->pending;
+    requests->inflight = &parts->inflight;
     requests->control = &parts->control;
     requests->operations = &parts->operations;
     requests->reads = &parts->reads;
     requests->drain = &parts->drain;
-    lay_out_view(requests, arena, limits);
+    lay_out_local(requests, arena, limits);
     lay_out_restarts(&requests->restarts, arena, limits);
-    lay_out_pending(requests, arena, limits);
+    lay_out_inflight(requests, arena, limits);
     requests->lockfiles = lockfiles_layout(arena, limits);
     lay_out_control(requests, arena);
     lay_out_operations(requests, arena, limits);
@@ -137,6 +137,6 @@ void requests_init(struct requests *requests, struct step *step, struct lock_tab
     requests->reads->next_round = NODE_NUMBERS_BEGIN;
     requests->generation = NODE_GENERATIONS - 64;
     requests->handles.visits = requests->fcntl_records.visits = &requests->visits;
-    requests->slots.visits = requests->pending->undos.visits = &requests->visits;
+    requests->slots.visits = requests->inflight->undos.visits = &requests->visits;
     tree_init(&requests->tree, LOCK_TABLE_ROOT);
 }

@@ -277,9 +277,9 @@ static int enqueue(struct requests *requests, const struct node_request *request
     if (!leads_to_unlink(request->op) && requests->step->account &&
         !local__admit(requests, NODE_COMMANDS, cost))
         return -ENOLCK;
-    if (!chunks_resize(&requests->pending->saved_chunks, &saved, 0, len))
+    if (!chunks_resize(&requests->inflight->saved_chunks, &saved, 0, len))
         return -ENOLCK;
-    chunks_write(&requests->pending->saved_chunks, saved, 0,
+    chunks_write(&requests->inflight->saved_chunks, saved, 0,
                  (struct span){requests->reads->saved, len});
     session_take_room(requests->session, requests->step->account, len);
     struct request *waiting = local__request_at(requests, request->slot);
@@ -342,7 +342,7 @@ void requests__drop_read(struct requests *requests, struct request *request)
     assert(request->state == REQUEST_READING);
     inflight__stop_deadline(requests, request);
     session_give_room(requests->session, request->account, request->saved_len);
-    chunks_resize(&requests->pending->saved_chunks, &request->saved, request->saved_len, 0);
+    chunks_resize(&requests->inflight->saved_chunks, &request->saved, request->saved_len, 0);
     inflight__set_state(requests, request, REQUEST_FREE);
 }
 
@@ -350,7 +350,7 @@ void requests__drop_read(struct requests *requests, struct request *request)
 static struct node_request load(struct requests *requests, const struct request *request)
 {
     assert(request->state == REQUEST_READING && request->saved_len <= NODE_SAVED_BYTES);
-    chunks_read(&requests->pending->saved_chunks, request->saved, 0, requests->reads->saved,
+    chunks_read(&requests->inflight->saved_chunks, request->saved, 0, requests->reads->saved,
                 request->saved_len);
     return unpack(requests->reads->saved);
 }

@@ -77,14 +77,14 @@ static void checkpoint_slabs(struct requests *requests, struct checkpoint *check
 {
     SLAB(handles, struct handle, HANDLE);
     SLAB(slots, struct request, REQUEST);
-    SLAB(pending->undos, struct undo, UNDO);
+    SLAB(inflight->undos, struct undo, UNDO);
     SLAB(fcntl_records, struct fcntl_record, FCNTL_RECORD);
     SLAB(claimants, struct claimant, CLAIMANT);
     SLAB(readers, struct reader, READER);
     SLAB(tree.inodes, struct kernel_inode, INODE);
     SLAB(announcements.files, struct watchable, WATCHABLE);
     BYTES(tree.chunks);
-    BYTES(pending->saved_chunks);
+    BYTES(inflight->saved_chunks);
     BYTES(control->reader_lines);
     BYTES(labels);
 }
@@ -92,9 +92,9 @@ static void checkpoint_slabs(struct requests *requests, struct checkpoint *check
 static void checkpoint_indexes(struct requests *requests, struct checkpoint *checkpoint)
 {
     INDEX(tree.by_key);
-    INDEX(pending->requests_by_seq);
-    INDEX(pending->requests_by_handle);
-    INDEX(pending->requests_by_owner);
+    INDEX(inflight->requests_by_seq);
+    INDEX(inflight->requests_by_handle);
+    INDEX(inflight->requests_by_owner);
     INDEX(fcntl_by_token);
     INDEX(fcntl_by_owner);
     INDEX(fcntl_by_process);
@@ -127,15 +127,15 @@ void requests_checkpoint(struct requests *requests, struct checkpoint *checkpoin
     RECENT_CHECKPOINT(&requests->restarts.threads, checkpoint, "restarted_threads");
     lockfiles_checkpoint(requests->lockfiles, checkpoint);
     event_ring_checkpoint(&requests->events, checkpoint);
-    VALUE(pending->deadlines);
+    VALUE(inflight->deadlines);
     VALUE(waits);
-    VALUE(pending->granted);
-    VALUE(pending->forcing);
-    VALUE(pending->undos_in_order);
+    VALUE(inflight->granted);
+    VALUE(inflight->forcing);
+    VALUE(inflight->undos_in_order);
     VALUE(reading);
     VALUE(fcntl_requests);
-    VALUE(pending->forces);
-    VALUE(pending->last_unlink_seq);
+    VALUE(inflight->forces);
+    VALUE(inflight->last_unlink_seq);
     VALUE(generation);
     VALUE(tree.secret);
     VALUE(announcements.due);
@@ -154,7 +154,7 @@ void requests_keep_events(struct requests *requests, struct node_event_lines *li
  * the handle. */
 static void watch_again(struct requests *requests, const struct handle *handle)
 {
-    const struct index *by_handle = &requests->pending->requests_by_handle;
+    const struct index *by_handle = &requests->inflight->requests_by_handle;
     EACH_FCNTL_RECORD (record, requests, handle) {
         const struct process locker = {.pid = record->pid, .start = record->process_start};
         inflight__watch_locker(requests, handle, record->owner, &locker);
@@ -174,9 +174,9 @@ void requests_take_over(struct requests *requests)
     requests->control->took_over = true;
     tree_take_over(&requests->tree);
     event_ring_take_over(&requests->events);
-    for (uint32_t at = requests->pending->granted.head; at;) {
+    for (uint32_t at = requests->inflight->granted.head; at;) {
         const struct request *request = local__linked(requests, at);
-        index_add(&requests->pending->granted_by_token, hash_number(request->token), at);
+        index_add(&requests->inflight->granted_by_token, hash_number(request->token), at);
         at = request->in_list.next;
     }
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
@@ -193,7 +193,7 @@ void requests_take_over(struct requests *requests)
     fencing_republish(requests->fencing);
     operations__resume_redirects(requests);
     /* Restart all deadlines, because the time without a worker is no sign of a stalled cluster. */
-    EACH_REQUEST (request, requests, requests->pending->deadlines, in_deadlines) {
+    EACH_REQUEST (request, requests, requests->inflight->deadlines, in_deadlines) {
         request->deadline_ms = now_ms + requests->step->config.op_timeout_ms;
         /* Fail a waiting read of a backup, because its copy of the lock table was lost with the old
          * worker. */

@@ -45,7 +45,7 @@ void requests_fenced(struct requests *requests, const struct fence_report *repor
     if (fence->kind == FENCE_LOCKFILE)
         lockfiles_holder_killed(requests, fence->handle);
     else
-        inflight__job_killed(requests, report);
+        inflight__holder_killed(requests, report);
 }
 
 void requests_advanced(struct requests *requests)
@@ -248,7 +248,7 @@ void requests_time_out(struct requests *requests)
     struct request *oldest;
     requests__reads_advanced(requests); /* serve reads that an earlier step had no time for */
     const uint64_t before = local__work(requests);
-    while ((oldest = local__linked(requests, requests->pending->deadlines.head)) &&
+    while ((oldest = local__linked(requests, requests->inflight->deadlines.head)) &&
            !local__must_pause(requests, before) && oldest->deadline_ms <= requests->step->now_ms)
         time_out(requests, oldest);
     if (oldest)

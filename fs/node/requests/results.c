@@ -126,7 +126,7 @@ static bool any_revoked(const struct requests *requests, const struct request *r
 
 void requests__answer_forcing(struct requests *requests)
 {
-    EACH_REQUEST (request, requests, requests->pending->forcing, in_list)
+    EACH_REQUEST (request, requests, requests->inflight->forcing, in_list)
         if (!any_revoked(requests, request))
             inflight__conclude(requests, request, 0);
 }
@@ -138,18 +138,18 @@ static void find_ender(struct requests *requests, const struct command *command)
     const struct request *request = ends && session_is_own(requests->session, command)
                                         ? inflight__find_by_seq(requests, command->seq)
                                         : NULL;
-    requests->pending->ender = (struct process){0};
-    requests->pending->ender_node = command->node;
+    requests->inflight->ender = (struct process){0};
+    requests->inflight->ender_node = command->node;
     /* These commands carry the requesting process, which may be on another node. */
     if (command->type == COMMAND_FORCE || command->type == COMMAND_DECLARE_DEAD ||
         command->type == COMMAND_GIVE_BACK) {
-        requests->pending->ender = command->process;
-        requests->pending->ender_uid = command->uid;
+        requests->inflight->ender = command->process;
+        requests->inflight->ender_uid = command->uid;
     }
     if (!request)
         return;
-    requests->pending->ender = request->process;
-    requests->pending->ender_uid = request->uid;
+    requests->inflight->ender = request->process;
+    requests->inflight->ender_uid = request->uid;
 }
 
 /* Called by the lock table when a name is removed or moved, to schedule inotify events. The kernel
@@ -326,9 +326,9 @@ void requests_take_effect(struct requests *requests, const struct effect *effect
 static void schedule_all_retries(struct requests *requests)
 {
     struct claim_view view = {.position = 0};
-    while (requests->pending->granted.head)
+    while (requests->inflight->granted.head)
         inflight__schedule_retry(requests,
-                                 local__linked(requests, requests->pending->granted.head));
+                                 local__linked(requests, requests->inflight->granted.head));
     while (lock_table_next_waiter_of(requests->table, requests->step->config.id,
                                      session_incarnation(requests->session), view.position, &view))
         schedule_retry_of(requests, view.seq);
@@ -343,7 +343,7 @@ static void schedule_all_retries(struct requests *requests)
 void requests_end_session(struct requests *requests)
 {
     inflight__lose_all(requests);
-    EACH_REQUEST (request, requests, requests->pending->deadlines, in_deadlines) {
+    EACH_REQUEST (request, requests, requests->inflight->deadlines, in_deadlines) {
         inflight__remember_undo(requests, request);
         lockfiles_abandon_change(requests, request);
     }
