@@ -273,8 +273,8 @@ static void judge_lockfiles(struct judge *judge)
             ended->first[i].path, ended->first[i].holder);
     if (ended->count > ENDED_LOCKFILES_MAX)
         add(judge, SEVERITY_WARNING,
-            "in total, the holders of %zu lockfiles have ended\n"
-            "lockfs ls %s | grep 'has ended'",
+            "in total, the holders of %zu lockfiles have exited\n"
+            "lockfs ls %s | grep 'has exited'",
             ended->count, point);
     if (judge->facts->status.set_aside > 0)
         add(judge, SEVERITY_WARNING,

@@ -574,6 +574,22 @@ def lockfiles(node):
     nobody.kill()
 
 
+def many_ended_lockfiles(node):
+    """doctor names only the first few, and prints a command that lists all."""
+    holder = t.Agent()
+    paths = [node.path("left%d.lock" % number) for number in range(4)]
+    for path in paths:
+        holder.put(path, "%d\n" % holder.pid, t.CLAIM)
+    holder.kill()
+    t.wait_until(lambda: "in total" in lockfs("doctor", node.mount).stdout)
+    advice = re.search(r"lockfs (ls .*)", lockfs("doctor", node.mount).stdout)[1]
+    listed = t.shell("'%s' %s" % (LOCKFS, advice)).stdout
+    t.same([path for path in paths if os.path.basename(path) not in listed], [],
+           "the command that doctor advises lists all lockfiles whose holders have exited")
+    for path in paths:
+        lockfs("break", path)
+
+
 def ended_lockfiles(node):
     """A script has ended without removing its lockfile."""
     nobody = t.Agent(uid=65534)
@@ -708,7 +724,7 @@ def test():
     node = t.Node().start()
     for part in (helps, suggestions, wrong_usage, elsewhere, dead, hangs, status, reserved, token_and_check, create,
                  set_settings, release, break_lock, wait, ls, ended_holder, living_holder, lockfiles,
-                 ended_lockfiles, ordinary_names,
+                 ended_lockfiles, many_ended_lockfiles, ordinary_names,
                  installs):
         t.note(part.__name__)
         part(node)
