@@ -141,7 +141,7 @@ static const char *suggest_command(const char *word)
     return best;
 }
 
-/* Prints a message and returns NULL if there is no such command. */
+/* Looks up a subcommand by name. Prints a message and returns NULL if there is none. */
 static const struct subcommand *find_command(const char *name)
 {
     for (const struct subcommand *each = commands; each->name != NULL; each++) {
@@ -157,7 +157,8 @@ static const struct subcommand *find_command(const char *name)
     return NULL;
 }
 
-/* Further words are ignored, so that `lockfs help member add` shows the help of `member`. */
+/* Implements `lockfs help [COMMAND]`. Arguments after COMMAND are ignored, so that `lockfs help
+ * member add` shows the help of `member`. */
 static int help_main(int argc, char *argv[])
 {
     const int code = syntax_parse(&help_syntax, argc, argv, NULL);

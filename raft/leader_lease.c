@@ -5,9 +5,10 @@
  */
 #include "internal.h"
 
-/* Starts a round with a new number, and records the time before its first message is sent. A round
- * for reads goes only to voters. Learners cannot confirm it, and since each learner also causes
- * reads, including them would make the traffic grow with the square of their number. */
+/* Starts a new heartbeat round, and records its start time before any of its messages is sent. A
+ * round that is started to confirm reads goes only to voters (`voters_only`). Replies from learners
+ * do not count towards a quorum, and since each learner also causes reads, including them would
+ * make the traffic grow with the square of their number. */
 void raft__begin_round(struct raft *raft, bool voters_only)
 {
     raft->round++;
@@ -29,17 +30,18 @@ uint64_t raft__confirmed_round(const struct raft *raft)
     return raft__majority_reached(raft, round_of);
 }
 
-/* After TIMEOUT_NOW, the target of the leadership transfer can be elected at any time, even by
- * voters that have just heard from this leader. So the leader has no lease for the rest of the
- * term. */
+/* Whether this leader may rely on a leader lease. It must have committed an entry of its own term,
+ * and must not have sent TIMEOUT_NOW in this term. After that message, the target of the leadership
+ * transfer can be elected at any time, even by voters that have just heard from this leader. */
 static bool leases_are_good(const struct raft *raft)
 {
     return raft__knows_commit(raft) && !raft->transfer_sent;
 }
 
-/* Returns when the leader lease ends. Each voter of a quorum has received a message from this
- * leader after the round began, and votes for nobody until election_ms have passed on its own
- * clock. The lease counts from a time before the first message of the round was sent. */
+/* Returns when the leader lease ends. The lease is measured from the start of the latest heartbeat
+ * round that a quorum has answered, a time taken before the round's first message was sent. This is
+ * safe because each voter of that quorum has heard from this leader since then, and afterwards
+ * votes for nobody until election_ms have passed on its own clock. */
 uint64_t raft__lease_until_ms(const struct raft *raft)
 {
     uint64_t reached;

@@ -54,8 +54,9 @@ static void bar(struct raft *raft, uint32_t key, uint64_t leaseholder)
     *bar_of(raft, key) = (struct raft__bar){until_ms, leaseholder, key};
 }
 
-/* Extends the bar on each barred key that the entry changes. Changes by the former leaseholder do
- * not count, or it would never regain a key that only it uses. */
+/* For each barred key that the entry changes, restarts the period during which the key is not
+ * leased. Changes by the key's former leaseholder do not count. Otherwise that server could never
+ * again lease a key that no other server uses. */
 static void extend_bars(struct raft *raft, const struct raft_write_set *write_set)
 {
     for (uint32_t i = 0; i < write_set->count; i++) {

@@ -18,8 +18,9 @@
  */
 #include "internal.h"
 
-/* The cost of each millisecond of a stall: normally, and for a long stall by an untrusted
- * server. */
+/* How many milliseconds a token bucket needs to refill after each millisecond of a stall.
+ * UNTRUSTED_RATE applies to a long stall by an untrusted server, and STALL_RATE to all other
+ * stalls. */
 enum { STALL_RATE = 10, UNTRUSTED_RATE = 50 };
 
 uint32_t raft__read_lease_ms(const struct raft *raft)
@@ -65,8 +66,9 @@ static void pay(const struct raft *raft, uint64_t *paid_until_ms, uint64_t cost_
     *paid_until_ms += cost_ms;
 }
 
-/* If the stalls of several leaseholders overlap, the shared bucket is charged only once for that
- * time. */
+/* Charges a stall by an untrusted leaseholder both to its own token bucket and to the shared
+ * bucket. If the stalls of several leaseholders overlap, the shared bucket is charged only once for
+ * that time. */
 static void charge_untrusted(struct raft *raft, struct raft__read_lease *read_lease,
                              uint64_t stall_ms)
 {
@@ -85,10 +87,10 @@ void raft__charge_clone(struct raft *raft, struct raft__peer *peer)
         charge_untrusted(raft, &peer->read_lease, peer->read_lease.until_ms - raft->now_ms);
 }
 
-/* Charges a stall that has just ended. A short wait for a whole-state lease is free, because some
- * server is always the last to reply. The charge is capped at one lease duration, since the wait
- * may date from an earlier term. A keyed lease delays entries one after another, so a backlog of
- * entries gets the free allowance only once. */
+/* Charges a stall that has just ended to the peer's token bucket. A short stall is free, because
+ * some server is always the last to reply. A keyed lease delays entries one after another, so its
+ * holder gets this allowance only once for a whole backlog of entries. The time charged is capped
+ * at one lease duration, since the stall may have begun in an earlier term. */
 static void charge_stall(struct raft *raft, struct raft__peer *peer)
 {
     struct raft__read_lease *read_lease = &peer->read_lease;
@@ -161,9 +163,10 @@ uint64_t raft__affordable_until_ms(const struct raft *raft, const struct raft__p
         return 0;
     if (peer->read_lease.is_untrusted && is_in_debt(raft, raft->leases.stalls_paid_until_ms))
         return 0;
-    /* Grant no lease until the peer has acknowledged what it was sent before replication fell back
-     * to probing, and count a lease from the oldest unacknowledged message. Otherwise a peer whose
-     * disk hangs could keep renewing its lease, and block commits forever. */
+    /* A peer whose disk hangs must not be able to block commits forever by renewing its lease. So
+     * grant no lease until the peer has acknowledged the entries that it was sent before
+     * replication fell back to probing. Also, measure the lease's duration from when the oldest
+     * unacknowledged message was sent. */
     if (peer->match < peer->read_lease.overdue)
         return 0;
     uint64_t from_ms = peer->sent_count > 0 ? raft__oldest_sent(raft, peer)->sent_ms : raft->now_ms;

@@ -107,9 +107,9 @@ void raft__on_chunk_answered(const struct raft *raft, struct raft__peer *peer,
     }
     if (needed < outgoing->offset)
         return;
-    /* Continue at the receiver's offset if it is ahead or has rejected a chunk. After a lost chunk
-     * it rejects all later ones, but only the first rejection causes a resend, because resume_at()
-     * shrinks the window to 1. */
+    /* Continue from the receiver's offset if the receiver is ahead or has rejected a chunk. After a
+     * chunk is lost, the receiver rejects all later chunks. Only the first of these rejections
+     * causes a resend, because resume_at() shrinks the window to 1. */
     if (needed > outgoing->next || (message->snapshot_reply.rejected && outgoing->window > 1)) {
         resume_at(outgoing, needed);
         return;

@@ -74,8 +74,9 @@ bool crontab_equals(const struct crontab *a, const struct crontab *b)
            a->takes_either_day == b->takes_either_day && a->has_fixed_time == b->has_fixed_time;
 }
 
-/* The longest distance between two dates that match, in seconds; 0 if there are none. Dates and
- * weekdays repeat after 28 years, so two such cycles contain every distance. */
+/* Returns the longest gap between consecutive dates that match the expression, in seconds, or 0 if
+ * no date matches. The calendar repeats every 28 years, so a scan of two such cycles finds every
+ * gap. */
 static time_t longest_between_dates(const struct crontab *crontab)
 {
     time_t longest_s = 0;

@@ -25,7 +25,8 @@ const char *fields_text(const struct fields *fields, const char *key, const char
 bool fields_has(const struct fields *fields, const char *key, const char *value);
 /* Returns the numeric value of `key`, or 0 if it is absent or not a number. */
 uint64_t fields_value(const struct fields *fields, const char *key);
-/* Returns false, and leaves `ret_number` as it is, if `key` is absent or not a decimal number. */
+/* Parses the value of `key` as a decimal number. Returns false, and leaves `*ret_number` unchanged,
+ * if the key is absent or its value is not such a number. */
 bool fields_number(const struct fields *fields, const char *key, uint64_t *ret_number);
 
 /* The position of `word` in a list such as "off on all", counted from 1, or 0 if it is not there.

@@ -40,8 +40,9 @@ static const struct mount_line *next_on_path(const struct mount_table *table,
     return next;
 }
 
-/* Follows the path from mount to mount. The order of lines in mountinfo does not show which mount
- * covers which, since mounts can be moved. */
+/* Finds the mount that contains `path` by descending from mount to mount, as a path lookup does.
+ * The order of lines in mountinfo does not show which mount covers which, since mounts can be
+ * moved. */
 const struct mount_line *mount_table_find(const struct mount_table *table, const char *path)
 {
     static const struct mount_line none = {0, 0, 0, 0, "", "/", "", "", "unknown", "", ""};
@@ -113,9 +114,9 @@ const char *location_top(const struct location *location)
     return location->whole[0] != '\0' ? location->whole : location->point;
 }
 
-/* Compares inode numbers to verify that the translated path leads to the same file. The kernel does
- * not learn of renames on other nodes, so the path that mountinfo lists as the root of a bind mount
- * may now belong to a different file. */
+/* Translates `path` to a mount of the whole lockfs, and compares inode numbers to verify that the
+ * result leads to the same file. The kernel does not learn of renames on other nodes, so the path
+ * that mountinfo lists as the root of a bind mount may now belong to a different file. */
 bool path_in_whole(const char *path, char ret_path[PATH_MAX])
 {
     struct location location;
@@ -137,8 +138,9 @@ bool mount_is_personal(const struct mount_line *mount)
     return strcmp(mount->type, LOCKFS_TYPE) == 0 && strstr(mount->options, "allow_other") == NULL;
 }
 
-/* Tests access instead of reading the mount option user_id, which would be misleading in a user
- * namespace. The kernel denies access without asking the daemon. */
+/* Detects another user's personal mount by trying to access it, which the kernel denies without
+ * asking the daemon. The mount option user_id is not used, because it would be misleading in a user
+ * namespace. */
 bool mount_is_of_other_user(const struct mount_line *mount)
 {
     struct stat status;

@@ -38,7 +38,8 @@ const char *location_top(const struct location *location);
  * tree. Returns false if there is no such path. */
 bool path_in_whole(const char *path, char ret_path[PATH_MAX]);
 
-/* Whether a lockfs admits only the ordinary user who runs its daemon. */
+/* Whether `mount` is a personal lockfs, which is accessible only to the ordinary user who runs its
+ * daemon. */
 bool mount_is_personal(const struct mount_line *mount);
 /* Whether `mount` is the personal lockfs of a different user, and so inaccessible to us. */
 bool mount_is_of_other_user(const struct mount_line *mount);

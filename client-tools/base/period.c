@@ -50,7 +50,8 @@ static bool copy_words(const char *text, char *ret_words, size_t size)
     return used < size;
 }
 
-/* Returns NULL on success, or else a description of what is wrong with `text`. */
+/* Parses `text` as a period. Returns NULL on success, or else a description of what is wrong with
+ * the text. */
 static const char *parse(const char *text, struct period *ret_period)
 {
     static char problem[256];

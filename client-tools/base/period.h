@@ -34,7 +34,8 @@ bool period_has_expression(const struct period *period);
  * by the word "crontab". */
 void period_write(const struct period *period, char *ret_text, size_t size);
 
-/* Unix seconds. `end` is the first second of the next period. */
+/* The bounds of one period, as Unix times in seconds. `end` is the first second of the next
+ * period. */
 struct interval {
     time_t begin;
     time_t end;
@@ -63,7 +64,8 @@ bool period_ignores_time_zone(const struct period *period);
 
 /* Returns the maximum length of the period in seconds, ignoring daylight saving time. */
 time_t period_longest_s(const struct period *period);
-/* A time by which the period of a job that was started at `now` is over in every time zone. */
+/* For a job that was started at `now`, returns an upper bound for the end of its period. The bound
+ * holds in every time zone. */
 time_t period_latest_end(const struct period *period, time_t now);
 
 /* Returns the current Unix time. time(2) is unsuitable, because it may lag by a tick and still fall

@@ -41,7 +41,8 @@ struct option_row {
 option_taker option_take_flag, option_take_string, option_take_duration;
 option_taker option_take_path; /* copies into a char[PATH_MAX] */
 
-/* The beginning of the row for --mount. The subcommand appends the handler. */
+/* The first members of the struct option_row initializer for --mount. Each subcommand adds its own
+ * handler after them. */
 #define MOUNT_OPTION "mount", 0, "DIR", "the lockfs mount point (needed only if there are several)"
 
 #define SYNTAX_OPTIONS_MAX 64
@@ -50,7 +51,7 @@ struct syntax {
     const char *usage;                /* what --help prints above the options */
     const struct option_row *options; /* ends with a row of zeros; NULL if there are none */
     const char *notes;                /* what --help prints below the options */
-    bool options_come_first;          /* option parsing stops at the first other argument */
+    bool options_come_first;          /* option parsing stops at the first non-option argument */
     /* For a subcommand that takes at most one argument: the name of that argument in error
      * messages, such as "lock". Otherwise NULL. */
     const char *argument;
@@ -67,9 +68,10 @@ int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *targ
 /* Prints what --help shows, and returns the exit code. */
 int syntax_print_help(const struct syntax *syntax);
 
-/* The number of rows in a table, which may be NULL. */
+/* Returns the number of entries in the option table `rows`, or 0 if `rows` is NULL. */
 int option_count(const struct option_row *rows);
-/* Returns the row of a spelling such as "--ttl" or "-w", or NULL. */
+/* Looks up an option as it is typed, such as "--ttl" or "-w". Returns its entry in the option
+ * table, or NULL. */
 const struct option_row *syntax_find(const struct syntax *syntax, const char *option);
 /* Applies one option to `target`, like an option_taker. */
 bool option_apply(const struct option_row *row, const char *value, void *target);

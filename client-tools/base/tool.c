@@ -262,7 +262,8 @@ bool parse_duration(const char *option, const char *text, int64_t *ret_ms)
     return true;
 }
 
-/* The error messages do not quote the text, which may be huge or contain terminal escapes. */
+/* Validates an option's value and copies it to `ret_text`. The error messages do not quote the
+ * value, which may be huge or contain terminal escapes. */
 bool parse_text(const char *option, const char *text, char *ret_text, size_t size)
 {
     const size_t length = strlen(text);
@@ -283,8 +284,8 @@ bool parse_text(const char *option, const char *text, char *ret_text, size_t siz
     return true;
 }
 
-/* Names are cached, because a listing may show the same few users a million times, and each lookup
- * may query a directory server. */
+/* Looks up the name of a user. Names are cached, because a listing may show the same few users a
+ * million times, and each lookup may query a directory server. */
 const char *user_name(uid_t uid)
 {
     static struct {

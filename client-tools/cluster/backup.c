@@ -62,7 +62,8 @@ static ssize_t read_backup(const char *path, char **ret_text)
     return length;
 }
 
-/* A complete backup ends with a line that begins with "end ". */
+/* Whether `text` is a complete backup, that is, whether its last line is intact and begins with
+ * "end ". */
 static bool is_whole(const char *text, size_t length)
 {
     if (text == NULL || length == 0 || text[length - 1] != '\n')
@@ -71,7 +72,8 @@ static bool is_whole(const char *text, size_t length)
     return strncmp(newline != NULL ? newline + 1 : text, "end ", 4) == 0;
 }
 
-/* Returns 0 or a negative errno. */
+/* Writes all `length` bytes to `fd`, continuing after short writes. Returns 0 or a negative
+ * errno. */
 static int write_all(int fd, const char *text, size_t length)
 {
     while (length > 0) {

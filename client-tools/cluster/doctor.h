@@ -81,7 +81,7 @@ enum path_kind {
     PATH_ON_CLOSED_GUARD, /* on a directory without permissions: an ordinary user's guard */
     PATH_ON_LAYER,        /* on another filesystem, which shows the files of a lockfs */
     PATH_ELSEWHERE,
-    PATH_UNUSABLE, /* not on a lockfs, but missing or immutable, so nobody can lock there */
+    PATH_UNUSABLE, /* outside any lockfs, and missing or immutable, so nobody can lock there */
 };
 
 struct path_facts {

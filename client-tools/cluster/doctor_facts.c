@@ -206,8 +206,8 @@ static bool shows_lockfs(const char *directory, const struct mount_line *mount)
     char above[PATH_MAX];
     char path[PATH_MAX + 32];
 
-    /* A filesystem on a block device is not a layer, even if it contains copies of control
-     * files. */
+    /* A filesystem on a block device cannot be re-exporting a lockfs, even if it contains copies of
+     * control files. */
     if (strncmp(mount->source, "/dev/", 5) == 0 && strncmp(mount->type, "fuse", 4) != 0)
         return false;
     strcpy(above, directory);
@@ -434,8 +434,8 @@ static void read_control_files(struct facts *facts, size_t row)
                 FACT_TEXT_BYTES);
 }
 
-/* Records the holder in `row` if its process has exited. `lock` is its directory, relative to the
- * mount point. */
+/* Adds the lockfile that `row` describes to the stale lockfiles in `facts`, if its holder has
+ * exited. `lock` is the lockfile's directory, relative to the mount point. */
 static void note_if_ended(struct facts *facts, const char *lock, const struct row *row)
 {
     if (!row->ended || ++facts->ended.count > ENDED_LOCKFILES_MAX)

@@ -103,7 +103,8 @@ static bool daemon_is_gone(const struct facts *facts)
     return state == MOUNT_ABSENT || state == MOUNT_GUARD_ONLY || state == MOUNT_DEAD;
 }
 
-/* Returns whether the daemon has described its cluster. If not, the area is marked as unchecked. */
+/* Returns whether the member list and the metrics could be read from the daemon. If not, adds a
+ * verdict that the current area could not be checked. */
 static bool require_cluster(struct judge *judge)
 {
     const struct facts *facts = judge->facts;
@@ -176,7 +177,8 @@ static void judge_kernel(struct judge *judge)
 
 /* ---- Mount */
 
-/* Returns the rest of the verdict's first line (the reason), and its second line (the advice). */
+/* Explains why this node has no cluster. The result completes the first line of a verdict with the
+ * reason, and adds a second line with advice. */
 static const char *explain_no_cluster(const struct facts *facts)
 {
     if (facts->status.join == NODE_JOIN_TRYING)

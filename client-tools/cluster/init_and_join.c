@@ -72,7 +72,8 @@ const struct syntax join_syntax = {
 
 enum { ADMISSION_MS_DEFAULT = 60 * 1000 };
 
-/* Returns an exit code, or -1 if the command continues. */
+/* Parses the command line of `lockfs join` if `joins` is set, or else of `lockfs init`. Returns an
+ * exit code, or -1 if the command continues. */
 static int parse(int argc, char *argv[], bool joins, struct options *options)
 {
     *options = (struct options){.timeout_ms = ADMISSION_MS_DEFAULT};
@@ -97,9 +98,9 @@ static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
 }
 
 /* Makes sure that a daemon with the option no-mount is running, and prints the outcome. Such a
- * daemon has no status file, so it counts as running once it has locked the data directory. Unless
- * systemd manages it, a daemon that may already be waiting gets time to do that before a new one is
- * started. */
+ * daemon has no status file, so it counts as running once it has locked the data directory. A
+ * daemon may already be waiting for a cluster. So unless systemd manages the daemon, a new one is
+ * started only if the directory is still unlocked after DAEMON_NOTICE_MS. */
 static int finish_without_mount(const struct local_daemon *daemon, const char *outcome)
 {
     if (daemon->is_service || !takes_data(daemon, DAEMON_NOTICE_MS))
@@ -114,7 +115,8 @@ static int finish_without_mount(const struct local_daemon *daemon, const char *o
     return finish_output();
 }
 
-/* Starts the daemon of a member if necessary. Returns whether it runs, with or without a quorum. */
+/* Starts lockfsd, if necessary, on a node that already belongs to a cluster. Returns whether the
+ * daemon is running, with or without a quorum. */
 static bool runs_as_member(const struct local_daemon *daemon)
 {
     struct node_status status;

@@ -360,8 +360,9 @@ static void read_state(const struct local_daemon *daemon, struct node_status *re
         (struct node_status){.state = worker ? NODE_SERVING : NODE_NO_CLUSTER, .pid = worker};
 }
 
-/* Stops the worker, and any worker that replaces it after a reload or a crash. Returns false if the
- * daemon has exited instead of waiting for a cluster. */
+/* Terminates lockfsd's worker process, which serves the cluster, so that the daemon goes back to
+ * waiting for a cluster. Any worker that replaces it after a reload or a crash is terminated too.
+ * Returns false if the daemon has exited instead of waiting. */
 static bool stop_worker(const struct local_daemon *daemon)
 {
     struct node_status status;

@@ -62,7 +62,8 @@ static int await_removal(const struct options *options, const char *answer);
 static int await_leader(const struct options *options, const char *answer);
 static int print_rekeyed(const struct options *options, const char *answer);
 
-/* Special values of `arguments` below: SEVERAL is one or more, ANY is zero or more. */
+/* Special argument counts for struct action: SEVERAL means one or more, and ANY means zero or
+ * more. */
 enum { SEVERAL = 3, ANY };
 
 static const struct action {
@@ -275,7 +276,7 @@ static bool set_option(struct options *options, const struct option_row *row, co
     return add_word(options, row->name) && (row->value == NULL || add_word(options, value));
 }
 
-/* Returns the exit code, or -1 to continue. */
+/* Parses the command line into `options`. Returns the exit code, or -1 to continue. */
 static int parse(int argc, char *argv[], struct options *options)
 {
     const int code = syntax_parse(&member_syntax, argc, argv, options);
@@ -402,7 +403,8 @@ static void print_advice(const struct member_list *members)
         printf("Only %s votes, and its failure stops all locking. To add a third node: lockfs "
                "member add\n",
                voter);
-    /* No warning if a spare may soon get the vote of a leaving member. */
+    /* Warn about having only two voters, unless a spare may soon replace a leaving member as a
+     * voter. */
     else if (voters == 2 && !(has_leaving && spares))
         puts("With two voters, the failure of either stops all locking. To add a third: lockfs "
              "member add");
@@ -437,7 +439,8 @@ static void list_members(struct table *table, const struct member_list *members)
     }
 }
 
-/* The member list shows this node's state only as "self", so replace that with "stuck". */
+/* Changes this node's state in the list to "stuck", for use when its status file reports that. The
+ * daemon's member list only ever shows this node's state as "self". */
 static void mark_self_as_stuck(struct member_list *members)
 {
     for (struct member *row = members->rows; row < members->rows + members->count; row++) {
@@ -604,7 +607,8 @@ static int print_join_token(const struct options *options, const char *answer)
 /* The columns in the daemon's list of join tokens. */
 enum { ID, FOR, USES, SECONDS, REPLACES, ONLY_PATH, JOIN_TOKEN_COLUMNS };
 
-/* The ID is printed as a string, because many JSON parsers round 64-bit numbers. */
+/* Prints the daemon's list of join tokens as a JSON array. IDs are printed as strings, because many
+ * JSON parsers round 64-bit numbers. */
 static int print_join_tokens_json(char *text)
 {
     static const char *const names[JOIN_TOKEN_COLUMNS] = {"id",      "role",     "uses",

@@ -7,7 +7,8 @@
 
 #include "local_daemon.h"
 
-/* The beginning of the option row for --yes. The subcommand appends the handler. */
+/* The first members of the struct option_row initializer for --yes. Each subcommand adds its own
+ * handler after them. */
 #define YES_OPTION "yes", 'y', NULL, "do not ask for confirmation"
 
 /* Has lockfsd check the replacement and print what would be lost, and then asks the user unless

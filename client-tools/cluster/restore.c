@@ -79,8 +79,10 @@ static bool sees_quorum(const struct node_status *status, const struct member_li
     return status->leader[0] && (down == 0 || 2 * down < voters);
 }
 
-/* Refuses if this node can see that the old cluster still works, or that --others-stopped is not
- * true. A node that has only just stopped may still be listed, so this waits for a moment. */
+/* Checks that the old cluster has stopped, as far as this node can see. Prints a message and
+ * returns false if another node is running, and either the cluster still has a quorum or the user
+ * gave --others-stopped. A node that has only just stopped may still be listed, so the check is
+ * retried briefly. */
 static bool is_old_cluster_gone(const struct local_daemon *daemon, const struct options *options)
 {
     const int64_t began_ms = now_ms();
@@ -130,7 +132,9 @@ static int print_next_steps(const struct local_daemon *daemon, bool was_done)
     return finish_output();
 }
 
-/* `source` is the lockfsd option that selects the data: "--recover" or "--restore=FILE". */
+/* Implements `lockfs recover` and `lockfs restore`, which make this node a new single-node cluster.
+ * `source` is the lockfsd option that selects the data: "--recover" or "--restore=FILE". Returns
+ * the exit code. */
 static int replace_cluster(const char *source, const struct options *options)
 {
     static struct local_daemon daemon;

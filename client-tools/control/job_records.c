@@ -43,8 +43,8 @@ bool job_is_trial(const struct job *job)
     return fields_has(&job->line, "trial", "1");
 }
 
-/* Root and a user may each have a job with the same path. Sort the caller's own job first, and
- * root's trial run last. */
+/* Returns the sort key for jobs with the same path, which root and a user may both have. The
+ * caller's own job comes first, and root's trial run (see job_is_trial()) comes last. */
 static int rank_of(const struct job *job)
 {
     return job_is_trial(job) ? 2 : record_number(&job->line, "uid", -1) != geteuid();

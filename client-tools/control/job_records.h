@@ -58,7 +58,7 @@ enum { STRIP_MAX = 120 };
  * has one mark per run. */
 struct strip {
     bool has_periods;
-    int64_t next_due; /* in Unix seconds; 0 unless the period is a crontab expression */
+    int64_t next_due; /* the Unix time of the next scheduled run; 0 without a crontab expression */
     size_t count;
     struct strip_cell {
         int64_t begin, end; /* Unix seconds; without periods, both are the start of the run */

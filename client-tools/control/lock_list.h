@@ -27,8 +27,9 @@ struct lock_list {
 /* Parses `text`, which must come from malloc(3), and takes ownership of it. Returns 0 or
  * -ENOMEM. */
 int lock_list_parse(char *text, struct lock_list *ret_list);
-/* Reads the locks in use, as this node knows them. If `below` is not NULL, it reads that lock and
- * all locks in it instead, used or not, and needs a quorum. Returns 0 or a negative errno. */
+/* Reads a list of locks. If `below` is NULL, the list has the locks in use, as this node knows
+ * them. Otherwise it has the lock at the path `below` and all locks nested in it, whether in use or
+ * not, and the read needs a quorum. Returns 0 or a negative errno. */
 int lock_list_read(const char *mount, const char *below, struct lock_list *ret_list);
 /* Frees the list. This is also safe after reading or parsing has failed. */
 void lock_list_free(struct lock_list *list);

@@ -54,8 +54,8 @@ static bool may_have_lock_above(int code)
     return code == NO_SETTINGS || code == EXIT_UNAVAILABLE;
 }
 
-/* Moves the last component of the directory to the front of the file name. Returns false if that is
- * not possible. */
+/* Makes the lock path relative to the parent directory: the directory "/a/b" with the file "c"
+ * becomes "/a" with "b/c". Returns false if that is not possible. */
 static bool step_up(struct lock_path *lock_path)
 {
     char *slash = strrchr(lock_path->directory, '/');
@@ -210,8 +210,8 @@ static int split(const char *path, struct lock_path *lock_path, struct failure *
                    ? 0
                    : fail_by_errno(ret_failure, path, errno);
     }
-    /* Refuse any other symbolic link to a file, because its target would exist only while the lock
-     * is held. */
+    /* Refuse a symbolic link that is outside a lockfs and does not lead to a directory. The file
+     * that it points to would exist only while the lock is held. */
     if (is_link)
         return fail(ret_failure, EXIT_NO_LOCK,
                     "%s: is a symbolic link; give the path of the lockfile itself", path);
@@ -344,7 +344,9 @@ int lock_path_refuse_many(const char *path, const struct lock_path *lock_path,
                 path);
 }
 
-/* Counts the daemons that have a mount here, and writes the best mount point of the last one. */
+/* Returns the number of distinct lockfs filesystems that are mounted here. It ignores the personal
+ * mounts of other users and, with `skips_stale`, mounts whose daemon has exited. Stores the
+ * preferred mount point of the last filesystem found in `ret_path`. */
 static size_t count_daemons(const struct mount_table *table, bool skips_stale, char *ret_path,
                             size_t size)
 {

@@ -9,9 +9,11 @@
  * include the control files (such as `holders`) for the locks in it. */
 enum lock_path_route {
     ROUTE_DIRECT,
-    /* The path was in such a bind mount, and was translated to a mount of the whole tree. */
+    /* The path was in a bind mount without control files, and was translated to the same file in a
+     * mount of the whole lockfs. */
     ROUTE_BY_WHOLE,
-    /* Only such a bind mount is available: locking works, but listing the holders does not. */
+    /* The lock is reachable only through a bind mount without control files. Locking works, but
+     * listing the holders does not. */
     ROUTE_IN_PART,
 };
 
@@ -45,8 +47,8 @@ int lock_path_find_mount(char *ret_path, size_t size, struct failure *ret_failur
 /* Reads `.lockfs/status` of the mount that contains the lock path, as node_status_read() does. */
 int lock_path_read_status(const struct lock_path *lock_path, struct node_status *ret_status);
 
-/* Describes a file that exists at a lock path. Even if nobody holds it, it makes mkdir(2) fail
- * there. */
+/* Describes the file, if any, that exists at a lock path. Such a file makes mkdir(2) of that path
+ * fail even if nobody has locked it. */
 struct presence {
     const char *type; /* "directory", "symbolic link", "file", or NULL if nothing exists */
     bool is_directory;
@@ -54,9 +56,9 @@ struct presence {
 };
 
 struct presence lock_path_presence(const struct lock_path *lock_path);
-/* Returns advice about an ordinary file at the lock path that nobody holds, or NULL if there is no
- * file. It may be a lockfile without a PID, left by a killed program. Pass false for `may_break` if
- * `lockfs break` has already failed on it. */
+/* Returns advice for the user about an ordinary file that exists at the lock path but is not
+ * locked, or NULL if there is no file. Such a file may be a lockfile without a PID, left by a
+ * killed program. Pass false for `may_break` if `lockfs break` has already failed on the file. */
 const char *lock_path_advice(const struct lock_path *lock_path, bool may_break);
 /* Whether the extended attribute user.lockfs.role equals `role`. It is read from `path`, or from
  * `fd` if `path` is NULL. */

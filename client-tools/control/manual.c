@@ -50,9 +50,9 @@ struct machine {
     char tags[MACHINE_TAGS_BYTES];
 };
 
-/* Reads this node's name and tags. A new member is briefly known only by its ID. This waits for the
- * name, since a later unlock would not match a holder that contains the ID. Returns 0 or a positive
- * errno. */
+/* Reads this node's name, and the tags that identify its machine. A node that has just joined is
+ * briefly known only by its ID, so this waits for the name: if the ID became part of a holder name,
+ * a later `lockfs unlock` would not match it. Returns 0 or a positive errno. */
 static int read_machine(const struct lock_path *lock_path, struct machine *ret_machine)
 {
     const int64_t end_ms = now_ms() + NAME_MS;
@@ -73,8 +73,9 @@ static int read_machine(const struct lock_path *lock_path, struct machine *ret_m
     }
 }
 
-/* Splits the holder of a row into its name and its machine's tag, and returns the tag, which may be
- * MACHINE_TAG_PLAIN. The name is empty unless the claim is manual. */
+/* Splits the row's holder name, NAME#TAG, where TAG identifies a machine. Stores NAME in
+ * `ret_name`, and returns TAG, or MACHINE_TAG_PLAIN if there is none. NAME is empty unless the
+ * claim is manual. */
 static const char *split_holder(const struct row *row, char ret_name[ROWS_WORDS_BYTES])
 {
     field_copy_decoded(ret_name, ROWS_WORDS_BYTES, row_is_manual(row) ? row->holder : "");

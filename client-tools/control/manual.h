@@ -11,7 +11,8 @@
 #include "fs/lockfs.h"
 #include "lock_path.h"
 
-/* The command name that others see until the claim has been converted. */
+/* The command name that is shown for `lockfs lock` until it has converted its flock into a manual
+ * claim. */
 #define MANUAL_COMMAND "lockfs lock"
 
 /* Like parse_text(), but rejects an empty value, which may come from an unset shell variable. */

@@ -10,11 +10,11 @@
 #include "lock_path.h"
 
 struct mount_path {
-    char mount[PATH_MAX]; /* a mount point of the whole tree */
-    char path[PATH_MAX];  /* begins with a slash, which stands for the mount point */
-    /* The name taken as relative to the mount point instead of the working directory, since that is
-     * how `lockfs jobs` lists names such as "a/b". For "/locks/a/b", or "./b" inside a lockfs, this
-     * equals `path`. */
+    char mount[PATH_MAX]; /* where the root directory of the lockfs is mounted */
+    char path[PATH_MAX];  /* the path within the lockfs; "/" stands for the mount point */
+    /* A second interpretation of the user's argument: like `path`, but with the argument taken as
+     * relative to the mount point instead of the working directory. That is how `lockfs jobs` lists
+     * names such as "a/b". For "/locks/a/b", or "./b" inside a lockfs, this equals `path`. */
     char listed[PATH_MAX];
 };
 
@@ -22,8 +22,9 @@ struct mount_path {
  * it does not. */
 bool mount_path_follow(const char *name, struct location *ret_location);
 
-/* Replaces the value of --mount, which is empty if none was given, by a mount point of the whole
- * tree of that lockfs. Returns 0 or an exit code. */
+/* Chooses the mount point to use. On entry, `mount` is the value of --mount, or empty to find a
+ * lockfs automatically. It is replaced by a path at which the root directory of that lockfs is
+ * mounted. Returns 0 or an exit code. */
 int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure);
 
 /* Resolves `name`. A name that does not lead into a lockfs is taken as relative to the mount point,

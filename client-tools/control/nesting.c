@@ -24,14 +24,15 @@
 #include "fs/io/proc/proc.h"
 #include "fs/lockfs.h"
 
-/* A process with more children than this, or more descendants below one parent, is assumed to be
- * busy. */
+/* The most children or descendants of one process that are examined. A process that has more is
+ * assumed to be busy rather than waiting. */
 enum { CHILDREN_MAX = 256 };
 
 struct inquiry {
     /* True if a second check must confirm the result, as in nesting_check(). Only then may another
-     * `lockfs run` count as waiting, because it looks the same for a moment after it is forked, and
-     * just before it releases its lock. */
+     * `lockfs run` process be counted as waiting. A single check is not enough, because such a
+     * process also appears to wait just after it is forked, and just before it releases its
+     * lock. */
     bool is_repeated;
     /* The sum of the PIDs of idle siblings and their descendants; if it differs between two checks,
      * the script is making progress. */
@@ -121,7 +122,8 @@ static bool ignores_keyboard(const struct proc_stat *process)
     return (process->ignored_signals & keys) == keys;
 }
 
-/* Whether the parent's other descendants only wait: for children, in a pipeline, or for a lock. */
+/* Whether all siblings of the process `child`, and their descendants, are idle. A process is idle
+ * if it waits for its children, for input in a pipeline, or for a lock. */
 static bool are_siblings_idle(const struct proc_stat *child, struct inquiry *inquiry)
 {
     struct children found = {.count = 0};
@@ -166,8 +168,8 @@ static bool has_keeper(uint32_t pid)
 }
 
 /* Whether a process is evidently running, or sleeping on a timer, rather than waiting for a child.
- * This test is needed for parents other than shells, whose background children look just like
- * foreground ones. */
+ * This test is needed if a parent is not a shell, because nothing about its children then shows
+ * whether they run in the background. */
 static bool goes_on_by_itself(const struct proc_stat *process)
 {
     return process->threads == 1 && (process->state == 'R' || process->state == 'D' ||
@@ -229,9 +231,9 @@ static bool is_kept_out(const struct nesting *nesting, uint32_t generations, uin
     return ioctl(nesting->fd, LOCKFS_IOC_NESTING, &asked) != 0 && errno == EDEADLK;
 }
 
-/* If one of the waiting ancestors holds the requested lock itself, the second call withdraws the
- * declaration. That case is left to nesting_check(), which detects whether the wait really is a
- * deadlock. */
+/* Tells the deadlock detector how many ancestors wait for this process. If one of them holds the
+ * requested lock itself, a second ioctl resets that number to 0. That case is left to
+ * nesting_check(), which detects whether the wait really is a deadlock. */
 void nesting_declare(const struct nesting *nesting)
 {
     const uint32_t generations =

@@ -26,9 +26,10 @@ enum nesting_verdict {
     NESTING_ENDLESS, /* an ancestor blocks the lock and waits for the process: a deadlock */
 };
 
-/* The caller fills in the first three fields. */
+/* A lock request that is checked for a deadlock with an ancestor process. The caller fills in the
+ * first three fields. */
 struct nesting {
-    int fd;               /* the file that is to be locked, or `holders` of its lock */
+    int fd;               /* the file to be locked, or the lock's `holders` file */
     uint32_t flags;       /* LOCKFS_NESTING_SHARED or LOCKFS_NESTING_ALONE */
     pid_t process;        /* this process, or its parent if we wait on the parent's behalf */
     uint32_t generations; /* this and `idle_sum` are results of the previous check */
@@ -38,8 +39,9 @@ struct nesting {
 /* Tells lockfsd which ancestors will be waiting for this process while it is blocked in flock(2) on
  * `fd`. The deadlock detector can then take the locks of those ancestors into account. */
 void nesting_declare(const struct nesting *nesting);
-/* Call this repeatedly while waiting. An ancestor counts as waiting for the process only if two
- * checks in a row agree. */
+/* Checks whether an ancestor process holds the requested lock, and whether waiting for the lock
+ * would deadlock. Call this repeatedly while waiting, because an ancestor counts as waiting for the
+ * process only if two checks in a row agree. */
 enum nesting_verdict nesting_check(struct nesting *nesting);
 
 #endif

@@ -79,7 +79,8 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
 
     if (options->group != NULL && find_group(options->group, &group, ret_failure) != 0)
         return ret_failure->code;
-    /* The path is first resolved like that of a file, to check that it is on a lockfs. */
+    /* Strip trailing slashes so that the path can be resolved as a file name, which need not exist
+     * yet. Resolving it checks that it is on a lockfs. */
     while (length > 1 && options->lock[length - 1] == '/')
         length--;
     if (length >= sizeof path)

@@ -16,7 +16,8 @@ struct new_lock {
     bool has_mode;
 };
 
-/* Returns 0 or an exit code, which is EXIT_NOT_ACQUIRED if the name exists. */
+/* Creates a lock directory and applies its settings. Returns 0 or an exit code, which is
+ * EXIT_NOT_ACQUIRED if the name exists. */
 int lock_create(const struct new_lock *options, struct failure *ret_failure);
 
 /* A fingerprint that changes when the lock is granted, modified or replaced. It is empty if the

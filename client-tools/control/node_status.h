@@ -83,8 +83,8 @@ struct node_status {
 };
 
 void node_status_parse(const char *text, struct node_status *ret_status);
-/* `mount` must be a mount point of the whole tree. Returns 0 or a negative errno. On failure, the
- * status is zeroed. */
+/* Reads and parses `.lockfs/status`. `mount` must be a mount of the whole lockfs, not of a
+ * subdirectory. Returns 0 or a negative errno. On failure, the status is zeroed. */
 int node_status_read(const char *mount, struct node_status *ret_status);
 /* Why a node in this state grants no locks, and what to do. Returns NULL if it grants them. */
 const char *explain_state(enum node_state state);

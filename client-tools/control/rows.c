@@ -173,8 +173,9 @@ static int compare_files(const void *a, const void *b)
     return order != 0 ? order : (files[0] > files[1]) - (files[0] < files[1]);
 }
 
-/* Resets `part` to an empty slice of `all` just after its previous rows. Returns the file name of
- * the next row, or NULL at the end. */
+/* Advances `part`, a slice of `all`, past the rows that it covers, and leaves it empty. The first
+ * call sorts `all` by file and starts at its beginning. Returns the file name of the next row, or
+ * NULL at the end. */
 static const char *begin_part(const struct rows *all, struct rows *part)
 {
     if (all->count == 0)

@@ -52,10 +52,10 @@ struct row {
     pid_t pid;   /* 0 if there is no process */
     int64_t uid; /* -1 if there is no user */
     uint64_t seconds;
-    const char *file;            /* with \ooo escapes, which row_decode_file() removes */
-    const char *command;         /* printable: only unsafe characters remain escaped */
+    const char *file;            /* the file name, with \ooo escapes; see row_decode_file() */
+    const char *command;         /* the command name, with unsafe characters escaped */
     char *columns[COLUMN_COUNT]; /* the columns as text, for printing */
-    const char *reason;          /* printable like `command`; NULL if no reason was given */
+    const char *reason;          /* why the lock was taken, escaped like `command`, or NULL */
     const char *holder;          /* the printable holder name of a manual claim, else NULL */
     uint64_t slot;               /* a manual claim's slot number in a lock with a limit, or 0 */
     uint64_t left_s;             /* seconds until a manual claim expires; 0 means never */
@@ -65,7 +65,7 @@ struct row {
     bool ended;                  /* the holder's process has exited */
     size_t openers_count;
     char (*openers)[40];       /* if `ended`: local processes with the file open */
-    struct forecast *forecast; /* NULL unless forecast_make() has set it */
+    struct forecast *forecast; /* what fencing would stop; NULL before forecast_make() */
 };
 
 struct rows {
@@ -103,7 +103,7 @@ bool row_is_of(const struct row *row, const struct lock_path *lock_path);
 /* Identifies the local node, whose PIDs this process can look up. The latest lookup is cached,
  * since one process may hold many locks. */
 struct own_node {
-    char name[80]; /* empty if lockfsd is in another PID namespace, as seen from a container */
+    char name[80]; /* the node's name; empty if lockfsd is in another PID namespace (container) */
     pid_t last_pid;
     bool last_ended;
 };
@@ -119,7 +119,7 @@ void row_find_openers(const struct lock_path *lock_path, struct row *row);
 
 /* The rows of one file, in a directory where each file is a separate lock. */
 struct file_rows {
-    const char *file; /* with \ooo escapes, as in struct row */
+    const char *file; /* the file name, with \ooo escapes */
     struct rows holders;
     struct rows waiters;
 };

@@ -18,7 +18,7 @@
 enum who_detail {
     WHO_ALL,
     WHO_LASTING,
-    WHO_LASTING_LATER, /* keeps checking every REPORT_AGAIN_MS until there is such a holder */
+    WHO_LASTING_LATER, /* like WHO_LASTING, but retries every REPORT_AGAIN_MS until it prints */
 };
 
 /* Forks a process that prints "lockfs: ", `words` and the lock's holders on stderr. Being a

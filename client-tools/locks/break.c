@@ -86,7 +86,7 @@ struct breaking {
     const struct options *options;
     struct lock_path lock_path;
     int holders;
-    uint64_t *tokens; /* in ascending order */
+    uint64_t *tokens; /* the tokens of the revoked claims, in ascending order */
     size_t count;
     size_t manual_count; /* how many are manual claims, which have no process */
     struct break_report report;
@@ -120,7 +120,8 @@ static int print_error(const struct breaking *breaking, int error)
     return exit_code_of(-error);
 }
 
-/* Returns 0 or a negative errno; -ENODATA if the claim has been released meanwhile. */
+/* Revokes the claim with the given token. Returns 0 or a negative errno, which is -ENODATA if the
+ * claim has been released meanwhile. */
 static int revoke_claim(struct breaking *breaking, uint64_t token)
 {
     __u64 argument = token;
@@ -149,8 +150,9 @@ static int find_inode(const struct breaking *breaking, uint64_t *ret_inode)
     return 0;
 }
 
-/* Removes or revokes a file of the `kind` LOCKFS_LOCKFILE or LOCKFS_IDLE_FILE. Returns 0 or a
- * negative errno; -ENODATA if there is no such file by then. */
+/* Revokes the lockfile at the lock path if `kind` is LOCKFS_LOCKFILE, or removes the empty,
+ * unlocked file there if it is LOCKFS_IDLE_FILE. Returns 0 or a negative errno, which is -ENODATA
+ * if there is no such file by then. */
 static int remove_file(struct breaking *breaking, __u64 kind)
 {
     uint64_t inode = 0;
@@ -204,7 +206,9 @@ static int compare_others_first(const void *a, const void *b)
     return by_user != 0 ? by_user : compare_tokens(&first->token, &second->token);
 }
 
-/* Returns 0 or a negative errno; -ENODATA if nothing was held. */
+/* Revokes the claim selected by --token. Without that option, revokes all claims and any lockfile
+ * at the lock path or, if there are none, tries to remove an empty file there. Returns 0 or a
+ * negative errno, which is -ENODATA if nothing was held. */
 static int revoke_claims(struct breaking *breaking)
 {
     const uint64_t only = breaking->options->token;
@@ -263,7 +267,9 @@ static bool is_revoked_lockfile(const struct breaking *breaking, const struct ro
            find_inode(breaking, &inode) != -ENODATA && inode == breaking->lockfile;
 }
 
-/* Finds out whether a revoked claim or a delay is left. Returns 0 or a negative errno. */
+/* Reads `holders` to find out whether a revoked claim still exists, and whether the lock is in its
+ * delay (the time after a lost holder in which nobody can take it). Stores the results in
+ * `breaking`. Returns 0 or a negative errno. */
 static int look(struct breaking *breaking)
 {
     struct lock_path lock = breaking->lock_path;
@@ -291,8 +297,8 @@ static int look(struct breaking *breaking)
     return 0;
 }
 
-/* Returns 0 when no revoked claim and no delay is left, -EBUSY at `end_ms`, or another negative
- * errno. It checks at least once. */
+/* Polls, at least once, until all revoked claims and the lock's delay have ended. Returns 0 if they
+ * have, -EBUSY if they have not by `end_ms`, or another negative errno. */
 static int wait_until(struct breaking *breaking, int64_t end_ms)
 {
     for (int64_t pause_ms = 1;;
@@ -302,8 +308,8 @@ static int wait_until(struct breaking *breaking, int64_t end_ms)
             return 0; /* the lock was removed, so it must have been free */
         if (error == 0 && breaking->node[0] == '\0' && !breaking->is_delayed)
             return 0;
-        /* Keep trying after a timeout: the holder's node may have been the leader, which causes an
-         * election. */
+        /* Keep trying after a timeout. If the holder's node has failed and was the leader, reads
+         * can time out until a new leader is elected. */
         if (error != 0 && error != -ETIMEDOUT)
             return error;
         if (now_ms() >= end_ms)
@@ -312,8 +318,9 @@ static int wait_until(struct breaking *breaking, int64_t end_ms)
     }
 }
 
-/* Implements --dead. A node that still responds first gets time to notify its holders, so that a
- * mistaken --dead does no harm. */
+/* Implements --dead: ends the revoked claims without confirmation from their nodes. It first waits
+ * up to CONFIRM_MS, so that a node that still responds can notify its holders, and a mistaken
+ * --dead does no harm. */
 static int end_as_dead(struct breaking *breaking)
 {
     const int error = wait_until(breaking, now_ms() + CONFIRM_MS);

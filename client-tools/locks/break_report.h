@@ -15,8 +15,9 @@ struct break_report {
     int64_t wait_ms;
 };
 
-/* Call the first function before revoking the holders, and the second afterwards. An error only
- * suppresses the report. */
+/* break_report_begin() notes where the history ends, so that only later events are reported. Call
+ * it before revoking the claims. Call break_report_revoked() afterwards, to set how long the report
+ * will wait for events. An error only suppresses the report. */
 void break_report_begin(const char *name, const struct lock_path *lock_path,
                         struct break_report *ret_report);
 void break_report_revoked(struct break_report *report);

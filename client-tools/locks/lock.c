@@ -30,7 +30,8 @@ static bool take_holder(const char *option, const char *value, void *target)
     return manual_parse_text(option, value, claim->holder, sizeof claim->holder);
 }
 
-/* A bare number is refused: a user who means 8 hours must not silently get 8 seconds. */
+/* Parses the value of --for. A number without a unit is refused: a user who means 8 hours must not
+ * silently get 8 seconds. */
 static bool take_duration(const char *option, const char *value, void *target)
 {
     struct lockfs_manual *claim = ((struct request *)target)->claim;
@@ -110,7 +111,7 @@ const struct syntax lock_syntax = {
              "an interruption you do not hold the lock, unless a message says otherwise.\n",
 };
 
-/* Returns the exit code, or -1 to continue. */
+/* Parses the command line into `options` and `claim`. Returns the exit code, or -1 to continue. */
 static int parse(int argc, char *argv[], struct options *options, struct lockfs_manual *claim)
 {
     const int code = syntax_parse(&lock_syntax, argc, argv, &(struct request){options, claim});

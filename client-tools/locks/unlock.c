@@ -77,7 +77,8 @@ static int print_error(const char *path, int error)
     return print_fatal(exit_code_of(error), "%s: %s", path, manual_explain(error));
 }
 
-/* Prints who holds the lock instead of the caller, and what would end that claim. */
+/* Reports that the caller has nothing to unlock. If somebody else holds the lock, prints who that
+ * is and, unless a token was given, how to end that claim. Returns the exit code. */
 static int warn_of_others(const char *path, const struct lockfs_manual *claim,
                           const struct rows *holders)
 {

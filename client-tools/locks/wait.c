@@ -60,8 +60,8 @@ static int count_holders(const struct lock_path *lock_path)
     return count;
 }
 
-/* Checks whether one of our own ancestors holds the lock. The file is closed again at once, since
- * some files exist for as long as they are open. */
+/* Checks whether an ancestor of this process holds the lock. The file is opened only for the
+ * duration of the check, because an open descriptor would keep some files from disappearing. */
 static enum nesting_verdict check_nesting(const struct lock_path *lock_path,
                                           struct nesting *nesting)
 {

@@ -11,9 +11,9 @@
 /* Reads the fences of the lock as text, which the caller must free. Returns NULL if the daemon does
  * not provide them. */
 char *forecast_read(const struct lock_path *lock_path);
-/* Sets `forecast` in each holder. `fences` comes from forecast_read(), may be NULL, and is
- * modified. `is_off` says that fencing is off for the lock. This reads /proc, but never blocks on
- * the mount. */
+/* Predicts which processes fencing would stop for each holder, and stores the result in the
+ * holder's `forecast`. `fences` comes from forecast_read(), may be NULL, and is modified. `is_off`
+ * says that fencing is off for the lock. This reads /proc, but never blocks on the mount. */
 void forecast_make(const struct lock_path *lock_path, char *fences, bool is_off,
                    const struct node_status *status, struct rows *holders);
 void forecast_print(const struct forecast *forecast);

@@ -99,9 +99,9 @@ static int64_t origin_of(const struct log_reading *whole)
     return whole->first_seq == 1 ? whole->first_ms : 0;
 }
 
-/* Called when the last event that we saw is missing from the whole history. Returns whether the
- * history was replaced. Otherwise the event was merely dropped, or an ordinary user may no longer
- * see it. */
+/* Whether the history has been replaced by a different one, as after a restore. The caller has read
+ * the whole history and not found the last event that it saw. That can also mean that the event was
+ * merely dropped, or that it is no longer visible to this ordinary user. */
 static bool is_another(const struct log_reading *whole, const struct log_reading *last,
                        int64_t origin_ms)
 {
@@ -149,8 +149,9 @@ static int read_events(const char *mount, struct log_reader *reader, struct log_
     return 0;
 }
 
-/* Warns if events newer than `known_ms` were dropped before we read them. The first two arguments
- * are the time of the latest dropped event at the previous poll and now. */
+/* Warns if events newer than `known_ms` were dropped from the history before we read them.
+ * `dropped_ms` is the time of the newest dropped event, and `before_ms` is the value that it had at
+ * the previous poll. */
 static void print_missed(int64_t before_ms, int64_t dropped_ms, int64_t known_ms)
 {
     if (dropped_ms > before_ms && dropped_ms > known_ms)

@@ -322,7 +322,8 @@ static bool fits(const struct sentence *sentence, const struct fields *event)
             fields_has(event, "mode", detail) || fields_has(event, "value", detail));
 }
 
-/* Pads the time so that both of the zone's abbreviations fit, such as CET and CEST. */
+/* Prints the time column of a log line. It is padded for the longer of the time zone's two
+ * abbreviations, such as CET and CEST, so that the lines stay aligned. */
 static void print_time(FILE *out, int64_t ms)
 {
     const struct words time = display_time(DISPLAY_SECOND, ms);

@@ -223,7 +223,8 @@ static void list_by_control_files(struct listing *listing, const struct lock_pat
         list_below(listing, path);
 }
 
-/* A slash sorts before all other characters, so that "a/b" comes before "a-b". */
+/* Returns the sort key of a character in a path. A slash sorts before all other characters, so that
+ * "a/b" comes before "a-b". */
 static int rank_of(char c)
 {
     return c == '\0' ? 0 : c == '/' ? 1 : 1 + (unsigned char)c;

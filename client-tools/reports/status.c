@@ -79,13 +79,14 @@ static int show_node(const char *path, char *text, const struct summary *summary
 
 struct lock {
     char path[PATH_MAX];
-    /* Empty strings are not shown. For a file, the limit and `last` are left empty, because they
+    /* The lock's settings as text, in the order of `settings_names`. Empty strings are not shown.
+     * For a file that is a lock of its own, the limit and `last` are left empty, because they
      * describe its whole directory. */
     char settings[SETTINGS_COUNT][64];
     char last[32];
     char token[32]; /* the holder's token, for a file or a lock with limit 1 */
     struct presence presence;
-    const char *advice; /* set only for an existing ordinary file that nobody holds */
+    const char *advice; /* what to do about an ordinary file that nobody holds, or NULL */
     struct rows holders;
     struct rows waiters;
 };
@@ -152,7 +153,7 @@ static void print_manual(const struct row *row)
     printf("    holder: %s, held manually%.*s\n", row->holder, (int)text.len, words);
 }
 
-/* Prints the headings if `row` is NULL. */
+/* Adds a holder or waiter to the table, or the column headings if `row` is NULL. */
 static void list_row(struct table *table, const struct row *row)
 {
     const char *cells[COLUMN_COUNT + 1];

@@ -16,8 +16,9 @@ enum summary_line {
 
 extern const char *const summary_keys[SUMMARY_LINES];
 
-/* The values never contain the names of locks or jobs, because scripts search the whole output for
- * words such as "leader". */
+/* The text of each line of the summary. It never contains the names of locks or jobs, because
+ * scripts search the whole output for words such as "leader", and a name could match by
+ * accident. */
 struct summary {
     char values[SUMMARY_LINES][256];
 };

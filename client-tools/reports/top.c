@@ -280,8 +280,8 @@ static void add_head(struct page *page, const struct top *top, const char *probl
         add(page, TOP_PLAIN, "%s", "");
 }
 
-/* Returns the width of the LOCK column: that of the longest name, but leaving room for the
- * holder. */
+/* Returns the width of the LOCK column. It is wide enough for the longest lock name, up to a limit
+ * that leaves room for the holder. */
 static int name_width(const struct top *top, size_t shown, int width)
 {
     const int most = width - 65 < 17 ? 17 : width - 65 > 80 ? 80 : width - 65;
@@ -295,7 +295,8 @@ static int name_width(const struct top *top, size_t shown, int width)
     return longest < most ? longest : most;
 }
 
-/* Writes the prefix for the holder of a manual claim, or "" for any other row. */
+/* Writes the label that precedes the holder of a manual claim: "manual: ", or "manual, TIME left: "
+ * if the claim expires. Writes "" for any other row. */
 static void print_manual(char *ret_text, size_t size, const struct row *row)
 {
     if (row->left_s != 0)

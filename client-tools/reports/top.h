@@ -52,7 +52,7 @@ struct top_view {
     bool queue;         /* the queue of the selected lock is shown */
     bool filtering;     /* the user is typing a filter */
     bool asking;        /* the prompt to break the selected lock is open */
-    uint64_t asked;     /* that lock's token when the prompt was opened */
+    uint64_t asked;     /* the selected lock's token when the prompt to break it was opened */
     char message[200];
 };
 

@@ -61,7 +61,8 @@ static void free_texts(struct top_texts *texts)
     *texts = (struct top_texts){.of = {NULL}};
 }
 
-/* The caller frees the texts in any case. Returns 0 or a negative errno. */
+/* Reads the control files that the screen is built from. The caller frees the texts, even on
+ * failure. Returns 0 or a negative errno. */
 static int read_texts(const char *mount, struct top_texts *ret_texts)
 {
     static const char *const names[TOP_FILES] = {"locks", "status", "members", "metrics"};
@@ -127,7 +128,8 @@ static void *keep_receiving(void *context)
     return NULL;
 }
 
-/* Returns 0 or a positive errno. */
+/* Starts the process that reads the control files, and the thread that receives its output. Returns
+ * 0 or a positive errno. */
 static int start_reader(struct reader *reader)
 {
     sigset_t all;
@@ -270,7 +272,8 @@ static const char plain_terminal[] =
     "_________________________________________1wADQAbW0gbW0oAG1tLABtbSgAbWyVpJXAxJWQ7JXAyJWRIAA"
     "oAG1s_MjVsAAgAG1s_MjVoABtbMW0AG1s_MTA0OWgAG1s3bQAbW20AG1s_MTA0OWwAG1tCABtbQQAKAA==";
 
-/* Falls back to the built-in entry if this machine has no terminfo for the user's terminal. */
+/* Initializes curses, and returns false on failure. Uses the built-in terminfo entry if this
+ * machine has none for the user's terminal. */
 static bool open_terminal(void)
 {
     return newterm(NULL, stdout, stdin) != NULL ||

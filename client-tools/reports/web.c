@@ -34,7 +34,8 @@ const struct syntax web_syntax = {
              "Exit status: 64 usage error, 69 lockfs unavailable or cannot listen.\n",
 };
 
-/* The web server is next to the tool in the build directory, and in libexec once installed. */
+/* Replaces this process with the web server, lockfs-web, or returns an exit code on failure. The
+ * server is next to this program in the build directory, and in libexec once installed. */
 static int execute_server(const struct options *options)
 {
     static const char *const places[] = {"lockfs-web", "../libexec/lockfs/lockfs-web"};

@@ -39,7 +39,8 @@ static const char busy[] =
 /* After --timeout has passed, how long to wait for an unresponsive node to report who holds the
  * lock. */
 #define REPORT_MS 2000
-/* How often a waiter checks whether its period is over, since the wall clock may jump. */
+/* How often a waiting job checks whether its period is over. A single long sleep would not do,
+ * because the wall clock may jump. */
 #define PERIOD_POLL_MS 1000
 /* How often a job that was started early checks whether its period has begun. */
 #define EARLY_POLL_MS 50
@@ -267,8 +268,8 @@ static bool await_period(struct acquisition *acquisition, time_t begin)
     return true;
 }
 
-/* Opens for writing if permitted. Another user's file may be read-only, which is enough for
- * flock(2). */
+/* Opens `path` for reading and writing or, if permission is denied, for reading only. Another
+ * user's file may be read-only, which is enough for flock(2). */
 static int open_as_allowed(const char *path, int flags, mode_t mode)
 {
     flags |= O_CLOEXEC | O_NOCTTY | O_NOFOLLOW;
@@ -298,7 +299,8 @@ static int open_or_create(const char *path, bool may_exist, mode_t mode)
     return fd;
 }
 
-/* Whether a name that could not be opened is a lockfile, or was one that has gone since. */
+/* Whether open(2) of `path` failed with `error` because a lockfile was in the way. The lockfile may
+ * have been removed since. */
 static bool was_lockfile(const struct lock_path *lock_path, const char *path, int error)
 {
     struct rows holders = {.text = NULL};
@@ -380,7 +382,8 @@ static bool pass_also(struct acquisition *acquisition, const struct lock_path *l
     return sent;
 }
 
-/* Returns -1 if the lock was acquired. Otherwise fills in the failure and returns its exit code. */
+/* Makes one attempt to acquire the locks: starts a keeper, opens the files for it, and follows its
+ * messages. Returns -1 on success. Otherwise fills in the failure and returns its exit code. */
 static int acquire_by_keeper(struct acquisition *acquisition, struct failure *ret_failure)
 {
     const struct options *options = &acquisition->options;

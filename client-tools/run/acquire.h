@@ -42,7 +42,7 @@ struct acquisition {
     struct also_claims also;
 
     pid_t reporter;               /* the child that prints who holds the lock, or 0 */
-    int64_t report_ms;            /* when the holders are printed next */
+    int64_t report_ms;            /* when to print the next message about who holds the lock */
     int64_t end_ms;               /* deadline for acquiring the lock */
     time_t period_end;            /* when the job's period ends, as a Unix time, or 0 */
     struct lock_summary new_lock; /* set if we created the lock directory for --slots */

@@ -40,8 +40,9 @@ bool descendants_include(const struct descendants *descendants, pid_t pid)
     return false;
 }
 
-/* Adds a process to the result. Linux lists children in the order in which they were forked or
- * adopted, so clearing the list at `after` drops the older ones. */
+/* Adds a process to the result. If the process is `search->after`, empties the result instead, to
+ * exclude that child and all older ones. This works because Linux lists children in the order in
+ * which they were forked or adopted. */
 static void add(void *context, uint32_t pid)
 {
     struct search *search = context;

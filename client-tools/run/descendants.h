@@ -23,7 +23,8 @@ struct descendants {
     bool is_complete; /* /proc listed the children of every process */
 };
 
-/* Whether /proc lists children, and belongs to the caller's PID namespace. */
+/* Whether descendants can be found through /proc: it must list the children of each process, and
+ * belong to the caller's PID namespace. */
 bool descendants_are_visible(void);
 bool descendants_include(const struct descendants *descendants, pid_t pid);
 /* Lists the descendants of the calling process. If `skips` is not NULL, processes for which it

@@ -21,7 +21,7 @@
 struct health_request {
     const char *command; /* the shell command; NULL disables checks */
     int64_t every_ms;    /* the interval between checks, and also the timeout of each */
-    int64_t start_up_ms; /* failures count after this time, or after the first success */
+    int64_t start_up_ms; /* failures are ignored for this long, unless a check has passed */
 };
 
 enum health_state {
@@ -30,7 +30,7 @@ enum health_state {
     HEALTH_UNHEALTHY,
 };
 
-/* The caller fills in `request`. */
+/* The state of the health checks for one command. The caller fills in `request`. */
 struct health_check {
     const struct health_request *request;
     enum health_state state;

@@ -30,14 +30,16 @@ bool job_start_may_queue(const struct job_start *job);
 /* Whether a failure is temporary, as opposed to a wrong path or a machine without a cluster. */
 bool job_start_is_outage(const struct job_start *job, const struct options *options,
                          const struct failure *failure);
-/* Prints why the latest decision was to give up, unless it is silent, and returns the exit status.
- * `path` is the lock that was requested last, and `failure` describes an outage. */
+/* Prints why the job is giving up, and returns the exit status. A decision that is marked as silent
+ * is printed only with --verbose. `path` is the lock that was requested last. `failure` is the
+ * error to print if the reason is an outage. */
 int job_start_give_up(const struct job_start *job, const struct options *options, const char *path,
                       const struct failure *failure);
 /* Records in `job->status` that an attempt on this node has failed with the exit status
  * `status`. */
 void job_start_note_failure(struct job_start *job, const struct options *options, int status);
-/* Puts the due time, the attempt and the last success into the environment. */
+/* Sets the environment variables LOCKFS_DUE, LOCKFS_ATTEMPT and, if the job has succeeded before,
+ * LOCKFS_LAST_SUCCESS. Returns false on failure. */
 bool job_start_export(const struct job_start *job);
 
 #endif

@@ -54,8 +54,9 @@ static void unpin(struct keeper *keeper)
         munmap(keeper->pins[--keeper->pin_count], 1);
 }
 
-/* Killing the keeper also kills the launcher, which becomes a child of `run`. Both are reaped here,
- * but with a timeout, because either may hang in the mount. */
+/* Kills and reaps the keeper. Its death also kills the launcher (the process that was to execute
+ * the command), which becomes a child of `run` and is reaped here too. The wait has a timeout,
+ * because either process may hang in the mount. */
 void keeper_stop(struct keeper *keeper)
 {
     const int64_t end_ms = now_ms() + 1000;
@@ -178,8 +179,9 @@ static _Noreturn void keep(int socket, int launcher, pid_t parent,
     _exit(0);
 }
 
-/* The `holders` file shows the keeper's PID, so users send it signals that are meant for the
- * command. The keeper relays them to `run`, which decides how to deliver them. */
+/* The PID of `run`, to which the keeper relays signals. The `holders` file shows the keeper's PID,
+ * so users send the keeper signals that are meant for the command. `run` decides how to deliver
+ * them. */
 static volatile pid_t run_pid;
 
 static void pass_on(int number)

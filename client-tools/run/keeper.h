@@ -42,7 +42,7 @@ struct keeper {
 
 /* What happens to CMD when its lease is running out: the option --on-loss. */
 enum on_loss {
-    ON_LOSS_PAUSE, /* lockfsd pauses CMD; failing that, the keeper stops it just in time */
+    ON_LOSS_PAUSE, /* lockfsd pauses CMD; failing that, the keeper kills it just in time */
     ON_LOSS_STOP,  /* the keeper sends SIGTERM early enough for CMD to clean up */
 };
 
@@ -54,10 +54,10 @@ enum progress {
 
 /* A signal for the processes of CMD. */
 struct keeper_signal {
-    int number;               /* SIGKILL is repeated until all are gone */
+    int number;               /* the signal; SIGKILL is repeated until no process is left */
     bool was_for_group;       /* processes in the group of `run` have already received it */
     bool is_for_main_process; /* signal only the main process, not its descendants */
-    bool continues;           /* SIGCONT follows, since a stopped process handles no signal */
+    bool continues;           /* also send SIGCONT, so that stopped processes handle the signal */
 };
 
 /* What `lockfs lock` does if the lock is already held under the same holder name. */
@@ -109,7 +109,7 @@ enum keeper_event {
 
 struct keeper_message {
     enum keeper_event type;
-    size_t lock; /* 0 for the main lock, N for the Nth --also */
+    size_t lock; /* the lock being requested: 0 for the main lock, N for the Nth --also */
     uint64_t token;
     uint32_t slot; /* with KEEPER_GRANTED: the claim's slot number, or 0 */
     uint64_t also_tokens[KEEPER_ALSO_MAX];
@@ -118,7 +118,7 @@ struct keeper_message {
     struct job_report job;
     struct failure failure;
     struct lock_path lock_path;
-    struct lock_summary new_lock; /* in the first message, if the keeper created the lock */
+    struct lock_summary new_lock; /* set in the first message if the keeper created the lock */
 };
 
 struct keeper_request {

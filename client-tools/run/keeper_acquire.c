@@ -83,7 +83,8 @@ static int check_slots(const struct keeper_request *request, const struct lock_p
     }
 }
 
-/* The keeper needs an absolute path, because it checks the path again after changing to "/". */
+/* Converts `path` to an absolute path. The keeper needs that because it checks the path again after
+ * changing its working directory to "/". Returns 0 or an exit code. */
 static int make_absolute(const char *path, char *ret_path, size_t size, struct failure *ret_failure)
 {
     char directory[PATH_MAX] = "";
@@ -310,8 +311,9 @@ static void check_trust(const struct watch *watch, const struct keeper_request *
         exit_with(watch, &message);
 }
 
-/* Returns the claim's slot number, or 0 if it has none. Exits if the number is above --slots, which
- * the command does not expect. */
+/* Returns the claim's slot number, or 0 if it has none. Exits if the number is above --slots,
+ * because the user's command is not prepared for such a number. That can happen if the lock's limit
+ * was raised during the wait. */
 uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_request *request)
 {
     uint32_t slot = 0;
@@ -341,8 +343,8 @@ static void report_grant(const struct watch *watch, struct keeper_message *messa
         _exit(EXIT_SYSTEM);
 }
 
-/* The parent's PID is read from /proc instead of getppid(2), because /proc may belong to an outer
- * PID namespace. */
+/* Whether the parent process (`run`) is stopped, as by Ctrl-Z. Its PID is read from /proc instead
+ * of getppid(2), because /proc may belong to an outer PID namespace. */
 static bool is_parent_stopped(void)
 {
     struct proc_status status;
@@ -376,7 +378,8 @@ static void await_begin(const struct watch *watch, uint64_t token)
     assert(data.type == ORDER_BEGIN);
 }
 
-/* Exits if the cluster does not allow the job's run to begin. */
+/* For a job whose runs are recorded, waits for the go-ahead from `run` and then records the start
+ * of this run in the cluster. Exits if the cluster does not allow the run to begin. */
 void keeper__begin_run(struct watch *watch)
 {
     static const enum keeper_event type[] = {[SCHEDULE_DONE] = KEEPER_DONE,
@@ -412,7 +415,8 @@ static void check_file(const struct watch *watch, const char *path)
         keeper__refuse(watch, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
 }
 
-/* Returns false if the lock is held and the request does not wait. Exits after other failures. */
+/* Locks the open file with flock(2), and returns true on success. Returns false if somebody else
+ * holds the lock and the request is non-blocking. Exits after other failures. */
 static bool lock_file(const struct watch *watch, const struct keeper_request *request)
 {
     int64_t asked_ms = now_ms();
@@ -476,8 +480,9 @@ static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_even
     exit_with(watch, &message);
 }
 
-/* Keeps the thread in await_same_holder() from exiting the keeper while a message from `run` is
- * unread. The main thread takes this mutex for good once it has the lock. */
+/* The thread in await_same_holder() holds this mutex while it renews a claim and terminates the
+ * keeper. The main thread locks the mutex once flock(2) has succeeded, and never unlocks it. The
+ * other thread therefore cannot terminate the keeper while a message from `run` is unread. */
 static pthread_mutex_t deciding = PTHREAD_MUTEX_INITIALIZER;
 
 /* A thread that polls whether another `lockfs lock` with the same holder name has got the lock
@@ -530,8 +535,9 @@ static void try_manual(const struct watch *watch, const struct keeper_request *r
     while (!lock_file(watch, request)) {
         if (request->options->renewal == RENEWAL_NEVER)
             fail_to_acquire(watch, request->path, EWOULDBLOCK);
-        /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
-         * Checking for the flock first, and then for the manual claim, cannot miss both. */
+        /* Another `lockfs lock` with the same holder name may be converting its flock into a manual
+         * claim right now. Look for the flock first and for the manual claim second. In the
+         * opposite order, a conversion between the two checks would make us miss both. */
         const bool is_in_flight = manual_is_in_flight(&watch->lock_path);
         renew_manual(watch);
         if (!is_in_flight || now_ms() >= end_ms)

@@ -21,7 +21,8 @@
 #include "fs/io/os/datagram.h"
 #include "keeper_internal.h"
 
-/* How long the first round may hold locks while it waits, and how that grows with each round. */
+/* In the first round, the keeper holds locks for at most HOLD_MS_FIRST while it waits for the
+ * remaining ones. Each further round multiplies that time by HOLD_GROWTH. */
 #define HOLD_MS_FIRST 1000
 #define HOLD_GROWTH   4
 
@@ -29,8 +30,8 @@
 struct identity {
     dev_t device;
     ino_t directory;
-    const char *name; /* empty if the directory itself is the lock */
-    ino_t file;       /* 0 if the lock is the directory */
+    const char *name; /* the file's name; empty if the directory itself is the lock */
+    ino_t file;       /* the file's inode number; 0 if the directory itself is the lock */
     bool has_links;
 };
 

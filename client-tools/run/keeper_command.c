@@ -39,7 +39,8 @@ static bool is_addressed(const struct watch *watch, struct keeper_signal signal,
            getpgid(pid) == getpgid(watch->child);
 }
 
-/* Returns the processes that were signalled. */
+/* Sends `signal` to the descendants that is_addressed() selects, and returns the list of those
+ * processes. `skips` excludes processes as in descendants_find(). */
 static struct descendants send_signal(const struct watch *watch, struct keeper_signal signal,
                                       bool (*skips)(pid_t pid))
 {

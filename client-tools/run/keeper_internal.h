@@ -35,7 +35,7 @@ enum phase {
 
 /* What the keeper knows about lockfsd pausing CMD (rule C30). Each lease renewal resets this. */
 struct pause {
-    bool has_begun;  /* a thread has been seen paused */
+    bool has_begun;  /* at least one thread of CMD has been seen paused */
     int64_t safe_ms; /* until this time, CMD is either paused or covered by a new lease */
     /* If the keeper itself has stalled, it waits until this time for fresh news of the lease. */
     int64_t catch_up_ms;
@@ -62,7 +62,7 @@ struct watch {
     int64_t kill_ms;  /* a deadline for SIGKILL that is independent of the lease, or INT64_MAX */
     struct schedule schedule;
     struct lockfs_manual manual;
-    size_t number; /* 0 for the main lock, N for the Nth --also */
+    size_t number; /* which lock this is: 0 for the main lock, N for the Nth --also */
     size_t also_count;
     int also[KEEPER_ALSO_MAX]; /* descriptors of the --also locks, once all are held */
     char path[PATH_MAX];       /* the requested path, made absolute */
@@ -101,8 +101,9 @@ static inline _Noreturn void keeper__begin_again(const struct watch *watch)
     exit_with(watch, &(struct keeper_message){.type = KEEPER_REPLACED});
 }
 
-/* keeper_also.c: the steps that cover all locks of the run. Each lock of --also gets its own struct
- * watch, which is used only to acquire it. */
+/* Resolves the path of the main lock and of each --also lock, and receives an open descriptor for
+ * each from `run`. Each --also lock gets its own struct watch, which is used only to acquire it.
+ * This function and the next two are in keeper_also.c. */
 void keeper__find_all(struct watch *watch, const struct keeper_request *request);
 /* Acquires all locks, and stores their tokens in `ret_grant`. */
 void keeper__lock_all(struct keeper_message *ret_grant);
@@ -136,7 +137,8 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
 void keeper__pass_if_suspended(const struct watch *watch);
 /* Records the beginning of a job's run. */
 void keeper__begin_run(struct watch *watch);
-/* Begins to watch the lease, and sends `message`, which has the tokens. */
+/* Starts watching the lease, and then tells `run` that the locks are held by sending it `message`.
+ * The caller has stored the tokens in `message`. */
 void keeper__grant(struct watch *watch, const struct keeper_request *request,
                    struct keeper_message message);
 /* For `lockfs lock`: takes or renews the manual claim, reports the result, and exits. */
@@ -148,7 +150,8 @@ void keeper__wait(const struct watch *watch, const struct keeper_request *reques
 uint64_t keeper__confirm(const struct watch *watch, const struct keeper_request *request);
 void keeper__give_name(const struct watch *watch);
 _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error);
-/* Exits with KEEPER_FAILED. `code` is the exit status of `run`. */
+/* Sends KEEPER_FAILED with the formatted error message to `run`, and exits. `code` is the status
+ * with which `run` should exit. */
 _Noreturn void keeper__refuse(const struct watch *watch, int code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -59,7 +59,8 @@ void keeper__declare(const struct watch *watch, const struct keeper_request *req
     nesting_declare(&nesting);
 }
 
-/* Exits if the wait would never end. Returns when to check again. */
+/* Checks whether an ancestor process holds the requested lock, and exits if waiting for it would
+ * deadlock. Returns the time of the next check, or INT64_MAX if no more are needed. */
 static int64_t check_nesting(struct wait *wait)
 {
     struct keeper_message message = {.type = KEEPER_WAITS, .lock = wait->watch->number};

@@ -38,7 +38,8 @@ static _Noreturn void execute(const struct launch *launch)
     _exit(error == ENOENT ? EXIT_NO_COMMAND : EXIT_CANNOT_EXECUTE);
 }
 
-/* The environment arrives as NUL-terminated strings, of which the last one is empty. */
+/* Reads the command's environment from `socket`, and then executes the command. The environment
+ * arrives as NUL-terminated strings, and an empty string marks its end. */
 _Noreturn void launcher_main(const struct launch *launch, int socket)
 {
     FILE *from_run = fdopen(socket, "r");

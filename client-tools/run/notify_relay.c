@@ -82,8 +82,9 @@ static bool receive(int relay, struct message *ret_message)
     return true;
 }
 
-/* Accepts our own user and our descendants. Both tests are needed: a service may have changed its
- * user, and a sender with our UID may already have exited. */
+/* Whether notifications from `sender` may be forwarded. The sender must either have our UID or be a
+ * descendant of this process. Neither test is enough alone: a service may have changed its UID, and
+ * a sender that has already exited cannot be recognized as a descendant. */
 static bool is_trusted(const struct ucred *sender)
 {
     struct proc_status process = {.parent = (uint32_t)sender->pid};

@@ -15,7 +15,8 @@ enum {
     PAUSE_PARTS = 24 * 60,
     PAUSE_MS_MIN = 1000,
     PAUSE_MS_MAX = 5 * 60 * 1000,
-    /* A start that cannot wait in the lock's queue polls every 1/POLL_PARTS of its period. */
+    /* An invocation that cannot wait in the lock's queue polls instead, at intervals of
+     * 1/POLL_PARTS of the job's period. */
     POLL_PARTS = 40,
     POLL_MS_MIN = 200,
     POLL_MS_MAX = 2000,
@@ -75,9 +76,10 @@ static bool is_over(const struct once_per *start, struct moment now)
     return start->period.end != 0 && now.wall_ms >= ms_of(start->period.end);
 }
 
-/* A start may queue only until its timeout or the end of its period. As all starts obey this, any
- * start of the job that is still queued after our period must belong to a later period. A run with
- * --by-hand may queue after its period, since it may be making up for a past one. */
+/* An invocation may wait in the lock's queue only until its timeout or the end of its period. Since
+ * all invocations follow this rule, any invocation of the job that is still queued after our period
+ * must belong to a later period. A run with --by-hand may wait beyond the end of its period, since
+ * it may be making up for a past period. */
 bool once_per_may_queue(const struct once_per *start, struct moment now)
 {
     return now.steady_ms < start->timeout_ms && (start->rules.is_by_hand || !is_over(start, now));
@@ -123,9 +125,9 @@ static struct decision give_up(const struct once_per *start, enum once_per_reaso
                              .is_silent = is_silent && !start->rules.is_by_hand};
 }
 
-/* Gives up for `reason`, because the run in the cluster's record does the work or has done it. If
- * that run has a different period length or command, gives up with a reason that reports the
- * mismatch instead. */
+/* Returns the decision to give up for `reason`, because the cluster's record shows that another run
+ * is doing the job or has done it. If that run has a different period length or command, the reason
+ * becomes REASON_OTHER_LENGTH or REASON_OTHER_JOB instead. */
 static struct decision rely_on_record(const struct once_per *start, const struct job_facts *facts,
                                       enum once_per_reason reason)
 {
@@ -151,9 +153,9 @@ static struct decision after_outage(const struct once_per *start, struct moment 
     return sleep_for(retry_ms, REASON_OUTAGE);
 }
 
-/* Lets this start stay for at least one more pause and one more period from now. This is called
- * when an attempt is seen running or ending, so that the start can take over from a failed attempt
- * even after the period's end. */
+/* Extends the deadline for beginning an attempt to at least one pause plus one period from now.
+ * This is called whenever an attempt is seen running or ending, so that this invocation can take
+ * over from a failed attempt even after the period has ended. */
 static void extend_deadline(struct once_per *start, struct moment now)
 {
     start->last_chance_ms =
@@ -187,13 +189,14 @@ static const struct job_record *own_record(const struct job_facts *facts)
                : &none;
 }
 
-/* Updates the state from new facts. Clocks differ between nodes, so if we saw an attempt end, we
- * time the pause by our own clock. If the record has moved on to another period, all attempts in
- * ours have ended. */
+/* Updates the attempt counters and deadlines of `start` from the job's record in `facts`. Clocks
+ * differ between nodes, so if an attempt ends while we are watching, the pause after it is timed by
+ * our own clock. If the record now describes another period, all attempts in our period have
+ * ended. */
 static void take_facts(struct once_per *start, const struct job_facts *facts, struct moment now)
 {
     const struct job_record *record = own_record(facts);
-    /* Reset the state at the first facts, and whenever our period changes, which can happen if
+    /* Reset the state on the first call, and whenever our period changes, which can happen if
      * another node sets the job's time zone. */
     const bool is_first =
         start->period.begin != facts->period.begin || start->period.end != facts->period.end;
@@ -216,7 +219,8 @@ static void take_facts(struct once_per *start, const struct job_facts *facts, st
     start->attempt = MAX(record->attempts_used, start->failed) + 1;
 }
 
-/* Returns `proceed` unless the period needs no further attempt, or has none left. */
+/* Checks whether the period still needs an attempt and has attempts left. Returns `proceed`, or the
+ * decision to give up. */
 static struct decision check_attempts(const struct once_per *start, enum once_per_event event,
                                       const struct job_facts *facts)
 {
@@ -233,8 +237,8 @@ static struct decision check_attempts(const struct once_per *start, enum once_pe
         return proceed;
     if (!record->is_running)
         return give_up(start, REASON_USED_UP);
-    /* The last attempt is running elsewhere. Unless we have failed ourselves, stay to report how it
-     * ends. */
+    /* The last permitted attempt is running elsewhere. If an attempt of ours has already failed,
+     * give up now. Otherwise keep waiting, in order to report how the last attempt ends. */
     return start->failed != 0 ? give_up(start, REASON_RUNNING) : proceed;
 }
 

@@ -23,8 +23,10 @@
 struct once_per_rules {
     uint32_t attempts;
     int64_t pause_ms; /* the delay between attempts, or PAUSE_NOT_GIVEN */
-    int64_t wait_ms;  /* --timeout; 0 for --try, and negative for no limit */
-    int64_t retry_ms; /* --retry-every, or 0 if not given */
+    /* How long to wait for the lock (--timeout); 0 for --try, and negative for no limit. */
+    int64_t wait_ms;
+    /* Delay between retries during an outage (--retry-every), or 0 if not given. */
+    int64_t retry_ms;
     bool is_by_hand;
 };
 
@@ -33,22 +35,23 @@ struct once_per_rules {
 struct job_record {
     struct interval period;
     uint32_t attempts;
-    uint32_t attempts_used; /* like `attempts`, but without the runs with --by-hand */
-    uint32_t identity;      /* a hash that identifies the job's command; 0 if unknown */
-    int64_t last_stop_ms;   /* when the last attempt ended, by another node's clock, or 0 */
+    /* Attempts that count toward the limit; runs with --by-hand do not count. */
+    uint32_t attempts_used;
+    uint32_t identity;    /* a hash that identifies the job's command; 0 if unknown */
+    int64_t last_stop_ms; /* when the last attempt ended, by another node's clock, or 0 */
     int64_t last_success_ms;
     bool is_running;
     bool is_broken;
     bool is_done;
     bool is_done_early;    /* the current period was recorded as done before it began */
     bool has_other_length; /* the record is for a different value of --once-per */
-    /* The record belongs to another user, so only the cluster can tell whether it counts for this
-     * start. */
+    /* The record belongs to another user. Only the cluster can tell whether the recorded runs count
+     * as runs of our job. */
     bool is_foreign;
 };
 
-/* Who holds the job's lock. HOLDER_SAME_JOB has the same label (the program's name, or --label) as
- * we do, so it is probably another start of this job. */
+/* Who holds the job's lock. HOLDER_SAME_JOB means that the holder has the same label (the program's
+ * name, or --label) as we do, so it is probably another invocation of this job. */
 enum job_holder {
     HOLDER_UNKNOWN, /* nobody holds the lock, or the holders were not read */
     HOLDER_SAME_JOB,
@@ -61,8 +64,8 @@ struct job_facts {
     struct interval period; /* the period that this start belongs to */
     uint32_t identity;      /* a hash that identifies this start's command */
     struct job_record record;
-    /* The holder, and whether a waiter has our label. These are needed only if the lock was refused
-     * or the period is over. */
+    /* Who holds the lock, and whether a process with the same label as ours is waiting for it.
+     * These two fields are needed only if the lock was refused or the period is over. */
     enum job_holder holder;
     bool same_job_waits;
 };
@@ -74,7 +77,7 @@ enum once_per_event {
     ONCE_PER_HELD,    /* the lock was refused, or another run is in progress */
     ONCE_PER_DONE,    /* the cluster refused the run: the period already has a success */
     ONCE_PER_USED_UP, /* the cluster refused the run: no attempts are left */
-    /* These events come without facts. */
+    /* For these events, once_per_decide() ignores its `facts` argument. */
     ONCE_PER_OUTAGE,       /* the daemon is not running, or there is no quorum */
     ONCE_PER_FAILED,       /* the command has failed here, or has lost its lock */
     ONCE_PER_UNREPEATABLE, /* like ONCE_PER_FAILED, but we cannot retry the command */
@@ -103,7 +106,8 @@ enum once_per_reason {
     REASON_OUTAGE,
 };
 
-/* A value of `status`: exit with the status of this start's own failed attempt. */
+/* A special value of `status` in struct decision: exit with the status of this invocation's own
+ * failed attempt. */
 #define STATUS_OF_ATTEMPT (-1)
 
 struct decision {
@@ -122,25 +126,29 @@ struct moment {
 /* The state of one invocation of `lockfs run --once-per`. */
 struct once_per {
     struct once_per_rules rules;
-    struct interval period; /* zero until the first facts arrive */
-    int64_t last_chance_ms; /* the wall-clock time after which this start begins no attempt */
-    int64_t timeout_ms;     /* the --timeout deadline on the monotonic clock, or INT64_MAX */
-    /* Another start of this job may hold the lock without having recorded its run yet. We wait for
-     * that record until this time on the monotonic clock. 0 if not set. */
+    struct interval period; /* the period that this invocation belongs to; zero until it is known */
+    /* The wall-clock time after which this invocation begins no new attempt. */
+    int64_t last_chance_ms;
+    int64_t timeout_ms; /* the --timeout deadline on the monotonic clock, or INT64_MAX */
+    /* Another invocation of this job may hold the lock without having recorded its run yet. This is
+     * the deadline, on the monotonic clock, until which we wait for that run to appear in the
+     * record. 0 if the wait has not begun. */
     int64_t settled_ms;
     uint32_t attempts_begun; /* attempts in our period, as far as we have seen */
     uint32_t attempts_ended;
     int64_t pause_from_ms; /* when the last attempt ended, on the wall clock */
     uint32_t attempt;      /* the number that the next attempt would have */
     uint32_t failed;       /* the number of our latest failed attempt, or 0 */
-    bool saw_successor;    /* the previous facts showed a later start waiting for the lock */
+    /* At the previous check, an invocation for a later period seemed to be waiting for the lock. */
+    bool saw_successor;
 };
 
-/* Returns the initial state. If an outage keeps the start from learning its period, it gives up at
- * `latest_end`. */
+/* Returns the initial state of an invocation. `latest_end` is the time at which to give up if an
+ * outage prevents the invocation from finding out which period it belongs to. */
 struct once_per once_per_begin(const struct once_per_rules *rules, time_t latest_end,
                                struct moment now);
-/* Whether the start may wait in the lock's queue, instead of only trying the lock. */
+/* Whether this invocation may wait in the lock's queue. If not, it may only try to take the lock
+ * without waiting. */
 bool once_per_may_queue(const struct once_per *start, struct moment now);
 /* Decides what to do after `event`. `facts` is ignored for events that come without facts. */
 struct decision once_per_decide(struct once_per *start, enum once_per_event event,

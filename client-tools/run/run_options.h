@@ -24,7 +24,7 @@ struct options {
     char **command;
     struct lockfs_label label;
     bool has_label;  /* label.command comes from --label, not from the program's name */
-    int64_t wait_ms; /* --timeout, or a value of enum wait_limit */
+    int64_t wait_ms; /* how long to wait for the lock (--timeout), or a value of enum wait_limit */
     int held_code;   /* the exit status if somebody else holds the lock */
     bool shared;
     bool verbose;
@@ -33,17 +33,22 @@ struct options {
     bool standby;
     bool repeats; /* --attempts is given, so this process may run a failed command again */
     enum on_loss on_loss;
-    int64_t retry_ms; /* --retry-every; 0 means no retries */
-    int64_t max_ms;   /* --max-time; 0 means no limit */
-    int64_t grace_ms; /* from SIGTERM to SIGKILL, or GRACE_NOT_GIVEN */
+    /* Delay between retries during an outage or while a lockfile is in the way (--retry-every); 0
+     * means no retries. */
+    int64_t retry_ms;
+    int64_t max_ms;   /* how long the command may run (--max-time); 0 means no limit */
+    int64_t grace_ms; /* delay between SIGTERM and SIGKILL, or GRACE_NOT_GIVEN */
     /* The time from SIGTERM to SIGKILL when the lock is lost. It equals `grace_ms`, except that
      * `--on-loss stop` replaces GRACE_NOT_GIVEN by DEFAULT_GRACE_MS. */
     int64_t loss_grace_ms;
-    int64_t ttl_ms; /* --ttl; 0 means the lock's own TTL */
-    uint64_t slots; /* --slots; 0 accepts whatever limit the lock has */
+    int64_t ttl_ms; /* the TTL to request for the claim (--ttl); 0 means the lock's own TTL */
+    /* How many holders the lock must allow at a time (--slots); 0 accepts whatever limit the lock
+     * has. */
+    uint64_t slots;
     struct schedule_request schedule;
     struct health_request check;
-    /* These two are only for `lockfs lock`. */
+    /* Used only by `lockfs lock`: the manual claim to take, and what to do if the lock is already
+     * held under the same holder name. */
     struct lockfs_manual *manual;
     enum renewal renewal;
 };
@@ -55,7 +60,8 @@ bool run_options_take(const char *option, const char *value, struct options *opt
 /* Returns why the options conflict, or NULL. */
 const char *run_options_clash(const struct options *options);
 
-/* Returns the exit code, or -1 if the command is to run. */
+/* Parses the command line of `lockfs run`. Returns -1 if the command should be run, and otherwise
+ * the code to exit with. */
 int run_options_parse(int argc, char *argv[], struct options *ret_options);
 
 #endif

@@ -85,8 +85,8 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
     char line[LIMIT_CONTROL_LINE_BYTES];
 
     *ret_record = (struct record){.is_own = false};
-    /* For a lock directory, use its own attribute: its parent is unreachable if only the lock is
-     * bind-mounted. */
+    /* If the lock is a directory, read the attribute from that directory and not from its parent.
+     * The parent is unreachable if only the lock is bind-mounted. */
     if (!lock_path_join(lock_path, lock_path->unlimited ? lock_path->file : ".", path, sizeof path))
         return ENAMETOOLONG;
     char *name = strrchr(path, '/') + 1;
@@ -166,9 +166,10 @@ static uint64_t mix(uint64_t digest, const char *text)
     return hash_bytes(digest, text, strlen(text));
 }
 
-/* Returns a hash that distinguishes jobs on the same lock: of the label, or of the command line and
- * the file name within a lock directory. The rest of the path is omitted, since nodes may mount the
- * lockfs in different places. */
+/* Returns a hash that distinguishes different jobs that use the same lock. If the request has no
+ * `arguments`, the hash covers only the label. Otherwise it covers the command line and, in a lock
+ * directory, the file name. The rest of the path is omitted, since nodes may mount the lockfs in
+ * different places. */
 static uint32_t identity_of(const struct schedule *schedule)
 {
     const uint32_t most = UINT32_MAX >> LOCKFS_RUN_IDENTITY_SHIFT;
@@ -262,8 +263,9 @@ static bool is_over(const struct schedule *schedule)
     return period_now() >= schedule->run.period_end;
 }
 
-/* The holders are read only if a decision depends on them, because that costs a round trip. Reading
- * them also brings this node's copy of the record up to date. */
+/* Rereads the job's record. The list of the lock's holders is read only if a decision depends on
+ * it, because that costs a round trip. Reading the list also brings this node's copy of the record
+ * up to date. */
 int schedule_report(const struct schedule *schedule, enum lock_state lock,
                     struct job_report *ret_job, struct failure *ret_failure)
 {
@@ -306,9 +308,10 @@ static int refuse_users_job(const struct schedule *schedule, const struct record
                 schedule->path, user_name(record.owner));
 }
 
-/* Returns a time in the period that this run counts for. A run with --by-hand makes up for the
- * latest period if that failed or was missed. If it counted for the current period, that period's
- * regular run would be skipped. */
+/* Chooses the period that this run is credited to, and returns a time within it. Normally that is
+ * the current period. A run with --by-hand is instead credited to the latest past period if that
+ * period failed or was missed. Crediting it to the current period would cause the current period's
+ * regular run to be skipped. */
 static time_t due_time(const struct schedule *schedule, const struct record *record)
 {
     const time_t due = period_due(&schedule->period, schedule->request->started);
@@ -434,8 +437,9 @@ static int ask_to_begin(const struct schedule *schedule, int fd)
     return ioctl(fd, LOCKFS_IOC_BEGIN_CRON_RUN, &asked) == 0 ? 0 : errno;
 }
 
-/* Retries after ETIME for a while: after a start or a live restart, a node may grant a lock before
- * it has confirmed the date with the voters (rule C29). */
+/* Asks the cluster to begin the run, and returns 0 or a positive errno. A request that fails with
+ * ETIME is retried for a while, because after startup or a live restart, a node may grant a lock
+ * before it has confirmed the date with the voters (rule C29). */
 static int ask_until_date_is_known(const struct schedule *schedule, int fd)
 {
     enum { PAUSE_MS = 200 };

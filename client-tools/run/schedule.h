@@ -19,13 +19,16 @@ struct schedule_request {
     bool has_period;   /* the job runs once per period; implies `records` */
     bool takes_period; /* use the period from the job's record instead of `period` */
     bool is_by_hand;
-    bool is_beside_job; /* this is an --also lock of a job that has a period */
+    /* The lock is an additional lock (--also) of a periodic job, not the job's main lock. */
+    bool is_beside_job;
     struct period period;
     uint32_t attempts;
-    int64_t pause_ms;      /* the delay between attempts, or PAUSE_NOT_GIVEN */
-    char **arguments;      /* the command line that identifies the job; NULL to use the label */
-    const char *time_zone; /* if NULL, the job's recorded zone, or else this machine's */
-    time_t started;        /* when `lockfs run` was started */
+    int64_t pause_ms; /* the delay between attempts, or PAUSE_NOT_GIVEN */
+    char **arguments; /* the command line that identifies the job; NULL to use the label */
+    /* The time zone in which periods are computed; if NULL, the job's recorded zone is used, or
+     * else this machine's. */
+    const char *time_zone;
+    time_t started; /* when `lockfs run` was started */
 };
 
 struct schedule {
@@ -41,12 +44,15 @@ struct schedule {
 
 /* The facts for once_per_decide(), and the strings for messages about its decisions. */
 struct job_report {
-    struct job_facts facts; /* `facts.period` is zero in an empty report */
-    char period_words[80];  /* such as "the period from 2026-12-23 00:00:00 CET" */
+    /* Input for once_per_decide(); `facts.period` is zero in an empty report. */
+    struct job_facts facts;
+    /* The period in words, such as "the period from 2026-12-23 00:00:00 CET". */
+    char period_words[80];
     char recorded_length[LIMIT_EXPRESSION_BYTES + 1];
     /* The label of the period's successful run, or "" if unknown. */
     char done_by[sizeof((struct lockfs_label *)NULL)->command];
-    bool shares_directory; /* the path names a file in a lock that is a directory */
+    /* The path names a file inside a lock directory, so the directory is the lock. */
+    bool shares_directory;
     /* The job is due now in this machine's time zone, but not in the job's time zone. Only
      * schedule_plan() sets this. */
     bool is_due_in_other_time_zone;
@@ -57,7 +63,9 @@ enum schedule_verdict {
     SCHEDULE_DONE,
     SCHEDULE_USED_UP,
     SCHEDULE_REPLANNED, /* the job's time zone has changed meanwhile, so start over */
-    SCHEDULE_REFUSED,   /* see the failure, whose code is 75 if another attempt is in progress */
+    /* The run has not begun, and `*ret_failure` says why; its code is 75 if another attempt is in
+     * progress. */
+    SCHEDULE_REFUSED,
 };
 
 enum lock_state {
@@ -75,7 +83,8 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
  * 0, or an exit code if the record cannot be read. */
 int schedule_report(const struct schedule *schedule, enum lock_state lock,
                     struct job_report *ret_job, struct failure *ret_failure);
-/* Asks the cluster to begin the run under the claim of `fd`. */
+/* Asks the cluster to permit the run and to record its start. `fd` is the descriptor through which
+ * the job's lock is held. */
 enum schedule_verdict schedule_begin(struct schedule *schedule, int fd,
                                      struct failure *ret_failure);
 /* Whether the cluster has recorded a success in the planned period. */

@@ -15,8 +15,8 @@
 
 #include "client-tools/base/tool.h"
 
-/* The signals that are forwarded to the command. Before it runs, the first ENDING_COUNT of them end
- * this process. */
+/* The signals that are forwarded to the command. If the command has not started yet, the first
+ * ENDING_COUNT signals in this list terminate this process instead. */
 static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
                                 SIGUSR1, SIGUSR2, SIGABRT, SIGWINCH};
 enum { PASSED_ON_COUNT = sizeof passed_on / sizeof *passed_on, ENDING_COUNT = 7 };

@@ -35,7 +35,7 @@ bool await_exit(pid_t child, int64_t end_ms);
 /* The time left until `end_ms`, for poll(2). */
 int timeout_until(int64_t end_ms);
 
-/* Whether this signal ends a process that waits for a lock. */
+/* Whether this signal should make the tool exit while it is still waiting for a lock. */
 bool signal_ends(int number);
 /* Whether services treat this signal as a request to reload their configuration or reopen their
  * logs. A waiting standby ignores such signals. */

@@ -14,7 +14,7 @@
 #include "notify_relay.h"
 #include "run_options.h"
 
-/* With --standby, --retry-every has this default. */
+/* The default delay between retries (--retry-every) when --standby is given. */
 #define STANDBY_RETRY_MS 2000
 
 /* The states of a started service, as shown in STATUS=. */
@@ -35,12 +35,16 @@ struct standby {
     struct service_status status; /* the last STATUS=, which is restored after a pause */
 };
 
-/* Call this before the lock is requested. Without --standby, this and the next two functions have
- * no effect. */
+/* Starts the reporter process, which tells the service manager that the service is on standby. Call
+ * this before the lock is requested. Without --standby, this and the next two functions have no
+ * effect. */
 struct standby standby_begin(const struct options *options);
-/* Call this when the lock is held and the command is about to start. */
+/* Stops the reporter process, opens the socket for the service's own notifications, and reports the
+ * service as active. Call this when the lock is held and the command is about to start. */
 void standby_end(struct standby *standby, const struct options *options, uint64_t token);
-/* Call this at `watchdog_ms`, and whenever `relay` is readable or the state has changed. */
+/* Reports a change of `state` to the service manager, forwards the service's own notifications, and
+ * turns the watchdog back on when that is due. Call this at `watchdog_ms`, and whenever `relay` is
+ * readable or the state has changed. */
 void standby_update(struct standby *standby, enum service_state state);
 
 /* Call this in the process that executes the command, with or without --standby. It updates

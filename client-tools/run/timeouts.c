@@ -22,8 +22,9 @@
  * rest of the timeout for the probe to get a reply. */
 enum { PROBE_PARTS = 3 };
 
-/* Sends a cheap request to the top of the mount. `path` is followed only until it enters a lockfs,
- * since a lookup there may be queued behind other processes. */
+/* Tests whether the node is responsive, by sending a cheap request to the top directory of the
+ * mount that contains `path`. The path is resolved only as far as the mount, because a lookup
+ * inside the mount may be queued behind other processes. */
 static bool node_answers(const char *path)
 {
     char begun[PATH_MAX];
@@ -52,7 +53,7 @@ static pid_t start_probe(const char *path)
 
     if (pid != 0)
         return pid > 0 ? pid : 0;
-    close_from(0); /* a hung probe must not keep a pipe on our output open */
+    close_from(0); /* if our output is a pipe, a hung probe must not keep it open */
     _exit(node_answers(path) ? 0 : EXIT_UNAVAILABLE);
 }
 

@@ -14,7 +14,8 @@
 #include <sys/types.h>
 
 struct timeouts {
-    const char *path; /* any path in the mount that is probed */
+    /* A path that identifies the mount to probe; it can be anywhere in that mount. */
+    const char *path;
     int64_t timeout_ms;
     int64_t end_ms;
     int64_t answered_ms; /* when the node last answered */

@@ -18,16 +18,16 @@
 /* The kernel's limit for symbolic links in one path. */
 enum { LINKS_MAX = 40 };
 
-/* A path is resolved name by name, since realpath(3) does not reveal the links that it has
- * followed. */
+/* The state of resolving a path one component at a time. realpath(3) cannot be used, since it does
+ * not reveal which symbolic links it has followed. */
 struct walk {
     char done[PATH_MAX]; /* the part already resolved, without symbolic links; "" for "/" */
     char rest[PATH_MAX];
     int links;
     enum trust trust;
-    /* The top directory of the lockfs if the lock is a file directly in it, and otherwise NULL. Its
-     * owner can then be taken from the kernel's cache, which the lookup of the lock has
-     * refreshed. */
+    /* The top directory of the mount if the lock is a file directly in that directory, and
+     * otherwise NULL. If this is set, the directory's owner can be read from the kernel's attribute
+     * cache, because looking up the lock has just refreshed the cache. */
     const char *root;
     dev_t device;     /* the device number of the lockfs */
     bool has_entered; /* the walk has reached the lockfs */
@@ -172,8 +172,9 @@ static int check_file(const struct walk *walk, const char *file, const struct lo
     return check_owner(walk, file, status.st_uid, ret_failure);
 }
 
-/* `path` leads into a bind mount, but the file is locked through a mount of the whole tree. Checks
- * that second path, too. */
+/* Checks the owners along the lock's second path. This is needed when `path` leads into a bind
+ * mount of a part of the lockfs, but the file is actually locked through a mount of the whole
+ * lockfs. */
 static int check_path_in_whole(struct walk *walk, const char *path,
                                const struct lock_path *lock_path, struct failure *ret_failure)
 {
@@ -185,8 +186,9 @@ static int check_path_in_whole(struct walk *walk, const char *path,
                                        : fail_as_replaced(path, ret_failure);
 }
 
-/* For root's manual lock on an untrusted user's lock, requires a limit of 1. Taking one of several
- * slots would block nobody, and the owner may have raised the limit for that very purpose. */
+/* Refuses a manual lock by root if the lock belongs to an untrusted user and allows more than one
+ * holder. Taking one of several slots would block nobody, and the owner may have raised the limit
+ * for that very purpose. Returns 0 or an exit code. */
 static int check_single_slot(const struct walk *walk, const struct lock_path *lock_path,
                              struct failure *ret_failure)
 {

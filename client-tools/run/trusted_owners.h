@@ -12,9 +12,10 @@
 
 enum trust {
     TRUST_OWN,
-    /* For a manual lock taken by root. The lock may belong to anybody, since its owner can then
-     * neither remove it nor raise its limit (rule C27). Symbolic links are still checked, because
-     * they could be redirected. */
+    /* The relaxed check that is used when root takes a manual lock (`lockfs lock`). The lock may
+     * belong to any user, because while root holds it, the owner can neither remove it nor raise
+     * its limit (rule C27). The owners of symbolic links are still checked, because a link could be
+     * redirected. */
     TRUST_TO_FREEZE,
 };
 

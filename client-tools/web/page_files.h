@@ -8,7 +8,7 @@ struct page_file {
     const char *text;
 };
 
-/* Returns NULL if no file has this name. */
+/* Returns the embedded file called `name`, or NULL if there is none. */
 const struct page_file *page_file_find(const char *name);
 
 #endif

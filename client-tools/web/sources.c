@@ -45,7 +45,8 @@ static void close_pipes(int pipes[PIPE_COUNT])
     }
 }
 
-/* Returns 0 or a positive errno. */
+/* Starts the `lockfs` subcommand for source `id`, with its stdout and stderr redirected to
+ * `outputs`. Returns 0 or a positive errno. */
 static int spawn_tool(const struct sources *sources, enum source_id id,
                       const int outputs[PIPE_COUNT], pid_t *ret_pid)
 {

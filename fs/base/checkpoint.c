@@ -71,7 +71,8 @@ struct checkpoint_array {
 };
 
 struct checkpoint {
-    struct checkpoint_image *image; /* NULL before the first commit */
+    /* The image that commits write to; NULL before the first commit. */
+    struct checkpoint_image *image;
     bool logs_undo;
     uint64_t sum;
     void (*wrote)(void *context);
@@ -296,9 +297,10 @@ static inline void store(const struct checkpoint *checkpoint, volatile uint64_t 
         checkpoint->wrote(checkpoint->context);
 }
 
-/* Returns the odd weight of the word at position `at`, or 0 for the checksum itself. The checksum
- * is the weighted sum of all words, so a commit can update it without reading other words, and any
- * change of a single word changes the checksum. */
+/* Returns the factor by which the word at position `at` is multiplied in the checksum. The factor
+ * is an odd number, except that it is 0 for the word that stores the checksum. Because the checksum
+ * is the sum of these products, a commit can update it without reading other words, and any change
+ * to a single word changes the checksum. */
 static uint64_t weight_of(uint64_t at)
 {
     return at == SUM_AT ? 0 : (2 * at + 1) * UINT64_C(0x9e3779b97f4a7c15);
@@ -343,8 +345,8 @@ static void put_item(struct checkpoint *checkpoint, uint32_t array, uint32_t ite
     const char *from = item_at(checkpoint, array, item);
     const size_t bytes = item_bytes_of(&checkpoint->layout, array);
     uint64_t at = position_of(&checkpoint->layout, array, item);
-    /* Skip zero items beyond the extent: merely reading their page in the image would make the
-     * kernel allocate it. */
+    /* Skip an all-zero item that lies beyond the last item ever written. The image is already zero
+     * there, and merely reading that page would make the kernel allocate it. */
     if (item >= words[EXTENTS_AT + array]) {
         if (is_zero(from, bytes))
             return;

@@ -20,7 +20,8 @@
 struct checkpoint;
 struct checkpoint_image;
 
-/* The `memory` passed to checkpoint_init() must be zeroed and have checkpoint_size() bytes. */
+/* checkpoint_init() creates a checkpoint in `memory`, which must be zeroed. checkpoint_size()
+ * returns the number of bytes that it needs. */
 size_t checkpoint_size(void);
 struct checkpoint *checkpoint_init(void *memory);
 

@@ -13,9 +13,11 @@
 #define INO_FOLDED   UINT64_C(0x40000000) /* locks and ordinary files with large IDs */
 #define INO_NAMES    UINT64_C(0x80000000) /* files in lock directories */
 #define INO_CONTROLS UINT64_C(0xc0000000) /* control files */
-/* Files in a lock directory whose name now belongs to another claim. */
+/* Files in lock directories that have been replaced: the file's name now refers to another
+ * claim. */
 #define INO_REPLACED UINT64_C(0xe0000000)
-/* Fake numbers, which keep a program from recognizing a lockfile as its own. */
+/* Fake inode numbers that are reported for lockfiles while there is no quorum. They keep a program
+ * from concluding that a lockfile is still the one that it created. */
 #define INO_MASKED UINT64_C(0xf0000000)
 #define INO_END    UINT64_C(0xffffffff)
 

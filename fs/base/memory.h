@@ -33,8 +33,8 @@ void checkpoint_mark(struct checkpoint_array *array, uint32_t item);
 struct slab {
     char *items;
     struct checkpoint_array *checkpointed; /* NULL if the slab is not part of a checkpoint */
-    uint64_t *visits;                      /* incremented on each access to an item, unless NULL */
-    uint64_t secret;                       /* randomizes the shape of range trees (range_tree.h) */
+    uint64_t *visits; /* counts accesses to items, as a measure of the work done; may be NULL */
+    uint64_t secret;  /* randomizes the shape of range trees (range_tree.h) */
     uint32_t item_bytes;
     uint32_t capacity;
     uint32_t used;

@@ -35,7 +35,8 @@ static void reach_of(struct range_node *node, const struct range_node *child)
     node->any_exclusive = node->any_exclusive || child->any_exclusive;
 }
 
-/* Recomputes the maxima of a node from its children. */
+/* Recomputes a tree node's `end_max`, `exclusive_end_max` and `any_exclusive` from its own range
+ * and its children. */
 static void sum_up(const struct slab *slab, enum range_tree tree, uint32_t slot)
 {
     const struct range *range = range_at(slab, slot);

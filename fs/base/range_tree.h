@@ -26,10 +26,11 @@ struct range_node {
     bool any_exclusive; /* whether this subtree contains an exclusive range */
 };
 
-/* Must be the first member of its slab item, and must not be changed while it is in a tree. */
+/* A byte range that can be linked into range trees. It must be the first member of its slab item,
+ * and must not be changed while it is in a tree. */
 struct range {
     uint64_t start;
-    uint64_t end; /* inclusive */
+    uint64_t end; /* the last byte of the range (inclusive) */
     bool exclusive;
     struct range_node nodes[RANGE_TREES];
 };

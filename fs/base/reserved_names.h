@@ -83,8 +83,9 @@ static inline bool names_is_holders(enum control control)
 /* Like NAMES_XATTR_JOB, for a caller that does not accept another user's job (no
  * LOCKFS_RUN_ANY_OWNER). */
 #define NAMES_XATTR_OWN_JOB NAMES_XATTR_PREFIX "own."
-/* The prefix of the extended attributes that list a lock's fencing state. The name of a page
- * follows it (fs/node/control/fence_pages.c). */
+/* The prefix of the extended attributes that list a lock's fencing state. The list is split into
+ * pages, and each attribute's name is this prefix followed by the name of a page
+ * (fs/node/control/fence_pages.c). */
 #define NAMES_XATTR_FENCES NAMES_XATTR_PREFIX "fences."
 
 /* flock(2) on a lock directory is redirected to the file with this name in it

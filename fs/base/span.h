@@ -4,7 +4,8 @@
 
 #include <stddef.h>
 
-/* The span does not own the bytes, and they need not be NUL-terminated. */
+/* A reference to `len` bytes. The span does not own the bytes, and they need not be
+ * NUL-terminated. */
 struct span {
     const char *data;
     size_t len;

@@ -22,7 +22,8 @@ void text_string(struct text *text, const char *string)
     text_add(text, (struct span){string, strlen(string)});
 }
 
-/* Produces two digits per division, for speed: every logged event contains several numbers. */
+/* Writes `number` in decimal. It produces two digits per division for speed, since every logged
+ * event contains several numbers. */
 char *text_put_number(char *to, uint64_t number)
 {
     static const char pairs[] = "00010203040506070809101112131415161718192021222324"
@@ -51,7 +52,9 @@ void text_next_number(struct text *text, uint64_t number)
     text_number(text, number);
 }
 
-/* Adds `number` divided by `unit`, a power of ten, with all decimal places unless it is whole. */
+/* Appends the quotient `number` / `unit` in decimal. `unit` must be a power of ten. A whole number
+ * is written without a fraction; otherwise all decimal places are written, including trailing
+ * zeros. */
 static void add_fraction(struct text *text, uint64_t number, uint32_t unit)
 {
     text_number(text, number / unit);

@@ -221,7 +221,7 @@ static void repeat_outcome(struct fence_table *table, uint32_t row, const struct
         table->rows[row].delivered_version = 0;
 }
 
-/* Applies an action whose change to the fence table must be saved without delay. */
+/* Applies a node action to the fence table, and requests an immediate save of the table. */
 static void note_urgently(struct fencer_link *self, const struct node_action *action)
 {
     struct fence_table *table = self->watch.table;
@@ -340,15 +340,16 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
          * worker inherits the table. */
         if (self.watch.table)
             self.watch.table->has_all_promises = false;
-        /* Delete the file. The next daemon then honors every lease, so requests need not wait for
-         * promises to be saved. */
+        /* Delete the file `holders`. Without it, the next daemon keeps all claims until their
+         * leases expire, so requests need not wait for promises to be saved. */
         if ((error = fence_file_remove(directory)))
             exit_for_stale_file(config->data, error);
         counts->promises_written = UINT64_MAX;
         return NULL;
     }
-    /* Start the promise counter of a new table from the clock, so that its numbers exceed the
-     * previous worker's even if this worker took over without that worker's table. */
+    /* In a new table, initialize the promise counter from the clock. The counter is then higher
+     * than any value that the previous worker used, even if that worker's table was not
+     * inherited. */
     if (!self.watch.table->id)
         self.watch.table->promises_queued = clock_ns();
     counts->promises_queued = self.watch.table->promises_queued;
@@ -376,8 +377,8 @@ void fencer_link_end_last_mount(struct fencer_link *self)
         table->has_all_promises = false;
     name_table(table);
     if (table->rows_end)
-        /* Save the file with this table's ID, from which the previous daemon's fencer learns that
-         * this daemon now handles the lockfiles. */
+        /* Write this table's ID to the file `holders`. When the previous daemon's fencer sees the
+         * new ID, it knows that this daemon has taken over the fencing of lockfile holders. */
         save(self);
     fencer_watch_end_mount(&self->watch, FENCE_DAEMON_DIED);
 }

@@ -22,8 +22,8 @@
 struct fencer_link;
 
 struct fencer_link_handler {
-    /* Delivers a report from the fencer. Return false if the node cannot accept it yet, and it will
-     * be offered again. */
+    /* Delivers a report from the fencer to the node. Returns false if the node cannot accept the
+     * report yet, in which case the report is offered again later. */
     bool (*fenced)(void *context, const struct fence_report *report);
     void (*promises_written)(void *context); /* more promises have been saved to the file */
 };
@@ -61,9 +61,10 @@ bool fencer_link_is_saving(const struct fencer_link *self);
 void fencer_link_end_mount(struct fencer_link *self, enum fence_cause cause);
 void fencer_link_close(struct fencer_link *self);
 
-/* Kills the holders that a crashed daemon has left running, according to the file `holders` in the
- * locked data directory. Call it before the data are set aside: the new cluster knows nothing of
- * their locks, and would grant them to others. */
+/* Kills the lock holders that a crashed daemon has left running. They are listed in the file
+ * `holders` in the data directory, which must be locked. Call this before the old cluster's data is
+ * replaced: the new cluster knows nothing of these holders' locks, and would grant them to
+ * others. */
 void fencer_link_end_old_cluster(const struct config *config, int directory);
 
 #endif

@@ -109,8 +109,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* At the limit of concurrent backups, kills the least recently read copy, so that stalled readers
- * cannot block new backups. */
+/* If LIMIT_BACKUPS backups are in progress, kills the child process of the backup that was least
+ * recently read, so that stalled readers cannot block new backups. */
 static void make_room(const struct daemon *daemon)
 {
     struct frozen_copy *oldest = NULL;

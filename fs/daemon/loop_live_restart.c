@@ -133,10 +133,11 @@ static bool uses_disk(const struct daemon *daemon)
            fencer_link_is_saving(daemon->fencer_link) || daemon->send_queue.first;
 }
 
-/* Makes all writes durable before exiting. No lease is renewed between two workers, so the next one
- * must not have to wait for the disk. This worker keeps serving meanwhile, however long that takes.
- * The log is halted last, because the quorum may depend on it. Entries that arrive after that are
- * never acknowledged, so the leader resends them to the next worker. */
+/* Makes all writes durable before this worker exits. No lease is renewed until the next worker has
+ * taken over, so that worker must not have to wait for the disk. This worker keeps serving requests
+ * however long the writes take. It stops writing the log last, because the cluster may need this
+ * node for a quorum. Entries that arrive afterwards are never acknowledged, so the leader resends
+ * them to the next worker. */
 static struct handover finish_writing(struct daemon *daemon)
 {
     supervised_waits_for_disk();

@@ -26,7 +26,8 @@ static int peek_at_data(struct daemon *daemon)
     return 0;
 }
 
-/* Whether a replacement of the data has begun, and the previous cluster is still intact. */
+/* Whether the node can still go back to its previous cluster: a replacement of its data has begun,
+ * but the previous cluster's data is still intact. */
 static bool can_return(const struct data_dir *data_dir)
 {
     static struct cluster previous;
@@ -111,8 +112,9 @@ static enum exit_code prepare_check(struct daemon *daemon)
     return lacks_key ? EXIT_REMOVED : check_joined(daemon) ? EXIT_DONE : EXIT_NOT_HELD;
 }
 
-/* `lockfs join` and a waiting daemon may try to join at the same time. The command waits for the
- * lock of the data directory; the daemon gives up and tries later. */
+/* Locks the data directory and joins the cluster. `lockfs join` and a daemon that is waiting for a
+ * cluster may try this at the same time. If the directory is already locked, `lockfs join` waits,
+ * whereas the daemon gives up and tries again later. */
 static int prepare_join(struct daemon *daemon)
 {
     const bool only_tries = daemon->config->prepare == CONFIG_STEP_TRY;

@@ -39,7 +39,8 @@ struct queued_message {
     uint64_t first;
     uint64_t last;
     struct bytes read;
-    struct bytes tail; /* the entries that were in memory */
+    /* The message's remaining log entries, which were still in memory and need no disk read. */
+    struct bytes tail;
     int error;
 };
 
@@ -135,7 +136,8 @@ void loop__close_send_queue(struct daemon *daemon)
     }
 }
 
-/* Returns the index of the message's last entry that is no longer in memory, or 0 if all are. */
+/* Returns the index of the last log entry in `message` that must be read from disk, or 0 if all of
+ * its entries are still in memory. */
 static uint64_t last_on_disk(const struct daemon *daemon, const struct raft_message *message)
 {
     char buffer[LIMIT_COMMAND_BYTES];
@@ -172,8 +174,9 @@ static bool has_chunk(const struct raft_message *message)
     return message->type == RAFT_MESSAGE_SNAPSHOT && message->snapshot.bytes > 0;
 }
 
-/* Fills in a queued message. For a snapshot chunk, this fails if the offset is beyond the end, or
- * if a newer snapshot exists, which the node will then ask to send instead. */
+/* Fills in `queued` from `message`, and returns false on failure. A snapshot chunk fails if its
+ * offset is beyond the end of the snapshot, or if a newer snapshot exists. In the latter case, the
+ * node will ask for the newer snapshot to be sent instead. */
 static bool prepare(const struct daemon *daemon, struct raft_message message, uint64_t on_disk,
                     struct queued_message *queued)
 {

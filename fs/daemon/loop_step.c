@@ -164,8 +164,9 @@ static void carry_out(void *context, const struct node_action *action)
     }
 }
 
-/* Returns how long the virtual machine was paused since the last check. During a live restart the
- * check is postponed, because there is no lease to shorten until the checkpoint is loaded. */
+/* Returns how long the virtual machine was paused since the last check. That time is deducted from
+ * the node's lease. During a live restart the check is postponed until the checkpoint is loaded,
+ * because the node has no lease before then. */
 static uint64_t check_pause(const struct daemon *daemon)
 {
     static struct report_limit limit;

@@ -34,7 +34,7 @@ struct cluster_settings {
 /* The term and the voters according to a node's own log. */
 struct cluster_view {
     uint64_t term;
-    uint32_t voters; /* the number of voters; 0 if the node itself is not one */
+    uint32_t voters; /* the number of voters; 0 if the node itself is not a voter */
 };
 
 struct cluster_name {
@@ -50,15 +50,18 @@ struct cluster_member {
      * the sender's data directory is outdated. */
     uint64_t starts;
     uint64_t last_start;
-    /* 0 for the data directory that originally joined. A clone that replaces it gets a higher
-     * generation. Generations are compared before `starts`, so the replaced original cannot
-     * overtake the clone by restarting often. */
+    /* Distinguishes successive copies of the member's data directory. It is 0 for the directory
+     * that originally joined, and a clone that replaces that directory gets a higher number.
+     * Generations are compared before `starts`, so the replaced original cannot overtake the clone
+     * by restarting often. */
     uint64_t generation;
     /* The highest log position that the member has reported, kept to detect a rollback of its disk
      * (rule C33). */
     struct log_position progress;
-    bool learner;                        /* the member never votes, and no node connects to it */
-    char address[CLUSTER_ADDRESS_BYTES]; /* for a learner, the host from which it connects */
+    bool learner; /* the member never votes, and no node connects to it */
+    /* Where to connect to the member. For a learner, this is instead the host from which the
+     * learner connects. */
+    char address[CLUSTER_ADDRESS_BYTES];
 };
 
 struct cluster {
@@ -85,7 +88,7 @@ struct cluster {
      * used. */
     bool outdated;
     bool is_clone;            /* the data directory is a clone; detected again at each start */
-    struct cluster_view view; /* used only in hellos */
+    struct cluster_view view; /* the sender's term and voter count; used only in hellos */
     size_t members_count;
     /* The members, including this node, sorted by id. The arrays come last, so that their unused
      * pages take no memory. */
@@ -95,8 +98,8 @@ struct cluster {
     struct member_names names;
 };
 
-/* Use these instead of an initializer or an assignment, which would touch the unused parts of the
- * large arrays. */
+/* These reset and copy a struct cluster. Use them instead of an initializer or an assignment, which
+ * would touch the unused parts of the large arrays. */
 void cluster_clear(struct cluster *cluster);
 void cluster_copy(struct cluster *to, const struct cluster *from);
 /* Whether `cluster` was changed after `copy` was made by cluster_copy(). */

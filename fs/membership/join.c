@@ -22,8 +22,9 @@
 #include "fs/base/defaults.h"
 #include "membership_internal.h"
 
-/* A member that has answered may already have proposed this node's member record, so
- * MEMBERSHIP_TRY_JOIN keeps retrying for this long. */
+/* How long MEMBERSHIP_TRY_JOIN keeps retrying after a member has asked this node to wait. That
+ * member may already have proposed this node's member record. This also limits how long a learner
+ * tries to rejoin after its key was refused. */
 enum { RECORD_WAIT_MS = 30000 };
 
 /* Whom to ask */
@@ -38,8 +39,9 @@ static void add_entry(struct inquiry *inquiry, const struct peer_address *addres
         inquiry->entries[inquiry->entries_count++] = *address;
 }
 
-/* The voters named in the join token may all have been replaced. So a former member also asks the
- * members that it knew, newest first. */
+/* Builds the list of addresses to try, starting with the addresses in the join token. The voters
+ * named there may all have been replaced, so a node that has been in this cluster before adds the
+ * voters and spares that it knew, newest first. */
 static void choose_entries(struct membership *membership)
 {
     const struct join_token *join_token = membership->config.join_token;
@@ -129,7 +131,8 @@ static void resolve_next_entry(struct membership *membership)
     }
 }
 
-/* Chooses the port of this node, in case the member at `address` asks for one. */
+/* Chooses the address on which this node will listen if the member at `address` asks it to open a
+ * port. */
 static void choose_port(struct membership *membership, struct peer_address address)
 {
     strcpy(membership->inquiry.listen, membership->config.listen);
@@ -319,8 +322,9 @@ void membership_unreachable(struct membership *membership, const char *why)
     hang_up(membership, ANSWER_NONE);
 }
 
-/* Opens the port on the first call, and then checks whether the member's probe to `address` has
- * timed out. Returns false after reporting why this node cannot join. */
+/* Handles a member's demand that this node be reachable at `address`. The first call opens the
+ * port. Later calls check whether the member's test connection (the probe) is overdue. Returns
+ * false after reporting why this node cannot join. */
 static bool await_probe(struct membership *membership, const char *address)
 {
     struct inquiry *inquiry = &membership->inquiry;

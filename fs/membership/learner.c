@@ -13,9 +13,10 @@
  */
 #include "membership_internal.h"
 
-/* Starts to count the time since a peer's last heartbeat when a connection to it is first expected,
- * and stops when there is none and none is expected. Learners connect only to voters, so a newly
- * promoted spare would otherwise think that all learners have been down for a long time. */
+/* Starts or stops measuring how long a peer has been silent. The measurement starts when a
+ * connection to the peer is first expected, and stops when the peer is neither connected nor
+ * expected to be. Learners connect only to voters, so a newly promoted spare would otherwise think
+ * that all learners have been down for a long time. */
 static void expect(struct node_io_peer *peer, bool is_expected, uint64_t now_ms)
 {
     if (is_expected && !peer->heard_ms)
@@ -63,8 +64,9 @@ void membership__postpone_search(struct membership *membership)
     membership->search = (struct search){.due_ms = read_clock_ms(membership) + LIMIT_SILENT_MS};
 }
 
-/* Returns the search's address number `at`. Returns NULL for this node, and for a member that is
- * up, whose pings name the voters anyway. */
+/* Returns the address at position `at` in the search order: first the join token's addresses, then
+ * the members' addresses. Returns NULL for this node, and for a member that is up, because that
+ * member's pings list the voters anyway. */
 static const char *address_at(const struct membership *membership, size_t at)
 {
     if (at < membership->cluster.invited_at_count)

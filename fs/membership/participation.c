@@ -63,9 +63,9 @@ void participation_update(struct participation *participation, const struct asse
     const struct tally tally = count_assessments(voters, count);
     const bool is_clone = participation->state != PARTICIPATION_ORIGINAL;
 
-    /* One voter may be wrong, so it takes two to exclude an original permanently. But that voter
-     * may also be right, so the original abstains from elections meanwhile. For a clone, one
-     * objection is enough. */
+    /* An original is excluded permanently only if two voters call its data outdated, because a
+     * single voter may be wrong. That voter may also be right, so the original abstains from
+     * elections while the objection lasts. A clone is excluded after a single objection. */
     participation->abstains_until_ms =
         tally.call_outdated ? tally.accused_ms + LIMIT_ABSTAIN_MS : 0;
     if (tally.call_outdated >= 2 || (is_clone && (tally.call_outdated || tally.hear_original))) {

@@ -25,7 +25,8 @@
 
 enum participation_state {
     PARTICIPATION_ORIGINAL,
-    PARTICIPATION_CLONE_ASKS, /* asks whether it is outdated or its original is running */
+    /* The clone asks the voters whether its data is outdated or its original is still running. */
+    PARTICIPATION_CLONE_ASKS,
     /* Waits for a leader, which may know of entries that the clone lacks. */
     PARTICIPATION_CLONE_ACCEPTED,
     PARTICIPATION_CLONE_ANNOUNCES,  /* sends a new generation, so voters refuse the original */
@@ -37,7 +38,8 @@ enum participation_state {
 struct assessment {
     enum assessment_kind {
         ASSESSMENT_NONE,
-        ASSESSMENT_ACCEPTS,       /* the voter accepts this node, but lacks its generation */
+        /* The voter accepts this node, but has not stored the node's current generation. */
+        ASSESSMENT_ACCEPTS,
         ASSESSMENT_KNOWS,         /* the voter accepts this node, and has stored its generation */
         ASSESSMENT_OUTDATED,      /* the voter knows of a later start or generation of this node */
         ASSESSMENT_ORIGINAL_RUNS, /* the voter refuses this clone, as the original is connected */
@@ -58,9 +60,10 @@ struct participation {
     bool had_other_voters; /* there has been another voter since this node started */
 };
 
-/* Whether the assessment of a voter or spare counts as a voter's. The voters may have changed since
- * a clone was made, and the clone's log is not updated before it is accepted. So a clone believes
- * any such member that claims to be a voter. */
+/* Whether the member that gave `assessment` should be counted as a voter. `votes_by_log` says
+ * whether this node's log lists it as a voter. A clone cannot rely on its log, because the voters
+ * may have changed since the copy was made, and the log is not updated until the clone is accepted.
+ * So a clone believes any member, other than a learner, that claims to be a voter. */
 bool participation_counts_as_voter(const struct participation *participation,
                                    const struct assessment *assessment, bool votes_by_log);
 
@@ -69,15 +72,17 @@ bool participation_counts_as_voter(const struct participation *participation,
 void participation_update(struct participation *participation, const struct assessment *voters,
                           size_t count);
 
-/* Call this if this node is the only voter, and a spare calls its data outdated or also claims to
- * be the only voter. No other voter can decide the matter, and two clusters must not both continue.
- * So this node continues only if it has had other voters since it started, and the spare has no
- * later term. */
+/* Decides whether this node, the only voter, may continue after a spare has called the node's data
+ * outdated or has claimed to be the only voter itself. No other voter can decide the matter, and
+ * two clusters must not both continue. So this node continues only if there have been other voters
+ * since it started, and the spare does not have a later term. Otherwise the state becomes
+ * PARTICIPATION_REFUSED. */
 void participation_doubt_only_voter(struct participation *participation, bool spare_has_later_term);
 
-/* Call this for each message that Raft wants to send. Returns true when the state changes to
- * PARTICIPATION_CLONE_ANNOUNCES. The caller must then store a new generation, forget all
- * assessments, and send new hellos. */
+/* Advances an accepted clone to PARTICIPATION_CLONE_ANNOUNCES if `message` is not part of an
+ * election. Call this for each message that Raft wants to send. Returns true if the state has
+ * changed. The caller must then store a new generation, forget all assessments, and send new
+ * hellos. */
 bool participation_begin_announcing(struct participation *participation,
                                     const struct raft_message *message);
 

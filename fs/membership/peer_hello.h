@@ -73,7 +73,7 @@ struct peer_carried {
     char bytes[LIMIT_PEER_CARRIED_BYTES];
 };
 
-/* Both return the encoded length. */
+/* These encode a hello or an answer into `buffer`, and return its length. */
 size_t peer_encode_hello(const struct peer_hello *hello, char buffer[LIMIT_PEER_HELLO_BYTES]);
 size_t peer_encode_answer(const struct peer_answer *answer, char buffer[LIMIT_PEER_HELLO_BYTES]);
 

@@ -26,9 +26,10 @@
  * as down. */
 enum { CONFIRM_MS = 2 * LIMIT_SILENT_MS };
 
-/* Returns the highest key number that any member has, since a member may hold an offer that never
- * reached this node. A learner could exhaust the numbers by reporting a huge one, so its number
- * counts only if a few missed offers explain it. */
+/* Returns the highest key number that any member has. Other members are included because they may
+ * have been offered a key that never reached this node. A learner's key number is ignored if it is
+ * further ahead than a few missed offers can explain. Otherwise a learner could use up all key
+ * numbers by reporting a huge value. */
 static uint64_t newest_key(const struct membership *membership)
 {
     const uint64_t own = peer_keys_newest(&membership->cluster.keys);
@@ -41,8 +42,8 @@ static uint64_t newest_key(const struct membership *membership)
     return newest;
 }
 
-/* Returns why this node cannot change the key now, or NULL if it can offer one to all members that
- * are up. */
+/* Returns the reason why this node cannot change the key now, or NULL if it is able to offer a new
+ * key to all members that are up. */
 static const char *why_not_now(const struct membership *membership)
 {
     if (membership->rekey.stage != REKEY_IDLE || membership->next_offer.number)
@@ -189,8 +190,8 @@ void membership__advance_rekey(struct membership *membership)
         if (now_ms >= membership->rekey.end_ms)
             finish(membership, true);
     } else if (!membership_is_storing(membership)) {
-        /* Write the switch to the new key to disk. If another write had been in flight, its
-         * completion would call this function again. */
+        /* Record on disk that the new key is now the current key. This is put off while another
+         * write is in progress; this function is called again when that write completes. */
         membership->rekey.stage = REKEY_STORES_SWITCH;
         membership__store_later(membership);
     }

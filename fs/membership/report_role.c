@@ -47,7 +47,7 @@ static bool describe_role(const struct membership *membership, const struct memb
     return self->learner || voters == RAFT_VOTERS_MAX || (voters % 2 == 1 && servers <= voters + 1);
 }
 
-/* A node that has joined learns its first term from the leader. */
+/* Whether this newly joined node has heard from a leader. Its term is 0 until then. */
 static bool has_heard_leader(const struct membership *membership)
 {
     return node_term(membership->node) != 0;

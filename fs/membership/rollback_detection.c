@@ -37,8 +37,9 @@ void membership__record_position(const struct membership *membership, struct mem
     member->progress_is_unstored = true;
 }
 
-/* Writes the recorded positions to disk periodically, and at once if a member has stopped
- * responding. Its machine may be down, which is when disks are rolled back. */
+/* Writes the recorded log positions to disk periodically, and at once if a member has stopped
+ * responding. That member's machine may be down, and its disk may be rolled back before it
+ * returns. */
 void membership__store_progress(struct membership *membership, uint64_t now_ms, bool is_last_chance)
 {
     bool is_due = false;

@@ -27,7 +27,7 @@ struct node {
         bool led_alone; /* this node was the leader, and the only voter */
     } checkpointed;
     uint64_t applied_work;
-    uint64_t advanced;  /* the applied index at the last advance() */
+    uint64_t advanced;  /* the last applied index that `session` and `requests` were notified of */
     bool is_unfinished; /* the last event postponed finish_step() to the next event */
 };
 

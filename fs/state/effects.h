@@ -64,7 +64,9 @@ struct effect {
     enum claim_kind kind;
     enum claim_mode claim_mode;
     struct process process;
-    uint32_t shown_pid; /* PID of the file's opener, if shown instead of `process`; else 0 */
+    /* PID of the process that opened the file, to be displayed instead of `process`; 0: display
+     * `process`. */
+    uint32_t shown_pid;
     struct label label;
     struct span set_aside; /* LOCKFILE_REMOVED: its new name, if it was only renamed */
     bool unclean; /* ENDED: the claim was lost, not released, so the lock's `.delay` applies */

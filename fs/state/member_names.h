@@ -21,7 +21,8 @@ struct member_names {
 
 /* Makes `names` a copy of those in the table. Returns whether any of them has changed. */
 bool member_names_update(struct member_names *names, const struct lock_table *table);
-/* Whether the table has not caught up with the copy yet. `names` may be NULL. */
+/* Whether the saved copy `names` is more recent than the member names in the table. Returns false
+ * if `names` is NULL. */
 bool member_names_are_newer(const struct member_names *names, const struct lock_table *table);
 /* Returns the name of the member `id`, or NULL if it has none. */
 const char *member_names_get(const struct member_names *names, uint64_t id);

@@ -43,7 +43,8 @@ struct file_view {
     uint64_t create_token; /* token of the O_EXCL claim; 0 if there is none */
     uint64_t create_node;
     uint64_t create_handle;
-    uint32_t mode; /* mode, uid and gid were set by the O_EXCL claim */
+    /* Permission bits; with `uid` and `gid`, as given when the file was created by O_EXCL. */
+    uint32_t mode;
     uint32_t uid;
     uint32_t gid;
     struct process process; /* the process that took the O_EXCL claim */
@@ -68,7 +69,8 @@ struct claim_view {
     uint32_t ttl_ms;
     uint32_t slot_number; /* the holder's number in a lock with a limit, from 1; 0: none */
     struct process process;
-    uint32_t shown_pid; /* the PID to display: that of `process` or of the file's opener */
+    /* The PID to display: `process.pid`, or the PID of the process that opened the file. */
+    uint32_t shown_pid;
     struct label label; /* not a copy: the texts are valid only until the table changes */
     int64_t stamp_ms;   /* when the claim was granted, or the waiter queued */
     uint64_t incarnation;
@@ -86,8 +88,8 @@ struct claim_view {
      * gaps that others hold; lock_table_next_range() returns its exact ranges. */
     uint64_t range_start;
     uint64_t range_end;
-    /* The token of the grant with which the owner began its present, uninterrupted hold on the
-     * file. For an O_EXCL or flock claim, this is its own token. */
+    /* The token of the grant since which the owner has held some part of the file without
+     * interruption. For an O_EXCL or flock claim, this is the claim's own token. */
     uint64_t since;
     bool deadlock;   /* waiters only: it closed a cycle of waits when it was queued */
     bool is_standby; /* waiters only: the caller expects to wait for a long time */
@@ -149,7 +151,9 @@ bool lock_table_prev_claim_on(const struct lock_table *table, uint64_t lock, str
 struct claim_selection {
     uint64_t node;
     const uint64_t *fcntl_owner;
-    bool is_abandoned; /* only claims that are manual, revoked, or of a suspect or old session */
+    /* Match only claims that are manual or revoked, or whose session is suspect (out of contact
+     * with the leader) or no longer current. */
+    bool is_abandoned;
 };
 
 /* Like lock_table_prev_claim_on(), but skips claims that do not match. This is much faster than
@@ -182,8 +186,8 @@ uint64_t lock_table_walk(const struct lock_table *table, uint32_t *cursor);
  * the table does not have. */
 typedef bool claim_filter(const void *context, const struct claim_view *claim);
 
-/* Like lock_table_get_file(), but the file exists only if at least one of its claims is accepted.
- * `counts` is asked about the claims of `node`; those of other nodes are always accepted. */
+/* Like lock_table_get_file(), but ignores the claims of `node` for which the filter `counts`
+ * returns false. If the file has no other claims, it is treated as nonexistent. */
 bool lock_table_get_file_if(const struct lock_table *table, uint64_t lock, struct span name,
                             uint64_t node, claim_filter *counts, const void *context,
                             struct file_view *ret_view);

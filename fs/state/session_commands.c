@@ -12,8 +12,9 @@
 
 #include "lock_table_internal.h"
 
-/* Whether the previous daemon must be dead. That is so if the new daemon holds the lock on the same
- * file in the data directory, during the same boot of the machine. */
+/* Whether the command proves that the node's previous daemon is dead. It does if the new daemon has
+ * locked the same file in the data directory that the previous daemon kept locked, and the machine
+ * has not rebooted in between. */
 static bool proves_dead(const struct table_session *older, const struct command *command)
 {
     return command->start.file_inode && older->file_inode == command->start.file_inode &&
@@ -37,7 +38,8 @@ static struct table_session session_from(const struct command *command)
     return session;
 }
 
-/* Reuses the previous incarnation's record for the new one. Its claims must have ended. */
+/* Reuses the session record of the previous incarnation for the new incarnation. All claims of the
+ * previous incarnation must have ended. */
 static void take_over(struct lock_table *table, struct table_session *session,
                       const struct command *command)
 {
@@ -76,8 +78,8 @@ static void retire(struct applying *applying, uint32_t slot, enum effect_cause c
     lock_table__set_session_state(applying->table, session, TABLE_SESSION_RETIRED);
 }
 
-/* The node has left the cluster. Its waits end, its claims stay until they expire, and its session
- * is deleted with its last claim. */
+/* Retires the session of a node that has left the cluster. The session's waiters are dropped. Its
+ * claims stay until they expire, and the session is deleted once it holds nothing. */
 static void retire_node(struct applying *applying, uint64_t node)
 {
     const uint32_t slot = lock_table__session(applying->table, node);
@@ -116,9 +118,9 @@ static int begin_session(struct applying *applying)
     return 0;
 }
 
-/* Ends the waits of an incarnation whose daemon is dead or whose lease has expired, and one batch
- * of its claims, which bounds the work of the command (rule C28). Returns false if more claims
- * remain to be ended. */
+/* Cleans up after an incarnation whose daemon is dead or whose lease has expired. Drops all its
+ * waiters, but ends only one batch of its claims, so that the work of one command is bounded (rule
+ * C28). Returns false if more claims remain to be ended. */
 static bool end_batch(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -215,8 +217,8 @@ int lock_table__expire_claim(struct applying *applying)
     return 0;
 }
 
-/* The session that a leader's command names, if it is the current one of its node and has not
- * ended. */
+/* Returns the slot of the session that a leader's command refers to. Returns 0 unless that session
+ * is its node's current session and has not ended. */
 static uint32_t living_session(const struct applying *applying)
 {
     const struct command *command = applying->command;
@@ -243,8 +245,9 @@ int lock_table__set_suspect(struct applying *applying, bool suspect)
     if (!slot)
         return -ESTALE;
     session_at(applying->table, slot)->suspect = suspect;
-    /* Check the queues in which this session waits for grants again. The waiters of a suspect
-     * session are skipped, so a different waiter may now be next in line. */
+    /* Recheck every queue in which this session has a waiter. The waiters of a suspect session,
+     * from which the leader has not heard for some time, are skipped, so a different waiter may now
+     * be next in line. */
     lock_table__unsettle_waits(applying, slot);
     return 0;
 }

@@ -171,7 +171,7 @@ void lock_table__record_result(struct applying *applying, const struct command_r
     if (!applying->is_numbered)
         return;
     struct result kept = {applying->command->seq, *result};
-    kept.of.over_quota = 0; /* snapshots store neither this nor `distrusted` */
+    kept.of.over_quota = 0; /* Clear the two members that snapshots do not store. */
     kept.of.distrusted = false;
     lock_table__keep_result(applying->table, session_at(applying->table, applying->session), &kept);
 }

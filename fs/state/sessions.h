@@ -29,8 +29,8 @@ bool lock_table_get_session(const struct lock_table *table, uint64_t node,
                             struct session_view *ret_view);
 /* Whether there is a session of this incarnation, current or not. */
 bool lock_table_has_session(const struct lock_table *table, uint64_t node, uint64_t incarnation);
-/* Gets the result of command `seq` of a node's current session. Returns false if it is not stored,
- * or no longer. */
+/* Gets the result of command `seq` of a node's current session. Returns false if the result has not
+ * been stored or has already been discarded. */
 bool lock_table_get_result(const struct lock_table *table, uint64_t node, uint64_t seq,
                            struct command_result *ret_result);
 
@@ -47,9 +47,10 @@ struct held_counts lock_table_held_by(const struct lock_table *table, uint64_t n
  * at the end. */
 bool lock_table_walk_sessions(const struct lock_table *table, uint32_t *cursor,
                               struct session_view *ret_view);
-/* These iterate over a session's claims in order of token, and over its waiters in order of
- * position. Pass 0 to get the first. They are fast if the session has a claim or waiter with the
- * given number, or with that number plus one. */
+/* These get a session's first claim with a token above `after_token`, and its first waiter with a
+ * queue position above `after_position`. Pass 0 to begin an iteration. The lookup is fast if the
+ * session has a claim or waiter whose token or position is the value passed, or that value plus
+ * one. */
 bool lock_table_next_claim_of(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                               uint64_t after_token, struct claim_view *ret_view);
 bool lock_table_next_waiter_of(const struct lock_table *table, uint64_t node, uint64_t incarnation,
@@ -69,9 +70,10 @@ bool lock_table_handle_holds(const struct lock_table *table, uint64_t node, uint
                              uint64_t handle, uint64_t except);
 bool lock_table_handle_waits(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                              uint64_t handle);
-/* `processes` lists a process and then its ancestors. Returns the token of a claim of `node` whose
- * file was opened by the nearest of them, or 0. Claims that the first process has requested itself
- * are ignored. */
+/* Finds the claim under which a process is running. `processes` lists the process, its parent, its
+ * grandparent and so on. Among the claims of `node` whose files were opened by one of these
+ * processes, returns the token of the claim whose opener comes first in the list, or 0 if none is
+ * found. Claims that `processes[0]` has requested itself are ignored. */
 uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t node,
                                      const struct process *processes, size_t count);
 

@@ -69,8 +69,9 @@ static void add_itself(struct write_set *write_set, const struct lock_table *tab
     add(write_set, WRITE_SET_NAMES, lock_table_key_of(table, id));
 }
 
-/* Adds the keys of a name and of its directory's entries. The file that has the name now is added
- * too: it may lose a link or be truncated, which is visible through its other names. */
+/* Adds the keys that are affected by a change to `name` in `directory`: the key of the name, and
+ * the key of the directory's entries. If the name exists, the key of its file is added too, because
+ * the file may lose a link or be truncated, which is visible through its other hard links. */
 static void add_name(struct write_set *write_set, const struct lock_table *table,
                      uint64_t directory, struct span name)
 {
@@ -99,9 +100,9 @@ static void add_claims(struct write_set *write_set, const struct lock_table *tab
 {
     const uint64_t lock_number = inode_of_lock_name(name);
     const uint32_t slot = lock_table__lock(table, lock);
-    /* Add the keys for claims unless this is an ordinary file in a directory for files. The
-     * directory must be checked too, because an unlinked ordinary file can still be locked after
-     * its directory has been turned into a lock. */
+    /* Claims on ordinary files have no keys, so add keys only if the claim is in a lock directory.
+     * The name alone does not decide this, because an unlinked ordinary file can still be locked
+     * after its directory has been turned into a lock directory. */
     if (!lock_number || lock_at(table, slot)->release != RELEASE_NEVER) {
         add(write_set, WRITE_SET_CLAIMS, key_of_name(lock, name));
         add(write_set, WRITE_SET_CLAIMS, key_of_entries(lock));
@@ -151,9 +152,9 @@ static void add_manual_claim(struct write_set *write_set, const struct lock_tabl
                        claim_at(table, lock_table__find_manual(table, command))->file);
 }
 
-/* Adds the empty files left by flock that a FILE_CREATE may evict. It evicts one if the user
- * already has the maximum number of such files, and any number if the table has no room (rule
- * C22). */
+/* Adds the keys of the files that a FILE_CREATE may evict, which are empty files left behind by
+ * flock. The command evicts one such file if the user already has the maximum number of them, and
+ * any number if the table has no room (rule C22). */
 static void add_evicted(struct write_set *write_set, struct lock_table *table,
                         const struct command *command)
 {

@@ -26,7 +26,8 @@ uint32_t key_of_entries(uint64_t directory);
 uint32_t lock_table_key_of(const struct lock_table *table, uint64_t id);
 
 enum write_set_extent {
-    /* Of what the keys cover, only claims in locks may change; `count` may be 0. */
+    /* Within the parts of the table that the keys name, only the claims in lock directories may
+     * change. The write set may have no keys at all. */
     WRITE_SET_CLAIMS,
     WRITE_SET_NAMES,    /* anything that the keys cover may change */
     WRITE_SET_UNBOUNDED /* any part of the table may change */

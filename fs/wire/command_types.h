@@ -44,7 +44,7 @@ enum command_traits {
 
 struct command_layout {
     unsigned traits;
-    uint32_t since; /* the format version that introduced the type; 0: all have it */
+    uint32_t since; /* the format version that added this type; 0: it exists in every version */
     /* The payload members that are sent. A payload may reuse the protobuf field of a member that
      * all commands share, such as `token`. That shared member is then not sent, and is decoded as
      * 0. */

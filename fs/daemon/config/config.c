@@ -294,7 +294,8 @@ static bool set_name(const struct option_row *row, const char *text, char *ret_n
     return true;
 }
 
-/* Validates and stores an address, which is `text` with the prefix `host` (possibly empty). */
+/* Concatenates `host`, which may be empty, and `text` into `ret_address`, and checks that the
+ * result is a valid address. */
 static bool set_address(const struct option_row *row, const char *host, const char *text,
                         char *ret_address, const struct problem *problem)
 {
@@ -309,8 +310,8 @@ static bool set_address(const struct option_row *row, const char *host, const ch
     return true;
 }
 
-/* A bare port means the loopback interface, so a service is public only if the operator names a
- * host. */
+/* Stores an address that is given as HOST:PORT or as a bare port. A bare port means the loopback
+ * interface, so the port is reachable from other machines only if the operator names a host. */
 static bool set_local_address(const struct option_row *row, const char *text, char *ret_address,
                               const struct problem *problem)
 {
@@ -598,7 +599,8 @@ static int next_code(const struct command_line *line)
     return getopt_long(line->argc, line->argv, line->letters, line->options, NULL);
 }
 
-/* Returns NULL for the codes with which getopt_long() reports the end or an error. */
+/* Returns the option for which getopt_long() has returned `code`, or NULL if the code indicates an
+ * error or the end of the options. */
 static const struct option_row *row_of(const struct command_line *line, int code)
 {
     for (int i = 0; i < ROWS; i++)

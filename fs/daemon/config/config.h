@@ -30,8 +30,10 @@ enum config_named {
  * --prepare STEP` to work on the data directory. */
 enum config_step {
     CONFIG_STEP_NONE,
-    CONFIG_STEP_INIT,  /* create a cluster, or cancel an earlier LEAVE or MARK */
-    CONFIG_STEP_LEAVE, /* grant nothing from the next start on, until INIT or JOIN has succeeded */
+    CONFIG_STEP_INIT, /* create a cluster, or cancel an earlier LEAVE or MARK */
+    /* Prepare for a join: from its next start, the daemon grants no locks until INIT or JOIN has
+     * succeeded. */
+    CONFIG_STEP_LEAVE,
     CONFIG_STEP_JOIN,
     CONFIG_STEP_SHOW, /* print the mount point, the data directory and any join token */
     /* Test whether JOIN has succeeded. The exit status is EXIT_REMOVED if the node has joined, but
@@ -40,14 +42,17 @@ enum config_step {
     /* A dry run: check that the data can be replaced, and print what would be lost. Without
      * --restore or --recover, the replacement is a forced join. */
     CONFIG_STEP_PLAN,
-    CONFIG_STEP_MARK,    /* from the next start on, wait until the data have been replaced */
+    /* Mark the data directory so that, from its next start, the daemon waits until the data has
+     * been replaced. */
+    CONFIG_STEP_MARK,
     CONFIG_STEP_REPLACE, /* carry out --restore or --recover */
     /* Like JOIN, but gives up if no member answers. Used by a daemon that is waiting for a
      * cluster. */
     CONFIG_STEP_TRY,
 };
 
-/* Options that are stored with the cluster, in the fields of struct cluster with the same names. */
+/* The options that are saved in the data directory. Each corresponds to the field of the same name
+ * in struct cluster. */
 struct config_cluster {
     struct cluster_settings settings;
     char listen[CLUSTER_ADDRESS_BYTES];
@@ -60,8 +65,8 @@ struct config {
     char mount_point[PATH_MAX];
     char data[PATH_MAX];
     struct other_data other_data;
-    /* Whether to create the mount point if it is missing. False if root named it in the positional
-     * argument MOUNT. */
+    /* Whether to create the mount point if it is missing. False if the daemon runs as root and the
+     * mount point was given as the positional argument MOUNT. */
     bool makes_mount_point;
     char name[LIMIT_MEMBER_NAME_BYTES + 1]; /* the node's name; empty to use the host name */
     struct config_cluster cluster;
@@ -98,8 +103,10 @@ struct config {
 
 enum config_action {
     CONFIG_RUN = 1,
-    CONFIG_REMOVE_GUARD, /* only mount_point is used */
-    CONFIG_RELOAD,       /* only `reload_pid` is set in the configuration */
+    /* Remove the guard, which makes locking fail while lockfsd is not running, and exit; only
+     * `mount_point` is used. */
+    CONFIG_REMOVE_GUARD,
+    CONFIG_RELOAD, /* ask a running daemon to do a live restart; only `reload_pid` is set */
     CONFIG_HELP,
     CONFIG_VERSION,
     CONFIG_USAGE_ERROR, /* `message` says what is wrong, without a newline */

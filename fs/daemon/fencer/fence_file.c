@@ -54,7 +54,8 @@ struct row {
 
 _Static_assert(sizeof(struct row) == 512, "a page holds whole rows");
 
-/* Identifies the boot, the PID namespace and the directory. */
+/* Returns a hash of the boot ID, the PID namespace and the identity of the data directory. The PIDs
+ * in a saved file are meaningful only as long as this hash is unchanged. */
 static uint64_t place_of(int directory)
 {
     uint8_t boot_id[BOOT_ID_BYTES] = {0};
@@ -206,10 +207,10 @@ static int read_header(int directory, struct header *ret_header)
     return -1;
 }
 
-/* Examines one descriptor of a process. If it has the device and inode number of a saved claim, but
- * is on a working filesystem, drops that claim so that the fencer does not kill an unrelated
- * process. The kernel reuses the dead mount's device number only once none of its files is open, so
- * the claim has no holders left. */
+/* Drops saved claims that would make the fencer kill an unrelated process. This is called for each
+ * descriptor of a process. If the descriptor has the device and inode number of a saved claim but
+ * is on a working filesystem, then the kernel has reused the dead mount's device number. That
+ * happens only after all files of the dead mount are closed, so the claim has no holders left. */
 static bool drop_claims_if_reused(void *context, uint32_t pid, const char *name)
 {
     struct fence_table *table = context;

@@ -17,11 +17,14 @@
 
 /* What the writer remembers, so that it writes only the rows that have changed. */
 struct fence_file {
-    uint64_t place; /* identifies the boot, the PID namespace and the directory */
+    /* Hash of the boot ID, the PID namespace and the data directory for which the saved PIDs are
+     * valid. */
+    uint64_t place;
     uint32_t versions[FENCE_TABLE_ROWS]; /* version of each row as last written; 0 if unknown */
 };
 
-/* Returns NULL if memory is short. The caller frees the result with free(). */
+/* Allocates the state that fence_file_save() needs for the data directory `directory`. Returns NULL
+ * if out of memory. The caller frees the result with free(). */
 struct fence_file *fence_file_new(int directory);
 
 /* Write the table to the file, or delete the file. Both return 0 or a negative errno. After a

@@ -126,7 +126,8 @@ bool fence_table_get_outcome(const struct fence_table *table, uint32_t row,
                              struct fence_report *ret_report)
 {
     if (!table->rows[row].outcome_version)
-        /* Avoid touching an unused outcome, since reading shared memory allocates it. */
+        /* No outcome was ever written for this row. Do not read it, because even a read makes the
+         * kernel allocate the page of shared memory. */
         return false;
     get(&table->rows[row].outcome_version, table->outcomes[row], ret_report, sizeof *ret_report);
     return ret_report->fence.id;

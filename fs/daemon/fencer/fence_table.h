@@ -25,12 +25,16 @@
  * lockfsd passes on to its successor. */
 enum { FENCE_TABLE_OFFSET = 64 << 20, FENCE_TABLE_ROWS = 1 << 18 };
 
-/* Each value in a row is double-buffered. The lowest bit of its version selects the valid copy. */
+/* The table entry for one fence. The fence and its outcome are each stored in two copies, which are
+ * written alternately. The lowest bit of `version` or `outcome_version`, respectively, selects the
+ * valid copy. */
 struct fence_row {
     _Atomic uint32_t version;
     _Atomic uint32_t outcome_version;
     uint32_t delivered_version; /* the last `outcome_version` that was delivered to the node */
-    uint32_t rebuild;           /* the table's `rebuilds` when the fence was written */
+    /* Value of the table's `rebuilds` counter when this row was written; identifies the rows that a
+     * new worker has not rewritten. */
+    uint32_t rebuild;
     struct fence fence[2];
 };
 
@@ -61,7 +65,7 @@ struct fence_table {
     /* A counter that is odd while a new worker is rewriting all rows. During that time a fence may
      * move to another row. */
     _Atomic uint32_t rebuilds;
-    _Atomic uint32_t rows_end; /* no row from here on was ever written */
+    _Atomic uint32_t rows_end; /* one past the highest index in `rows` that was ever written */
     _Atomic uint32_t files_end;
     _Atomic uint32_t outcomes_written;
     _Atomic uint32_t rounds; /* incremented in each round of the fencer, as a heartbeat */
@@ -71,8 +75,9 @@ struct fence_table {
     _Atomic uint32_t promises_end;
     /* If 0, `promises` is incomplete, and any open file may have a promised lease. */
     _Atomic uint32_t has_all_promises;
-    /* Counters of the promises recorded here and of those saved to disk. They are kept in the table
-     * so that the next worker can continue them. */
+    /* Counters of the promises that have been recorded in this table, and of the promises that have
+     * been saved to disk. The counters are kept in the table so that they survive a change of
+     * worker. */
     uint64_t promises_queued;
     uint64_t promises_written;
     /* `removals` and `killed` are ring buffers, in which item N is at index N modulo the size. */
@@ -87,12 +92,12 @@ struct fence_table {
     struct fence_row rows[FENCE_TABLE_ROWS];
     struct fence_file_row files[FENCE_TABLE_ROWS];
     struct fence_report outcomes[FENCE_TABLE_ROWS][2];
-    /* Indexed by the open file's slot. The promise for a closed file remains until the slot is
-     * reused, which is harmless because a closed file has no claims. */
+    /* The promised leases, indexed by the open file's slot. The promise for a closed file remains
+     * until the slot is reused, which is harmless because a closed file has no claims. */
     struct promise_row promises[FENCE_TABLE_ROWS];
     struct node_removal removals[LIMIT_DEFERRED_REMOVALS];
-    /* Killed processes are remembered because their lockfiles cannot be removed without a quorum,
-     * so a later daemon may have to do it. */
+    /* The processes that the fencer has killed. Their lockfiles cannot be removed without a quorum,
+     * so a later daemon may need this list to remove them. */
     struct process_id killed[LIMIT_FENCE_MEMORIES];
 };
 
@@ -124,8 +129,9 @@ bool fence_table_get_live(const struct fence_table *table, uint32_t row, struct 
 void fence_table_begin_rebuild(struct fence_table *table);
 void fence_table_end_rebuild(struct fence_table *table);
 
-/* Scans all rows and returns the exact value for `idle_ms`. The stored value can be too low,
- * because fence_table_put() never raises it. */
+/* Scans all fences to compute how long after `heard_ms` the fencer first has work. This is the
+ * exact value for the table's `idle_ms`. The stored value can be too low, because fence_table_put()
+ * never raises it. */
 int64_t fence_table_count_idle(const struct fence_table *table);
 /* Returns the times to pass to fence_verdict(). Call this before reading the rows, so that a
  * renewed lease is never combined with older rows. */

@@ -29,7 +29,8 @@ enum { ROWS_PER_MS = 2048 };
 /* The fencer's own state for a process tree, in addition to struct finder_tree. */
 struct progress {
     uint32_t row;
-    /* The last report that the tree is paused; all zeros while it runs. */
+    /* The most recent FENCE_PAUSED report for this process tree; all zeros while the tree is not
+     * paused. */
     struct fence_report paused;
 };
 
@@ -39,8 +40,8 @@ struct fencer {
     /* The finder has work left, so the fencer must not exit. A resumed process may still be
      * attached with ptrace(2), and the exit would kill it. */
     bool finder_is_busy;
-    /* The process trees whose verdict in this round or the previous round is other than
-     * FENCE_RUN. */
+    /* The process trees that the fencer is working on: those whose verdict in this round or the
+     * previous round is not FENCE_RUN. */
     struct finder_tree *trees;
     struct progress *progress;
     size_t count;
@@ -51,9 +52,11 @@ struct fencer {
     /* The table's rebuild counter at the start of this round; odd while a new worker rewrites the
      * rows. */
     uint32_t rebuilds;
-    uint32_t settled_rebuilds; /* the last even value of `rebuilds` seen in an earlier round */
-    enum fence_cause ended;    /* why the mount has ended; 0 if it has not */
-    uint64_t daemon_seen_ms;   /* when a worker or supervisor was last seen alive */
+    /* Value of `rebuilds` in the last earlier round in which no worker was rewriting the rows; used
+     * to detect that fences may have moved. */
+    uint32_t settled_rebuilds;
+    enum fence_cause ended;  /* why the mount has ended; 0 if it has not */
+    uint64_t daemon_seen_ms; /* when a worker or supervisor was last seen alive */
     enum {
         DAEMON_ALIVE,
         DAEMON_DEAD,     /* the daemon is dead, so nobody will renew the lease */
@@ -62,8 +65,9 @@ struct fencer {
     uint32_t lines;
     struct report_limit limit;
     bool has_tree[FENCE_TABLE_ROWS];
-    /* A buffer with one item per table row. It is allocated, because a static array would count
-     * against the memory of every lockfsd process. */
+    /* The list of open files that each round copies from the table for the finder, with room for
+     * one item per table row. It is on the heap, because a static array would count against the
+     * memory of every lockfsd process. */
     struct fence_open_file *files;
 };
 
@@ -387,7 +391,8 @@ enum exit_code fencer_run(const char *variable)
     succeed_dead_fencer(&self);
     for (int wait_ms = run_round(&self); has_work(&self); wait_ms = run_round(&self))
         poll(NULL, 0, wait_ms);
-    /* Release the lock, so that the next fencer need not wait while our log is flushed. */
+    /* Release the fcntl lock on the table's file, which allows only one fencer at a time. The next
+     * fencer then need not wait while our log messages are flushed. */
     close(STDIN_FILENO);
     report_finish();
     return EXIT_DONE;

@@ -20,12 +20,13 @@ enum exit_code reload_ask(pid_t daemon);
  * was refused and nothing has changed, EXIT_FAILED that the claims are lost. */
 void reload_answer(pid_t reloader, enum exit_code outcome);
 
-/* For a daemon without a supervisor: executes `program`, with `variable` added to the environment
- * unless that is NULL. Returns only after reporting a failure. */
+/* Reloads a daemon that has no supervisor, by replacing this process with `program`. Unless
+ * `variable` is NULL, it is added to the environment. Returns only on failure, which it has already
+ * reported. */
 enum exit_code reload_execute(const char *program, char *argv[], char *variable, pid_t reloader);
 
-/* Call this after the exec by reload_execute(). Returns the PID of the reloader that is still
- * waiting, or 0. Later calls return 0. */
+/* In a program started by reload_execute(), returns the PID of the reloader that is still waiting
+ * for the outcome. Returns 0 if there is none, and on every call after the first. */
 pid_t reload_take_reloader(void);
 
 /* Installs the worker's SIGUSR2 handler, which forwards the signal to the supervisor. If

@@ -19,11 +19,15 @@
 #include "fs/node/node.h"
 #include "reload.h"
 
-static struct supervision supervision; /* its record is NULL with --alone */
+/* The state inherited from the supervisor. With --alone there is no supervisor, and
+ * `supervision.record` is NULL. */
+static struct supervision supervision;
 static int to_supervisor;
 static bool is_ready;
 static uv_poll_t watch;
-/* The supervisor's pidfd, or a pipe that hangs up when systemd drops our descriptors. */
+/* The descriptor that `watch` polls. Normally it is the supervisor's pidfd. While we wait for
+ * systemd to start a new supervisor, it is a pipe that hangs up if systemd discards our stored
+ * descriptors. */
 static int watched;
 static pid_t replacement; /* the supervisor that this worker started most recently, or 0 */
 
@@ -31,7 +35,9 @@ static pid_t replacement; /* the supervisor that this worker started most recent
 static struct {
     bool has_lease;
     uint64_t lease_end_ms;
-    uint32_t first_slot; /* all withdrawn signal requests are in the slots [first_slot, end_slot) */
+    /* The range [first_slot, end_slot) of `loss_signals` contains all requests that have been
+     * withdrawn but not cleared yet. */
+    uint32_t first_slot;
     uint32_t end_slot;
 } deferred;
 
@@ -68,9 +74,9 @@ static void note_mount(struct supervision_record *record)
     strcpy(record->mount_source, top.source);
 }
 
-/* Sends the listening socket to the supervisor. It goes after the mount's descriptors, because
- * systemd's store may not have room for all of them. If the supervisor is dead, its replacement
- * inherits the socket from this worker. */
+/* Sends the listening socket to the supervisor, but not before the mount's descriptors have been
+ * sent. They take priority, because systemd's descriptor store may not have room for everything. If
+ * the supervisor is dead, its replacement inherits the socket from this worker. */
 static void send_listener(void)
 {
     if (supervision.files[KEPT_FUSE] >= 0 && supervision.files[KEPT_LISTENER] >= 0)
@@ -120,8 +126,9 @@ static void start_watch(uv_loop_t *loop, uv_poll_cb on_event)
     uv_unref((uv_handle_t *)&watch);
 }
 
-/* Starts a new supervisor. If this worker is already serving, it keeps running, and creates a
- * socket pair over which it can later send a listening socket to the new supervisor. */
+/* Starts a new supervisor, and returns its PID or a negative errno. A worker that is already
+ * serving will keep running under the new supervisor, so it also creates a socket pair over which
+ * it can later send its listening socket. */
 static pid_t start_supervisor(void)
 {
     struct supervision next = supervision;
@@ -275,8 +282,8 @@ void supervised_signal_on_loss(const struct node_action *action)
     if (slot >= record->loss_signals_used)
         record->loss_signals_used = slot + 1;
     struct loss_signal *wanted = &record->loss_signals[slot];
-    /* Clear the signal before changing the target. If the worker dies between these writes, no
-     * process may get a signal that another one requested. */
+    /* Clear the signal number before changing the target process. Otherwise, if the worker died
+     * between these writes, the new target could get a signal that the old target had requested. */
     if (wanted->pid != holder->pid || wanted->start != holder->start ||
         wanted->sender != action->signal.sender) {
         wanted->number = 0;

@@ -22,7 +22,9 @@ void supervised_begin(const struct supervision *inherited, int channel, int pare
  * the way out. */
 void supervised_end(void);
 
-/* Whether there is a mount to take over. The caller then owns the descriptors. */
+/* Returns true if this worker has inherited a mount from the previous worker. It then also stores
+ * the descriptors of /dev/fuse, of the file with the checkpoint, and of the data directory's lock.
+ * The caller owns all three. */
 bool supervised_inherited(int *ret_fuse, int *ret_shared, int *ret_data_lock);
 
 /* Sends the supervisor duplicates of the descriptors that a live restart needs. Call this after
@@ -75,8 +77,8 @@ void supervised_answered(void);
 /* Registers or withdraws a holder's request for a signal when its lock is lost
  * (NODE_ACTION_ON_LOSS). */
 void supervised_signal_on_loss(const struct node_action *action);
-/* Withdraws all signal requests that the previous worker registered. The node then registers those
- * that are still valid again. */
+/* Withdraws all requests for loss signals that the previous worker registered. Afterwards the node
+ * re-registers the requests that are still valid. */
 void supervised_withdraw_signals(void);
 /* Whether the supervisor has already sent the loss signal for this open file, because the worker
  * did not do so in time. */
@@ -88,20 +90,22 @@ bool supervised_has_signalled(uint32_t handle_slot);
  * signaling that lock's holder, the supervisor needs the old values to send the signal. */
 void supervised_publish(void);
 
-/* Call one of these before exiting to ask for a successor. After supervised_leaves() the next
- * worker takes over the mount, and after supervised_starts_over() it creates a new one. Otherwise
- * the whole daemon exits. */
+/* These ask the supervisor to start another worker when this worker exits. After
+ * supervised_leaves() the next worker takes over the existing mount, and after
+ * supervised_starts_over() it creates a new mount. If the worker exits without calling either, the
+ * whole daemon exits. */
 void supervised_leaves(struct handover handover);
 void supervised_starts_over(void);
 
 /* Tells the supervisor that this departing worker is still flushing to disk, so that it is not
  * killed for being slow to exit. */
 void supervised_waits_for_disk(void);
-/* A new worker calls this regularly while it waits for a leader to send missing log entries, so
- * that the supervisor keeps waiting too. */
+/* Tells the supervisor that this new worker is still waiting for a leader to send missing log
+ * entries, so that the supervisor can keep waiting too. Call this regularly during the wait. */
 void supervised_waits_for_leader(void);
-/* Returns and clears what the previous worker passed to supervised_leaves(), or returns zeros. Call
- * this before writing anything to the data directory. */
+/* Returns which disk work the previous worker has already done, as passed to supervised_leaves(),
+ * and clears that record. The result is all zeros if nothing was passed. Call this before writing
+ * anything to the data directory. */
 struct handover supervised_take_handover(void);
 
 /* Counts a stop signal, and returns true if it merely duplicates an earlier one. A SIGTERM that is

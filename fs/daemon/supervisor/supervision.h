@@ -14,9 +14,11 @@
 #include "fs/daemon/fencer/fencer_watch.h"
 #include "fs/io/os/rtc.h"
 
-/* The descriptors that are passed on when either process is replaced. */
+/* The "kept" descriptors, which stay open and are passed on when the worker or the supervisor is
+ * replaced. */
 enum kept_file {
-    KEPT_RECORD, /* a memfd with the struct supervision_record and the table of fences */
+    /* A memfd that holds struct supervision_record and the table shared with the fencer process. */
+    KEPT_RECORD,
     /* A pipe that reports a hangup once systemd is no longer storing these descriptors. */
     KEPT_LIFELINE,
     KEPT_FUSE,      /* the mount's connection to /dev/fuse */
@@ -34,7 +36,9 @@ enum supervision_origin {
     ORIGIN_STORE,  /* systemd, with the descriptors from its store */
     ORIGIN_RELOAD, /* the previous supervisor, by exec in the same process */
     ORIGIN_WORKER, /* a worker whose supervisor has died */
-    ORIGIN_CHECK,  /* a supervisor that only asks whether this program could take over */
+    /* A supervisor that is only testing, before a reload, whether this executable could take over
+     * the mount. */
+    ORIGIN_CHECK,
 };
 
 /* Why a worker has exited. */
@@ -59,14 +63,18 @@ struct loss_signal {
     _Atomic int32_t number; /* the signal to send, 0 for none, or LOSS_SIGNAL_SENT */
     _Atomic uint64_t lease_ms;
     uint64_t reserved;
-    bool is_withdrawn; /* the worker will soon clear `number`; the supervisor ignores this flag */
+    /* The request has been withdrawn, and the worker will soon clear `number`. Until then the
+     * supervisor, which ignores this flag, may still send the signal. */
+    bool is_withdrawn;
     _Atomic uint32_t sender;
 };
 
 /* The disk work that a departing worker has already done, so that its successor can skip it. */
 struct handover {
-    bool is_durable;       /* all writes to the log and to the file `cluster` are synced */
-    bool start_is_counted; /* the start counter on disk needs no update by the successor */
+    bool is_durable; /* all writes to the log and to the file `cluster` are synced */
+    /* The node's on-disk count of its starts has already been incremented, so the next worker need
+     * not increment it. */
+    bool start_is_counted;
     bool reserved[2];
 };
 
@@ -101,12 +109,16 @@ struct supervision_record {
     uint64_t hung_index;              /* log entry at which a hung worker was killed, or 0 */
     /* The worker was asked to exit, but keeps serving until its writes are durable. */
     _Atomic uint32_t waits_for_disk;
-    struct handover handover; /* set by a departing worker, and cleared by the next one */
+    /* The disk work that the next worker can skip. The departing worker sets this, and the next
+     * worker clears it. */
+    struct handover handover;
     /* The clock_ms() at which a new worker last reported that it is waiting for a leader. */
     _Atomic uint64_t waits_for_leader_ms;
     char reserved[4000]; /* zeros, for later versions */
     _Atomic uint32_t loss_signals_used;
-    struct loss_signal loss_signals[]; /* indexed by the slot of the open file */
+    /* The holders' requests for loss signals, indexed by each handle's slot in the node's table of
+     * open files. */
+    struct loss_signal loss_signals[];
 };
 
 struct supervision {
@@ -137,8 +149,9 @@ int supervision_begin(struct supervision *supervision, const struct config *conf
  * descriptor store. The previous descriptor is closed. Pass -1 to only close it. */
 void supervision_keep(struct supervision *supervision, enum kept_file which, int file);
 
-/* Runs the open file `program` as a supervisor with the same command line: in this process for
- * ORIGIN_RELOAD, else in a child. Returns the child's PID, or a negative errno. */
+/* Starts a new supervisor with the same command line, and passes it the kept descriptors. `program`
+ * is a descriptor of the executable. For ORIGIN_RELOAD the new supervisor replaces this process,
+ * and otherwise it runs in a child. Returns the child's PID, or a negative errno. */
 int supervision_hand_over(const struct supervision *supervision, int program,
                           enum supervision_origin origin);
 

@@ -56,7 +56,7 @@ struct supervisor {
     uint64_t watched_ms;     /* when the worker's progress was last checked */
     uint64_t step_due_ms;    /* the worker's watchdog deadline at `watched_ms` */
     uint64_t applying_index; /* the log entry that the worker was applying at `watched_ms` */
-    uint64_t awaited_index;  /* the last log entry that was reported as slow */
+    uint64_t awaited_index;  /* index of the log entry last warned about as slow to apply */
     uint64_t overdue_ms;     /* how long the worker has been past its watchdog deadline */
     unsigned deaths;         /* consecutive workers that died early without answering a request */
     unsigned faults; /* crashes, other than by SIGKILL, since a worker last ran for a long time */
@@ -213,10 +213,10 @@ static bool has_fenced_holders(const struct supervisor *self)
     return fences && fence_table_has_live_claims(fences);
 }
 
-/* Sets the deadline by which a new worker must be serving. Until then, calls on the mount block,
- * and check_deadlines() signals holders whose claims expire. If some holders are fenced, meaning
- * that the fencer process pauses them before the lease ends, the deadline may lie beyond the
- * lease. */
+/* Sets the deadline by which a new worker must be serving, or else the mount is abandoned. Until
+ * then, calls on the mount block, and check_deadlines() signals holders whose claims expire. The
+ * end of the lease normally brings the deadline forward. It does not if some holders are fenced,
+ * meaning that the fencer process pauses them before the lease ends. */
 static void start_deadline(struct supervisor *self)
 {
     const uint64_t lease_end_ms = self->record->lease_end_ms;
@@ -289,10 +289,10 @@ static bool lease_ends_by(const struct supervisor *self, uint64_t at_ms)
     return lease_end_ms && lease_end_ms <= at_ms;
 }
 
-/* Whether the worker should be considered hung. A worker that is running, or waiting for a CPU or a
- * disk, may just be busy, and may be overdue by half of the shortest lease (at most LIMIT_HANG_MS).
- * A stopped or sleeping worker gets half as long. The rest of the lease is left for its
- * replacement. */
+/* Whether the worker is so far past its watchdog deadline that it should be considered hung. A
+ * worker that is running, or waiting for a CPU or a disk, may just be busy, so it is allowed a
+ * delay of half the shortest lease (at most LIMIT_HANG_MS). A stopped or sleeping worker is allowed
+ * half of that delay. This leaves the rest of the lease for a new worker to take over. */
 static bool worker_hangs(const struct supervisor *self)
 {
     const uint64_t half_ms = MIN(self->record->shortest_lease_ms / 2, LIMIT_HANG_MS);
@@ -302,9 +302,9 @@ static bool worker_hangs(const struct supervisor *self)
 }
 
 /* Whether to keep waiting for a worker that is slow to apply a log entry. Committed entries are
- * never skipped, so every new worker would hit the same entry. One replacement is tried, in case
- * the cause was in the worker's memory. After that, a busy worker gets as much time as the entry
- * needs (rule C28). */
+ * never skipped, so every new worker would hit the same entry. The first such worker is replaced
+ * anyway, in case the cause was in its memory. Later workers get as much time as the entry needs,
+ * provided that they are busy rather than asleep or stopped (rule C28). */
 static bool waits_for_entry(struct supervisor *self)
 {
     const uint64_t index = self->applying_index;
@@ -506,8 +506,9 @@ static void on_signal(struct supervisor *self)
     } else if (number == SIGUSR1) {
         report_warning("SIGUSR1 stops the daemon, because systemd does not store its descriptors. "
                        "For a live restart, which keeps all locks, use SIGUSR2");
-        /* Send SIGTERM, not SIGINT. When we later forward systemd's SIGTERM as SIGINT, the worker
-         * then takes it for a duplicate and not for a second stop request. */
+        /* Stop the worker with SIGTERM, not SIGINT. If systemd later sends us SIGTERM, we forward
+         * that as SIGINT. The worker counts one SIGTERM plus one SIGINT as a single stop request,
+         * whereas two SIGINTs would count as two. */
         signal_worker(self, SIGTERM);
     } else if (number != SIGCHLD && (number != SIGHUP || !self->record->in_background)) {
         stop(self);
@@ -527,8 +528,9 @@ static int open_signals(void)
     return signalfd(-1, &signals, SFD_CLOEXEC);
 }
 
-/* Registers this supervisor in the fence table. If the fencer finds neither a supervisor nor a
- * worker alive, it concludes that the mount has ended. */
+/* Records this supervisor's identity in the table shared with the fencer, the process that pauses
+ * holders before their lease ends. If the fencer finds neither a supervisor nor a worker alive, it
+ * concludes that the mount is gone. */
 static void introduce_to_fencer(const struct supervisor *self)
 {
     struct fence_table *fences = self->supervision->fencer.table;

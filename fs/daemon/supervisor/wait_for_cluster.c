@@ -61,8 +61,8 @@ enum waiting_outcome { WAITS, STARTS_ANEW, STOPPED, UNMOUNTED };
 
 static char message[PATH_MAX + 512];
 
-/* The daemon sets this variable when a command asks it to wait for a cluster, so that it still
- * knows of the request after it has executed itself. */
+/* This environment variable records that a `lockfs` command has asked the daemon to wait for a
+ * cluster. It preserves the request when the daemon re-executes itself. */
 #define REQUESTED_VARIABLE "LOCKFSD_WAIT_REQUESTED"
 
 static bool has_mark(const struct config *config, bool (*is_marked)(int directory))
@@ -85,10 +85,15 @@ static bool is_replacing(const struct config *config)
     return has_mark(config, data_dir_is_replacing);
 }
 
-/* Ignores a join token for a cluster that the operator has since left, which would otherwise keep
- * the daemon from starting. While the data is being replaced, this records the token's cluster ID,
- * and afterwards it drops a token with that ID. It also records ID 0, which is what the options
- * contain if a token from standard input or a file is missing at a later start. */
+/*
+ * Removes the join token from `config` if it belongs to a cluster that this machine has since left.
+ * Such a token would keep the daemon from starting.
+ *
+ * This takes two calls. A call made while the data is being replaced records the token's cluster ID
+ * in the data directory. A later call drops a token with a recorded ID, unless that is the ID of
+ * the current cluster. ID 0 is recorded too, because the options contain that ID if a token from
+ * standard input or a file is missing at a later start.
+ */
 static void drop_old_join_token(struct config *config)
 {
     static struct cluster present;
@@ -285,9 +290,9 @@ static struct fuse_session *mount_refusing(const struct config *config)
     return mount;
 }
 
-/* Unmounts the placeholder. If `no-mount` has been added to the options, nothing will ever serve
- * this mount point, so it is removed with its guard, unless programs have taken locks there
- * before. */
+/* Unmounts the placeholder. If `no-mount` has been added to the options, nothing will ever be
+ * mounted here again. The mount point and its guard (fs/io/mount/guard.h) are then removed too,
+ * unless a node with a cluster has used this mount point before. */
 static void unmount_refusing(struct fuse_session *mount, const struct config *config, char *argv[])
 {
     refusing_mount_close(mount, config->mount_point);

@@ -23,8 +23,9 @@
  * token. */
 void waiting_adapt_options(struct config *config);
 
-/* Call this after the worker has exited. Returns true if `lockfs restore`, `recover` or `join`
- * stopped it. The caller must then re-execute the daemon, which will wait. */
+/* Whether the worker was stopped by `lockfs restore`, `recover` or `join`. Call this after the
+ * worker has exited. If the result is true, the caller must re-execute the daemon, which will then
+ * wait for the new cluster. */
 bool waiting_take_request(const struct config *config);
 
 /* Whether a start with these options must wait for a cluster. */

@@ -51,7 +51,8 @@ static bool parse(const char *line, struct named *ret_named)
     return true;
 }
 
-/* Reads the passwd file directly, because a name service could hang. */
+/* Translates the name of each range's owner into a UID, except for root. The passwd file at `path`
+ * is read directly, because a name service could hang. */
 static void find_owners(const char *path, struct named *named, size_t count)
 {
     FILE *file = fopen(path, "re");

@@ -42,7 +42,9 @@ struct opening {
     /* The directory's temporary name; empty if it cannot be renamed. */
     char aside[PATH_MAX + sizeof GUARD_SOURCE + 2];
     mode_t closed_mode;
-    int turn;       /* lock descriptor from directory_take_turn() */
+    /* Holds the lock that keeps other daemons from changing the directory's mode; see
+     * directory_take_turn(). */
+    int turn;
     char self[32];  /* a /proc/self/fd path that reaches the directory underneath the mount */
     int descriptor; /* the descriptor that `self` refers to */
     pid_t child;
@@ -104,8 +106,9 @@ static bool step_aside(const struct opening *opening)
     return false;
 }
 
-/* The child's main function. Makes the directory accessible, and tells the daemon whether it was
- * moved aside. When the daemon hangs up, closes the directory again and moves it back. */
+/* The child's main function. Moves the directory to its temporary name if possible, makes it
+ * accessible, and tells the daemon whether it was moved. When the daemon disconnects, removes the
+ * directory's permissions again and moves it back. */
 _Noreturn static void hold_open(const struct opening *opening, int channel)
 {
     sigset_t all;
@@ -167,9 +170,9 @@ int directory_take_turn(const char *path)
     return -1;
 }
 
-/* Chooses the temporary name, and removes anything that a machine crash has left under it. A shared
- * directory gets no temporary name, because other machines would lose their mounts if it were
- * renamed. */
+/* Locks out other daemons, chooses the directory's temporary name, and removes any leftover that
+ * has this name because of a machine crash. A directory shared between machines gets no temporary
+ * name, because the other machines would lose their mounts if it were renamed. */
 static void reserve_aside(struct opening *opening)
 {
     const char *name = strrchr(opening->path, '/') + 1;
@@ -221,9 +224,10 @@ static int finish_child(const struct opening *opening)
     return -ECANCELED;
 }
 
-/* Whether nobody has created a file in the directory. A lock file that was created and removed
- * again still changes the mtime. If a file server refuses to list the directory because it is
- * closed again, the mtime alone decides. */
+/* Whether the directory is empty and has the same mtime as in `before`. The mtime reveals a lock
+ * file that was created and removed again. `is_closed` means that the directory's permissions have
+ * been removed again. A file server may then refuse to list the directory, in which case only the
+ * mtime is checked. */
 static bool is_untouched(int directory, const struct stat *before, bool is_closed)
 {
     char name[2] = "";

@@ -26,9 +26,9 @@ struct fuse_session;
  * made it accessible in order to mount. */
 bool directory_is_closed(const char *path);
 
-/* Stores the name of any one entry of the directory with this descriptor, or leaves `ret_name`
- * unchanged if it is empty. The directory's permissions may have been removed since it was opened.
- * Returns 0 or a negative errno. */
+/* Finds out whether the open directory `directory` is empty. If it is, `ret_name` is left
+ * unchanged. Otherwise `ret_name` receives the name of an arbitrary entry. The directory's
+ * permissions may have been removed since it was opened. Returns 0 or a negative errno. */
 int directory_first_name(int directory, char *ret_name, size_t size);
 
 /* Takes an exclusive flock on a directory descriptor, to serialize two daemons. Returns false on

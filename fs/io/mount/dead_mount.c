@@ -44,7 +44,8 @@ static int mount_detached(const char *source, int device)
     return mounted;
 }
 
-/* Reads one request, and answers it if it is the expected one. */
+/* Reads one FUSE request, and sends `reply` if the request has the given opcode. Returns whether
+ * the reply was sent. */
 static bool answer(int device, uint32_t opcode, void *reply, size_t size)
 {
     union {
@@ -92,8 +93,8 @@ bool dead_mount_make(const char *source, const char *path)
     const int mounted = mount_detached(source, device);
     const pid_t server = mounted < 0 ? -1 : fork();
     if (server == 0) {
-        /* Leave the parent as the only holder of the mount. If the parent dies, the mount is then
-         * destroyed, which makes this child exit too. */
+        /* Leave the parent process with the only descriptor of the mount. If the parent dies, the
+         * mount is then destroyed, which makes this child exit too. */
         close(mounted);
         _exit(!serve_root(device));
     }

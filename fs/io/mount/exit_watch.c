@@ -28,8 +28,8 @@ struct watches {
     watch_handler *handler;
     void *context;
     struct watch *buckets[BUCKETS]; /* hashed by PID */
-    /* Where the timer's current pass over the buckets continues, and when the next pass is
-     * needed. */
+    /* A timer scans the buckets to check the processes that have no pidfd. `next_bucket` is where
+     * the current pass continues, and `next_pass` says when another pass is needed. */
     size_t next_bucket;
     enum next_pass { PASS_NEVER, PASS_LATER, PASS_AT_ONCE } next_pass;
 };
@@ -116,8 +116,9 @@ static size_t check_bucket(struct watches *watches, struct watch *watch)
     return checked;
 }
 
-/* Continues a pass over the buckets. A long pass is split over several timer calls, so that the
- * event loop can serve peers and callers in between (rule C28). */
+/* Checks whether the processes that have no pidfd have exited. A long pass over the buckets is
+ * split over several timer calls, so that the event loop can serve peers and callers in between
+ * (rule C28). */
 static void on_timer(uv_timer_t *timer)
 {
     struct watches *watches = timer->data;
@@ -140,9 +141,10 @@ static bool is_watched(struct watches *watches, const struct process *process)
     return false;
 }
 
-/* Whether the daemon can afford to keep this descriptor. Any user can cause processes to be
- * watched, so half of the limit is reserved for the log, peers and callers. The kernel assigns the
- * lowest free number, so the number shows how many are in use. */
+/* Whether the daemon can afford to keep this descriptor open. Any user can cause processes to be
+ * watched, so half of RLIMIT_NOFILE is reserved for the log, peers and callers. The kernel always
+ * assigns the lowest free descriptor, so the value of `file` shows how many descriptors are in
+ * use. */
 static bool is_spare(int file)
 {
     struct rlimit limit;

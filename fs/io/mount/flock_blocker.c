@@ -48,7 +48,8 @@ enum {
     /* The number of descriptors that a search of /proc needs at once. */
     PROC_DESCRIPTORS = 2,
     DESCRIPTORS = 2 * LIMIT_HANDLES,
-    /* Larger than the table of open files in any worker. */
+    /* The number of handles that can be tracked. It exceeds the size of any worker's table of open
+     * files. */
     HANDLE_SLOTS = 1 << 20,
     /* The file handle type that the kernel uses for a FUSE node ID and its generation. */
     FILEID_INO64_GEN = 0x81,
@@ -82,9 +83,10 @@ struct blocker {
     uint64_t due_ms;                         /* when tick() should next run */
     uint32_t waiters[LIMIT_BLOCKER_WAITERS]; /* waiting PIDs already reported to the worker */
     size_t waiters_count;
-    /* /proc path of the directory descriptor that the last search found. */
+    /* The /proc/PID/fd path at which an open directory of the mount was last found, or empty.
+     * is_needed() checks it before searching all of /proc again. */
     char last_found[PROC_PATH_BYTES];
-    uint32_t opaque; /* a process whose descriptors could not be seen; 0: none */
+    uint32_t opaque; /* PID of a process whose descriptors /proc hides from us, or 0 */
 };
 
 /* Taking and releasing blocking flocks */
@@ -98,8 +100,9 @@ static bool is_directory_of_mount(const struct blocker *self, int at, const char
            makedev(status.stx_dev_major, status.stx_dev_minor) == self->device;
 }
 
-/* Returns a descriptor of a detached clone of the mount, or -1. Cloning needs a user namespace. A
- * child does it, because this process must stay outside that namespace in order to read /proc. */
+/* Returns a descriptor of a detached clone of the mount, or -1. An unprivileged user can clone a
+ * mount only inside a new user namespace. A child process makes the clone, because this process
+ * must stay outside that namespace in order to read /proc. */
 static int copy_without_privilege(const struct blocker *self)
 {
     char path[PROC_PATH_BYTES];
@@ -153,8 +156,8 @@ static int enter_mount(struct blocker *self)
     return error;
 }
 
-/* Leaves the mount. Staying in the clone would keep the FUSE connection alive, and the daemon would
- * not notice an unmount. */
+/* Moves the working directory out of the mount. A working directory in the mount's clone would keep
+ * the FUSE connection alive, and the daemon would not notice an unmount. */
 static void leave_mount(struct blocker *self)
 {
     if (chdir("/") == 0)
@@ -410,9 +413,10 @@ static pid_t fork_with_same_descriptors(void)
 #endif
 }
 
-/* Makes this process the active one. Its predecessor may have died at any point, so close all
- * descriptors that are not recorded as locks, and hang up. The worker then reconnects and resends
- * everything. */
+/* Makes this process the active blocker, rather than the waiting twin. The previous blocker may
+ * have died at any point, so this closes all descriptors that are not recorded as blocking flocks,
+ * and disconnects from the worker. The worker then reconnects and lists its open directories
+ * again. */
 static void take_charge(struct blocker *self)
 {
     close_from(self->flocks->end);
@@ -494,7 +498,8 @@ static void only_wake(int number)
     (void)number;
 }
 
-/* Returns the new limit, which is at most DESCRIPTORS. */
+/* Raises the limit on open descriptors to DESCRIPTORS, or as far as permitted. Returns the new
+ * limit, which is at most DESCRIPTORS. */
 static int raise_descriptor_limit(void)
 {
     struct rlimit limit = {DESCRIPTORS, DESCRIPTORS};

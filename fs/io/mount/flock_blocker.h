@@ -55,7 +55,7 @@ struct blocker_message {
     uint64_t handle;
     uint64_t inode;
     uint32_t type;    /* enum blocker_message_type */
-    uint32_t request; /* chosen by the worker, and returned unchanged */
+    uint32_t request; /* request ID chosen by the worker, and echoed in the reply */
     int32_t error;    /* 0 or a positive errno */
     uint32_t pid;
 };

@@ -37,8 +37,9 @@ static void on_tick(uv_timer_t *timer);
 
 /* Opening directories when no blocking flock can be taken */
 
-/* Explains an EPERM from the flock blocker by examining this process, which has the same
- * privileges. An ordinary user's blocker needs no privileges. */
+/* Returns the likely reason for an EPERM from the flock blocker. It looks for a privilege that this
+ * process lacks, since the blocker has the same privileges. If the daemon is not root, the blocker
+ * needs no privileges, and the plain error text is returned. */
 static const char *explain_denial(void)
 {
     if (!privilege_is_root())
@@ -148,8 +149,9 @@ static int refusal_in_shortage(int error)
     return ENOLCK;
 }
 
-/* Whether the open should fail with the flock blocker's error, instead of possibly proceeding
- * without a blocking flock. */
+/* Whether an error from the flock blocker is specific to this open of a directory. If so, the open
+ * fails with that error. After other errors it may be allowed to proceed without a blocking
+ * flock. */
 static bool concerns_only_this_open(const struct fuse_blocker *blocker, int error)
 {
     if (blocker->needs_paths)

@@ -52,12 +52,15 @@ enum fuse_slot_state {
     FUSE_SLOT_FREE = 0,
     FUSE_SLOT_ASKED,    /* passed to the node, which has not replied yet */
     FUSE_SLOT_ANSWERED, /* the answer is on its way to the kernel */
-    FUSE_SLOT_REFUSED,  /* the reply reached nobody, so its grant must be undone */
-    FUSE_SLOT_KEPT,     /* waits for facts about the caller, or was deferred by the node */
-    FUSE_SLOT_BLOCKER,  /* a successful OPENDIR that waits for the flock blocker */
+    FUSE_SLOT_REFUSED,  /* the reply could not be delivered; undo what it granted */
+    /* Set aside for a retry, because the node deferred it or the caller's system call is not known
+     * yet. */
+    FUSE_SLOT_KEPT,
+    FUSE_SLOT_BLOCKER, /* a successful OPENDIR that waits for the flock blocker */
 };
 
-/* A request from its admission until its reply has reached the kernel. */
+/* A slot tracks one FUSE request from the time it is accepted until its reply has reached the
+ * kernel. */
 struct fuse_slot {
     fuse_req_t request;
     uint64_t unique;   /* the kernel's ID for the request */
@@ -69,7 +72,7 @@ struct fuse_slot {
     uint32_t size;        /* READ, READDIR, GETXATTR, LISTXATTR: the bytes that were asked for */
     uint32_t open_flags;  /* the open(2) flags of an OPENDIR */
     uint32_t next;        /* link in the free list */
-    uint32_t next_due;    /* link in the queue of slots that need another event delivered */
+    uint32_t next_due;    /* next slot in the queue that fuse_io__serve_due_slots() processes */
     uint8_t state;        /* enum fuse_slot_state */
     uint8_t op;           /* enum node_op */
     bool unlock;          /* the request releases a lock */
@@ -83,12 +86,12 @@ struct fuse_slot {
     uint32_t gid;
     bool interrupted; /* the caller got a signal, so the reply may be EINTR */
     bool due;
-    /* The reply grants an inode reference, a handle or a lock, which must be released if the reply
-     * reaches nobody. */
+    /* Whether the reply grants an inode reference, a handle or a lock, which must be released again
+     * if the reply cannot be delivered. */
     bool gives;
 };
 
-/* Whether the caller of a slot waits for an answer. */
+/* Whether the slot holds a request whose caller is still waiting for a reply. */
 static inline bool fuse_io__is_unanswered(const struct fuse_slot *slot)
 {
     return slot->state == FUSE_SLOT_ASKED || slot->state == FUSE_SLOT_KEPT ||
@@ -164,9 +167,13 @@ struct fuse_io {
 
     uv_poll_t readable;
     struct fuse_group group;
-    uv_idle_t continuing; /* active while part of `group` waits for the next loop iteration */
+    /* Handles the remaining requests of `group` in the next event loop iteration, if time ran out
+     * in this iteration. */
+    uv_idle_t continuing;
     uv_idle_t giving_back;
-    uv_idle_cb on_giving_back; /* callback to pass each time `giving_back` is started */
+    /* Callback of `giving_back`. It serves the queued slots after a reply has failed to reach the
+     * kernel, so that whatever the reply granted is released. */
+    uv_idle_cb on_giving_back;
     uv_timer_t rechecking;
     int handles_open;
     bool working;        /* currently handling kernel requests or queued slots */
@@ -174,7 +181,9 @@ struct fuse_io {
     bool unmount_wanted; /* unmount as soon as `working` becomes false */
     uint64_t requests_read;
     uint32_t late_replies; /* replies sent in this loop iteration to requests that had to wait */
-    uint32_t rechecked;    /* the slot whose caller was checked last */
+    /* The last slot visited by the periodic scan for interrupted and deferred requests. The next
+     * scan continues after it. */
+    uint32_t rechecked;
     struct histogram *acquire_times;
 
     struct fuse_slot *slots;
@@ -252,7 +261,7 @@ static inline bool fuse_io__is_handle(const struct fuse_io *io, uint64_t handle)
 }
 
 /* Processes the queued slots: reports interrupts to the node, retries deferred requests, and undoes
- * grants whose reply reached nobody. */
+ * grants whose reply could not be delivered. */
 void fuse_io__serve_due_slots(struct fuse_io *io);
 /* An idle callback that runs fuse_io__serve_due_slots() for slots that were queued from outside
  * this layer's own callbacks. */
@@ -292,11 +301,14 @@ int fuse_io__refuse_unblocked(struct fuse_io *io, int why, uint32_t flags, uint3
  * has no locks, and continue without one. */
 int fuse_io__errno(enum node_op op, int error);
 
-/* Sends the answer and ends the request. The slot may be free afterwards. */
+/* Sends the node's reply to the kernel, and frees libfuse's request object. The slot may already
+ * have been freed when this returns. */
 void fuse_io__send(struct fuse_io *io, struct fuse_slot *slot, const struct node_reply *reply);
-/* Answers the request in `buffer`, which has no slot, with 0 or a positive errno. */
+/* Replies to the current request (`io->buffer`) with just a status, which is 0 or a positive errno.
+ * Use this for requests that were not given a slot. */
 void fuse_io__send_status(fuse_req_t request, int error);
-/* Answers the OPENDIR in `buffer`, which has no slot, with the handle 0. */
+/* Replies with success and file handle 0 to the current request (`io->buffer`), which is an OPENDIR
+ * that was not given a slot. */
 void fuse_io__send_no_handle(fuse_req_t request);
 /* Sends a notification. `code` is an enum fuse_notify_code. */
 void fuse_io__notify(struct fuse_io *io, int code, void *notice, size_t len);
@@ -332,8 +344,8 @@ struct fuse_slot *fuse_io__take_slot(struct fuse_io *io, uint32_t account);
 void fuse_io__free_slot(struct fuse_io *io, struct fuse_slot *slot);
 /* Queues a slot for fuse_io__serve_due_slots(), unless it is queued already. */
 void fuse_io__queue_slot(struct fuse_io *io, struct fuse_slot *slot);
-/* Call this after writing a slot's reply. `arrived` says whether the kernel accepted it. Frees the
- * slot, or queues it if an undelivered grant must be undone. */
+/* Finishes a request after its reply has been written. `arrived` says whether the kernel accepted
+ * the reply. Frees the slot, or queues it if an undelivered grant must be undone. */
 void fuse_io__answered(struct fuse_io *io, struct fuse_slot *slot, bool arrived);
 void fuse_io__on_interrupt(fuse_req_t request, void *data);
 

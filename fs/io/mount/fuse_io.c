@@ -361,9 +361,10 @@ static void on_continuing(uv_idle_t *continuing)
     on_readable(&io->readable, 0, UV_READABLE);
 }
 
-/* Handles the group's requests until `end_ns`, but at least one. Returns false if the time is up.
- * The limit keeps a run of expensive requests from delaying heartbeats (rule C28). The remaining
- * requests stay in shared memory, where the next worker finds them if this one dies. */
+/* Handles the group's requests until none is left or uv_hrtime() reaches `end_ns`. The time is
+ * checked only after each request. Returns false if the time is up. The limit keeps a run of
+ * expensive requests from delaying heartbeats (rule C28). The remaining requests stay in shared
+ * memory, where the next worker finds them if this worker dies. */
 static bool handle_group(struct fuse_io *io, struct fuse_group *group, uint64_t end_ns)
 {
     bool has_time = true;

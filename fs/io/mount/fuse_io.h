@@ -140,8 +140,9 @@ bool fuse_io_can_take_over(const struct fuse_io_options *options);
  * the mount in place. */
 void fuse_io_took_over(struct fuse_io *io);
 
-/* Call this after the step that produced NODE_ACTION_TOOK_OVER. Handles the requests that the
- * previous worker read but did not handle, and starts reading new ones. */
+/* Resumes service after a live restart: handles the requests that the previous worker read but did
+ * not handle, and starts reading new requests. Call this after the node_step() that produced
+ * NODE_ACTION_TOOK_OVER. */
 void fuse_io_resume(struct fuse_io *io);
 
 #endif

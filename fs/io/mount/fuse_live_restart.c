@@ -25,8 +25,9 @@
 
 static_assert((int)SHARED_REQUEST_BYTES >= FUSE_IO_WRITE_BYTES + 4096, "the longest write fits");
 
-/* The header of one item of held output. Unless the item is a signal, it is followed by `len` bytes
- * for the kernel. */
+/* The header of a reply, notification or signal that is held in the shared file until the next
+ * commit. For a reply or notification, the header is followed by the `len` bytes to write to the
+ * kernel. */
 struct held {
     uint32_t len;
     uint32_t slot; /* the slot that this reply answers, or FUSE_NO_SLOT */
@@ -150,8 +151,8 @@ static bool must_be_handled(uint32_t opcode)
     return opcode == FUSE_RELEASE || opcode == FUSE_FLUSH || opcode == FUSE_INTERRUPT;
 }
 
-/* Points the buffer at the first unhandled request. Returns false if the previous worker has not
- * read one. */
+/* Points `io->buffer` at the first request that the previous worker read but did not handle, and
+ * copies its header to `ret_request`. Returns false if there is no such request. */
 static bool find_next(struct fuse_io *io, struct fuse_in_header *ret_request)
 {
     struct shared_header *header = io->shared->header;
@@ -204,8 +205,8 @@ static void write_now(struct fuse_io *io, const struct iovec *parts, int count, 
         fuse_io__answered(io, &io->slots[slot], arrived);
 }
 
-/* Sends the held output. `own` is false if it is the previous worker's output, whose slots are not
- * to be updated. */
+/* Sends the replies, notifications and signals that are held in the shared file. `own` is false if
+ * the previous worker produced them, in which case the request slots are not updated. */
 static void send_output(struct fuse_io *io, bool own)
 {
     struct shared_header *header = io->shared->header;
@@ -283,8 +284,9 @@ void fuse_io_commit(struct fuse_io *io)
 /* Taking over */
 
 /* Recreates libfuse's object for a request that the previous worker left unanswered, since libfuse
- * reports interrupts only for requests that it has seen. It needs only the request ID and the
- * thread, so it is fed a fake STATFS with those. op_statfs() stores the new object in the slot. */
+ * reports interrupts only for requests that it has seen. Only the request ID and the thread ID
+ * matter, so this feeds libfuse a fake STATFS with the same two IDs. op_statfs() stores the new
+ * object in the slot. */
 static void revive(struct fuse_io *io, struct fuse_slot *slot)
 {
     struct fuse_in_header request = {

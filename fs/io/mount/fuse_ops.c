@@ -55,8 +55,9 @@ static struct node_needs needs_of(const struct fuse_io *io, const struct node_re
     return io->handler->needs(io->context, asked);
 }
 
-/* Adds the facts about the caller that the node needs, and submits the request. If they include
- * ancestors or the PID namespace, identify() must have been called first. */
+/* Looks up the information about the caller that `needs` asks for, and submits the request to the
+ * node. If `needs` asks for the caller's ancestor processes or PID namespace, identify() must have
+ * been called first. */
 static void submit_with(fuse_req_t request, struct node_event *event,
                         const struct node_needs *needs, size_t size)
 {
@@ -71,8 +72,8 @@ static void submit(fuse_req_t request, struct node_event *event)
     submit_with(request, event, &needs, 0);
 }
 
-/* Passes a close to the node and answers it immediately. It takes no request slot, because slots
- * can run out and a close must never be refused (rule C7). */
+/* Passes a request that closes a file to the node, and replies to the kernel immediately. No
+ * request slot is used, because slots can run out and a close must never be refused (rule C7). */
 static void give_up(fuse_req_t request, struct node_event *event)
 {
     event->request.slot = NODE_NO_SLOT;
@@ -142,8 +143,8 @@ static void op_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
     submit(request, &event);
 }
 
-/* Converts a time to nanoseconds. It is clamped to 250 years around 1970, so that a lockfile which
- * is dated far ahead does not look old. */
+/* Converts a time to nanoseconds. The time is clamped to 250 years before or after 1970, because an
+ * overflow could make a lockfile dated far in the future look old. */
 static int64_t ns_of(const struct timespec *time)
 {
     const int64_t seconds_max = INT64_C(250) * 365 * 24 * 3600;

@@ -70,8 +70,8 @@ static struct fuse_slot *admit(struct fuse_io *io, fuse_req_t request,
     bool is_flock = asked->op == NODE_OP_FLOCK;
     bool is_fcntl = asked->op == NODE_OP_SETLK;
     bool waits = (is_flock && asked->flock.wait) || (is_fcntl && asked->fcntl.wait);
-    /* Blocking requests leave a sixteenth of the slots free for the others, above all for
-     * unlocks. */
+    /* Refuse a blocking lock request if only a sixteenth of the slots is left. Those slots are
+     * reserved for other requests, above all for unlocks. */
     bool full = waits && io->slots_used >= io->slots_max - io->slots_max / 16;
     struct fuse_slot *slot =
         full || !is_within_quota(io, asked) ? NULL : fuse_io__take_slot(io, asked->account);
@@ -120,7 +120,8 @@ void fuse_io__submit(struct fuse_io *io, fuse_req_t request, struct node_event *
         fuse_req_interrupt_func(request, fuse_io__on_interrupt, slot);
 }
 
-/* The kernel does not send the caller's groups, so libfuse reads them from /proc. */
+/* Adds the caller's supplementary groups to `asked`. The kernel does not send them, so libfuse
+ * reads them from /proc. */
 static void add_groups(fuse_req_t request, struct node_request *asked)
 {
     struct fuse_io *io = fuse_req_userdata(request);
@@ -245,8 +246,9 @@ void fuse_io__submit_cached_read(struct fuse_io *io, fuse_req_t request, struct 
 
 static void on_submounts_found(void *context);
 
-/* Whether a search for mounts on top of lockfs directories has both started and finished since the
- * node deferred this OPENDIR. If not, starts one. If memory runs out, the timer retries. */
+/* Whether the list of mounts on top of lockfs directories is recent enough for this OPENDIR,
+ * meaning that it comes from a search that began after the node deferred the request. If not,
+ * starts a new search. If there is no memory for the search, a timer retries later. */
 static bool is_searched(struct fuse_io *io, const struct fuse_slot *slot)
 {
     if (io->submounts.began_ns >= slot->kept_ns)
@@ -293,7 +295,7 @@ static void repeat_deferred(struct fuse_io *io, struct fuse_slot *slot)
         fuse_io__recheck_in(io, LIMIT_RECHECK_MS);
 }
 
-/* The queue of slots that need another event delivered */
+/* The queue of slots with an interrupt to report, a request to retry, or a grant to undo */
 
 static void give_back(struct fuse_io *io, struct fuse_slot *slot);
 
@@ -401,8 +403,8 @@ static bool has_something_to_give_back(const struct fuse_slot *slot)
     }
 }
 
-/* Undoes what an undelivered reply granted, in the kernel's order: first the handle, then the
- * inode. */
+/* Releases the lock, handle or inode reference that was granted by a reply that could not be
+ * delivered. As the kernel would, it releases the handle before the inode. */
 static void give_back(struct fuse_io *io, struct fuse_slot *slot)
 {
     struct node_event event;

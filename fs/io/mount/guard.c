@@ -91,9 +91,9 @@ static int ask(const char *path)
     return errno;
 }
 
-/* Returns -ENOTCONN if the daemon of the lockfs at `path` is dead; otherwise it may be alive. A
- * child process makes the request, because a stopped daemon never answers and can leave the caller
- * unkillable. */
+/* Tests whether the daemon of the lockfs mount at `path` is dead, and returns -ENOTCONN if so. Any
+ * other result means that the daemon may be alive. The mount is accessed from a child process,
+ * because a stopped daemon never answers and can leave the calling process unkillable. */
 static int lockfs_probe(const char *path)
 {
     pid_t child = fork();
@@ -164,8 +164,9 @@ static int check_empty(int directory, const char *path, bool covered, char *mess
     return 0;
 }
 
-/* Opens the directory itself, below whatever is mounted on it. It is reached through a clone of its
- * parent's mount, which has no submounts. */
+/* Opens the underlying directory of the mount point `path`, bypassing anything mounted on it. To do
+ * so, it clones the parent directory's mount without its submounts. `covered` says whether
+ * something is mounted on `path`. Returns a descriptor or a negative errno. */
 static int directory_below(const char *path, bool covered)
 {
     const int flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
@@ -280,7 +281,8 @@ static int mount_guard(const char *path, char *message, size_t message_size)
                           strerror(-error));
 }
 
-/* Returns the mode of a closed directory on which nothing is mounted, or -1. */
+/* If `path` is a closed directory (its permissions have been removed) with nothing mounted on it,
+ * returns the CLOSED_GUARD_MODE and MODE_EARLY bits of its mode. Otherwise returns -1. */
 static int closed_mode(const char *path)
 {
     struct mount_stack stack;
@@ -355,8 +357,8 @@ int guard_install(const char *mount_point, bool *ret_immutable, char *message, s
         immutable = set_immutable(directory, true, &changed) == 0;
     if (top == NULL)
         error = mount_guard(path, message, message_size);
-    /* A mount inside a user namespace does not protect against processes outside it, so close the
-     * directory as well. */
+    /* A mount inside a user namespace does not protect against processes outside it, so remove the
+     * directory's permissions as well. */
     if (top == NULL && error == 0 && !immutable && !privilege_is_root())
         close_directory(directory, path, message, message_size);
     else if (error == -EPERM && geteuid() != 0)
@@ -404,7 +406,8 @@ bool guard_is_there(const char *mount_point)
     return known && (flags & FS_IMMUTABLE_FL);
 }
 
-/* Opens the directory below all mounts, and reads its mode. Returns -1 if that fails. */
+/* Opens the underlying directory of the mount point, bypassing anything mounted on it, and reads
+ * its mode. Returns the descriptor, or -1 on failure. */
 static int open_below(const char *mount_point, mode_t *ret_mode)
 {
     char path[PATH_MAX];
@@ -488,7 +491,8 @@ bool guard_has_served(const char *mount_point)
     return !(mode & MODE_EARLY) && guard_is_there(mount_point);
 }
 
-/* Returns -EBUSY if anything but guards is mounted there. */
+/* Checks whether the guard may be removed. Returns 0, or -EBUSY if anything other than a guard is
+ * mounted on `path`. */
 static int refuse_removal(const char *path, const struct mount_stack *stack, char *message,
                           size_t message_size)
 {

@@ -36,14 +36,16 @@ int guard_install(const char *mount_point, bool *ret_immutable, char *message, s
  * guard_has_served() returns false until guard_note_serving() is called. */
 int guard_install_early(const char *mount_point, char *message, size_t message_size);
 void guard_note_serving(const char *mount_point);
-/* Reverts guard_note_serving(), unless a lockfs is mounted there. */
+/* Marks the mount point as never used by a node with a cluster, so that guard_has_served() returns
+ * false again. Does nothing while a lockfs is mounted there. */
 void guard_note_unserved(const char *mount_point);
 
 /* Whether any part of the guard exists. An ordinary user's guard cannot be detected while something
  * is mounted on it. */
 bool guard_is_there(const char *mount_point);
 
-/* Whether a part of the guard exists, and a node with a cluster has used this mount point. */
+/* Whether a node that belonged to a cluster has used this mount point. Returns false if no part of
+ * the guard exists. */
 bool guard_has_served(const char *mount_point);
 
 /* Removes the guard, and succeeds if there is none. Returns -EBUSY if something else is mounted

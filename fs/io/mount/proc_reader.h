@@ -13,8 +13,9 @@
 #ifndef FS_IO_MOUNT_PROC_READER_H
 #define FS_IO_MOUNT_PROC_READER_H
 
-/* Turn this protection on or off for the calling thread's calls to proc_run_read(). Only one thread
- * per process may enable it, and must disable it before forking a child that reads /proc. */
+/* These turn the use of helper threads on and off for the calling thread's calls to
+ * proc_run_read(). Only one thread per process may turn it on, and that thread must turn it off
+ * before forking a child that reads /proc. */
 void proc_reader_enable(void);
 void proc_reader_disable(void);
 

@@ -276,8 +276,9 @@ static bool ask_kernel_for(uint32_t pid, uint32_t number, uint32_t *ret_found)
     return task.is_translated;
 }
 
-/* Returns the init process of the namespace of `pid`, or 0 if none is found. It is an ancestor of
- * `pid`, unless `pid` was started from another namespace, as by `docker exec`. */
+/* Returns the PID of the init process of the PID namespace that `pid` runs in, or 0 if none is
+ * found. `inode` identifies that namespace. The init process is an ancestor of `pid`, unless `pid`
+ * was started from another namespace, as by `docker exec`. */
 static uint32_t find_init(uint32_t pid, uint64_t inode)
 {
     const uint32_t depth = depth_of(pid);
@@ -302,8 +303,8 @@ static struct pid_namespace find_namespace(struct process_cache *cache, uint32_t
     struct proc_stat first;
     uint64_t inode = process_namespace_inode(pid);
 
-    /* Without CAP_SYS_PTRACE the link may be unreadable. Depth 1 still shows that the process is in
-     * the daemon's own namespace. */
+    /* Without CAP_SYS_PTRACE, /proc/PID/ns/pid may be unreadable. A namespace nesting depth of 1
+     * still shows that the process is in the daemon's own namespace. */
     if (inode == 0 && depth_of(pid) == 1)
         inode = process_namespace_inode((uint32_t)getpid());
     if (inode == 0)

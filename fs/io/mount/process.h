@@ -28,14 +28,16 @@ struct process_cache {
         uint32_t tid; /* 0 if this entry is unused */
         uint32_t pid;
         uint64_t start;
-        int file;                 /* open descriptor of /proc/PID/comm */
-        int pidfd;                /* -1 until the thread has made many requests */
+        int file;  /* open descriptor of /proc/PID/comm */
+        int pidfd; /* for faster liveness checks; -1 until the thread has made many requests */
         bool pidfd_tracks_thread; /* the pidfd refers to the thread, not just to its process */
         uint64_t check;           /* value of `checks` when the thread was last seen alive, or 0 */
         char comm[LIMIT_COMM_BYTES + 1];
-        uint32_t same_names;                /* consecutive reads that returned the same `comm` */
-        uint64_t read_ms;                   /* when `comm` was last read */
-        struct pid_namespace pid_namespace; /* its `pid` is 0 until it has been looked up */
+        uint32_t same_names; /* consecutive reads that returned the same `comm` */
+        uint64_t read_ms;    /* when `comm` was last read */
+        /* The process's PID namespace. `pid_namespace.pid` is 0 until the namespace has been looked
+         * up. */
+        struct pid_namespace pid_namespace;
     } known[LIMIT_PROCESSES_KNOWN];
     struct namespace_known {
         uint64_t inode; /* inode of /proc/PID/ns/pid; 0 if this entry is unused */
@@ -49,9 +51,10 @@ struct process_cache {
  * LIMIT_BUSY_NAME_MS old. */
 int process_cache_identify(struct process_cache *cache, uint32_t tid, uint64_t now_ms,
                            struct process *ret_process);
-/* Verifies with a single system call that the frequent callers among `tids` are still the cached
- * threads. Until the next check, process_cache_identify() needs no system call for them. This is
- * exact for requests that were read before this call, because a thread cannot exit before its
+/* Validates the cache entries of several threads with a single system call, by checking that the
+ * threads are still alive. Only those of `tids` that send requests frequently are checked. Until
+ * the next check, process_cache_identify() needs no system call for these threads. The result stays
+ * correct for all requests that were read before this call, because a thread cannot exit before its
  * request is answered. `count` is at most LIMIT_GROUP_REQUESTS. */
 void process_cache_check(struct process_cache *cache, const uint32_t *tids, size_t count);
 /* Like process_of_thread(), but needs no system call if the last process_cache_check() verified the
@@ -95,9 +98,9 @@ bool process_is_being_killed(uint32_t tid);
 /* Whether the main thread of a process runs, or waits for a CPU or a disk. */
 bool process_is_busy(uint32_t pid);
 
-/* Process `pid`, acting as user `asks_as`, has asked for a signal to be sent later. Returns the UID
- * whose permissions apply to that signal: root if `asks_as` is root, and otherwise the process's
- * real UID, which seteuid(2) does not change. */
+/* Returns the UID with whose permissions to send a signal that process `pid` has requested for
+ * later. `asks_as` is the UID under which the process made the request. The result is root if
+ * `asks_as` is root, and otherwise the process's real UID, which seteuid(2) does not change. */
 uint32_t process_sender(uint32_t pid, uint32_t asks_as);
 
 /* Whether the thread is exiting because of a signal. False if that is unknown. */

@@ -35,8 +35,9 @@ struct program {
     bool is_listed;
 };
 
-/* Whether `file` is `name` with a version, a suffix or a leading dot, as packagers add them:
- * ksh93, zsh-static, flock.util-linux, .flock-wrapped. The kernel may append " (deleted)". */
+/* Whether the file name `file` matches the program name `name`, allowing for the version numbers,
+ * suffixes and leading dots that packagers add: ksh93, zsh-static, flock.util-linux,
+ * .flock-wrapped. The suffix " (deleted)", which the kernel may append, is allowed too. */
 static bool is_variant(const char *file, const char *name)
 {
     file += strspn(file, ".");

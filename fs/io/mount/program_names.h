@@ -12,8 +12,9 @@
 
 #include "fs/node/events/events.h"
 
-/* Classifies a process that opens a directory without O_DIRECTORY. So that the daemon cannot hang,
- * files are read only on helper threads (proc_reader.h), and never below `mount_point`. */
+/* Guesses from the name of its program whether a process that opens a directory without O_DIRECTORY
+ * intends to flock it. So that the daemon cannot hang, files are read only on helper threads
+ * (proc_reader.h), and never below `mount_point`. */
 enum opener program_as_opener(const struct process *process, const char *mount_point);
 bool program_is_mv(const struct process *process);
 

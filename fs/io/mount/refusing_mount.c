@@ -101,7 +101,8 @@ static void op_opendir(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
         fuse_reply_err(request, NO_CLUSTER_ERROR);
 }
 
-/* Returns one entry per reply. The offset is the inode number of the previous entry. */
+/* Lists a directory, with one entry per reply. `offset` is the inode number of the previous
+ * entry. */
 static void op_readdir(fuse_req_t request, fuse_ino_t parent, size_t size, off_t offset,
                        struct fuse_file_info *file)
 {

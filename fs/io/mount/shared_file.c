@@ -13,7 +13,8 @@
 #include "fs/io/os/lazy_memory.h"
 
 #define VERSION UINT64_C(0x6c6f636b66730004)
-/* The size of each part. The file is sparse, so only touched pages use memory. */
+/* The space reserved for the header and for each of the two images. The file is sparse, so only
+ * touched pages use memory. */
 #define PART_BYTES (INT64_C(1) << 34)
 #define FILE_BYTES (3 * PART_BYTES)
 

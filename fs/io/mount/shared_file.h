@@ -15,9 +15,9 @@
 #include "fs/base/limits.h"
 #include "fs/node/events/events.h"
 
-/* SHARED_REQUEST_BYTES is the buffer size that the kernel requires for reading one request.
- * SHARED_GROUP_BYTES is extra space for the requests that were read just before it and are not
- * committed yet. */
+/* SHARED_REQUEST_BYTES is the buffer size that the kernel requires for reading one request. Several
+ * requests may be read between two checkpoint commits, and SHARED_GROUP_BYTES is the extra space
+ * for all but the last of them. */
 enum { SHARED_REQUEST_BYTES = LIMIT_FILE_BYTES + (8 << 10), SHARED_GROUP_BYTES = 16 << 10 };
 
 /* Properties that stay constant for the lifetime of the mount. */
@@ -34,14 +34,15 @@ struct shared_mount {
  * new `version`. */
 struct shared_header {
     uint64_t version;
-    volatile uint64_t current; /* the valid image, 1 or 2; 0: none */
+    volatile uint64_t current; /* which checkpoint image is valid: 1, 2, or 0 for neither */
     uint64_t image_bytes[2];
     struct shared_mount mount;
     uint64_t mount_sum;
-    volatile uint64_t first_request; /* the number of the first request in `requests` */
+    volatile uint64_t first_request; /* sequence number of the first request in `requests` */
     volatile uint64_t
-        last_request; /* the number of the request that was read last, or is being read */
-    /* Number of the last request that a new worker has retried. */
+        last_request; /* sequence number of the request that was read last, or is being read */
+    /* The sequence number of the last request that was retried after a live restart. It is used to
+     * detect a request that crashes two workers in a row. */
     volatile uint64_t repeated_request;
     volatile uint64_t output_number;
     volatile uint64_t output_len;
@@ -55,7 +56,8 @@ struct shared_file {
     int fd;
     struct shared_header *header; /* NULL: the file is not open */
     struct checkpoint *checkpoint;
-    /* The previous worker's image until the first commit; otherwise NULL. */
+    /* The checkpoint image left by the previous worker. NULL if there was no previous worker, and
+     * after this worker's first commit. */
     struct checkpoint_image *inherited;
     size_t inherited_bytes;
     struct checkpoint_image *image;

@@ -42,8 +42,10 @@ struct submount_search {
     char device[24]; /* "major:minor" of this filesystem, as in the mount table */
     struct submounts found;
     FILE *paths;
-    const char *to_enter; /* the file of a namespace, for search_from_within() */
-    void *namespaces;     /* tsearch(3) tree of the first mount ID of each namespace seen */
+    const char *to_enter; /* path of the mount namespace for search_from_within() to enter */
+    /* The namespaces searched so far, as a tsearch(3) tree. Each is identified by the ID of its
+     * first mount. */
+    void *namespaces;
 };
 
 /* Marks the search as incomplete, unless the error is harmless. It is harmless if the process being
@@ -84,8 +86,8 @@ static int compare_ids(const void *left, const void *right)
     return strcmp(left, right);
 }
 
-/* Searches one mount table for submounts, and closes it. `mountinfo` is NULL if opening it has just
- * failed. */
+/* Searches the mount table in the stream `mountinfo` for submounts, and closes the stream. If the
+ * stream could not be opened, pass NULL with errno still set. */
 static void search_table(struct submount_search *search, FILE *mountinfo)
 {
     struct mount_table table = {.count = 0};
@@ -114,8 +116,9 @@ static void search_table(struct submount_search *search, FILE *mountinfo)
     fclose(mountinfo);
 }
 
-/* Searches a namespace that has no process, whose mount table can be read only by entering it. This
- * runs on a temporary thread, which never leaves the namespace. */
+/* Searches the mount namespace `search->to_enter` for submounts. If a namespace has no processes,
+ * the only way to read its mount table is to enter it. This runs on a temporary thread, which never
+ * leaves the namespace. */
 static void search_from_within(void *argument)
 {
     struct submount_search *search = argument;
@@ -174,10 +177,11 @@ static bool is_harmless(struct submount_search *search, uint64_t namespace, uint
 /*
  * Whether a namespace is certain to have no submounts.
  *
- * listmount(2) omits the mounts outside the namespace's root directory, so these are counted. One
- * is always the kernel's own root mount. If exactly two are omitted, the second lies underneath the
- * root directory, and is checked by following the parent IDs. If more are omitted, they could hide
- * a submount, so the result is false.
+ * listmount(2) omits the mounts outside the namespace's root directory, so the result depends on
+ * how many mounts are missing from its list. The kernel's own root mount is always missing. If
+ * exactly one other mount is missing, that mount is covered by the root directory, and is checked
+ * by following the parent IDs. If more are missing, they could hide a submount, so the result is
+ * false.
  */
 static bool is_clear(struct submount_search *search, const struct sys_mnt_ns_info *info)
 {
@@ -221,9 +225,10 @@ static uint64_t walk_namespaces(struct submount_search *search)
     return ok ? hash : 0;
 }
 
-/* Whether the kernel's lists prove that there are no submounts. This needs full privileges, because
- * the kernel silently skips namespaces that the caller may not administer. The second walk detects
- * a process that moved its mounts to a new namespace during the first. */
+/* Whether the kernel's lists of namespaces and mounts prove that there are no submounts, so that
+ * /proc need not be searched. This needs full privileges, because the kernel silently skips
+ * namespaces that the caller may not administer. The namespaces are walked twice, to detect a
+ * process that moved its mounts to a new namespace during the first walk. */
 static bool kernel_rules_out_submounts(struct submount_search *search)
 {
     if (search->found.error || !privilege_has(CAP_SYS_ADMIN) || privilege_is_in_user_namespace())

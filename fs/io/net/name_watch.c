@@ -55,7 +55,8 @@ static void look_up(const char *name, struct answer *answer)
     freeaddrinfo(all);
 }
 
-/* Ends when the loop has closed its end of the channel. */
+/* The resolver thread's main function. Looks up the host name periodically and sends each result to
+ * the event loop, until the event loop closes its end of the socket pair. */
 static void run_resolver(void *argument)
 {
     struct resolver *resolver = argument;
@@ -68,7 +69,8 @@ static void run_resolver(void *argument)
     free(resolver);
 }
 
-/* Returns the loop's end of the channel, or -1. */
+/* Starts the resolver thread. Returns the socket on which the event loop receives its results, or
+ * -1 on failure. */
 static int start_resolver(const struct peer_address *name)
 {
     struct resolver *resolver = malloc(sizeof *resolver);
@@ -90,7 +92,8 @@ static int start_resolver(const struct peer_address *name)
 
 /* The event loop's side */
 
-/* `host` is numeric, so this does not block. Returns a socket or a negative errno. */
+/* Opens a listening socket on `host`, with the same port as before. `host` is a numeric address, so
+ * no lookup can block. Returns the socket or a negative errno. */
 static int listen_on(const struct name_watch *watch, const char *host)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
@@ -138,8 +141,9 @@ static int move_to(struct name_watch *watch, const char *host)
     return 0;
 }
 
-/* Moves the socket if necessary. Returns 0 if it is now on one of the name's addresses, and
- * otherwise the most informative negative errno. */
+/* Replaces the listening socket if necessary, so that it follows the host name to the addresses in
+ * `answer`. Returns 0 if the socket is now bound to one of the name's addresses, and otherwise the
+ * most informative negative errno. */
 static int follow(struct name_watch *watch, const struct answer *answer)
 {
     int error = can_stay(watch, answer) ? 0 : -EADDRNOTAVAIL;

@@ -69,8 +69,8 @@ struct peers_handler {
     /* A message has arrived from the node `from`. The sender named inside the message has been
      * checked to match. */
     void (*message)(void *context, uint64_t from, struct span bytes);
-    /* Called after one connected(), or after all messages that were read together, so that one
-     * fdatasync and one send can serve them all. */
+    /* Marks the end of a batch of callbacks, so that one fdatasync and one send can serve the whole
+     * batch. A batch is a call to connected(), or all messages that were read together. */
     void (*turn_end)(void *context);
     /* A ping has arrived from the node `from`. If this is NULL, pings are ignored. */
     void (*ping)(void *context, uint64_t from, const struct peer_ping *ping);
@@ -98,9 +98,9 @@ void peers_dial_now(struct peers *peers, uint64_t id);
 /* On a node with `only_dials`, sets whether to stay connected to peer `id`, which is the default.
  * Passing false has no effect while that peer's name is being resolved. */
 void peers_set_wanted(struct peers *peers, uint64_t id, bool is_wanted);
-/* Lets a learner query whichever member is at an address, with a single hello to PEER_ANYONE. The
- * answer goes to refused(), or to welcomed(), which must return false. Returns false without doing
- * anything while the previous attempt is in flight. */
+/* Sends a learner's query for the list of voters to whichever member is at `address`. The query is
+ * a single hello addressed to PEER_ANYONE. The answer goes to refused(), or to welcomed(), which
+ * must return false. Returns false without doing anything while the previous query is in flight. */
 bool peers_ask(struct peers *peers, const struct peer_address *address);
 /* Removes an existing peer: closes its connections, and refuses it from now on. */
 void peers_disconnect(struct peers *peers, uint64_t id);
@@ -131,8 +131,8 @@ void peers_commit(struct peers *peers);
 
 void peers_flush(struct peers *peers);
 
-/* Closes and at once reopens all connections on which this node sends. Call this when make_hello()
- * has something new to say. */
+/* Closes and at once reopens all connections on which this node sends, so that the peers get a new
+ * hello. Call this when the content that make_hello() provides has changed. */
 void peers_reconnect(struct peers *peers);
 
 /* Call this after switching to a new key. It closes all connections that used an older key or a

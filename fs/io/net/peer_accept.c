@@ -40,7 +40,9 @@ static bool set_host(struct peer_address *address, const struct sockaddr *host, 
            0;
 }
 
-/* Takes the source address of the route to `far`. Connecting a UDP socket sends nothing. */
+/* Sets the host in `address` to the local IP address that this machine would use to reach the IP
+ * address `far`. It finds out by connecting a UDP socket, which sends no packets. Returns false on
+ * failure. */
 static bool guess_by_route(struct peer_address *address, const char *far)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICHOST};
@@ -58,8 +60,9 @@ static bool guess_by_route(struct peer_address *address, const char *far)
     return fine && set_host(address, (struct sockaddr *)&source, size);
 }
 
-/* Takes the address of the first interface that is up and not loopback. Link-local IPv6 addresses
- * are skipped, because another machine cannot use them without naming its own interface. */
+/* Sets the host in `address` to the IP address of the first interface that is up and not loopback,
+ * or returns false if there is none. Link-local IPv6 addresses are skipped, because another machine
+ * cannot use them without naming its own interface. */
 static bool guess_by_interface(struct peer_address *address, int family)
 {
     const socklen_t size =
@@ -151,7 +154,8 @@ int peers_set_listener(struct peers *peers, int file)
     peers->listener = listener;
     if (listener_address(file, &bound))
         peers->port = bound.port;
-    /* A connection that was waiting to be accepted has ended with the old socket. */
+    /* Forget any connection that was waiting to be accepted, since it belonged to the old
+     * socket. */
     peers->is_postponed = false;
     if (peers->hung_up_state == PEER__HUNG_UP_AWAITED)
         peers->hung_up_state = PEER__HUNG_UP_CLOSING;
@@ -164,7 +168,9 @@ static int copy_of(int file)
     return copy < 0 ? -errno : copy;
 }
 
-/* Returns a socket or a negative errno. */
+/* Returns a socket that listens on one of `addresses`, or a negative errno. If `inherited`, the
+ * previous worker's socket, is already bound to the first address, it is duplicated instead of
+ * creating a new socket. */
 static int bind_listener(const struct addrinfo *addresses, int inherited)
 {
     if (inherited > 0 && is_bound_to(inherited, addresses))
@@ -283,9 +289,10 @@ static void stranger_add(struct peer__connection *connection)
         set_timer(peers);
 }
 
-/* Closes one unidentified connection if there are too many. The oldest is chosen if it has exceeded
- * the usual timeout. Otherwise the oldest from the same address as `newest` is preferred, so an
- * address that floods this node displaces its own connections first. */
+/* Closes one unidentified connection if there are too many. The oldest connection is chosen if it
+ * has been open for peer__timeout_ms() or longer. Otherwise the oldest connection from the same
+ * address as `newest` is preferred, so an address that floods this node displaces its own
+ * connections first. */
 static void limit_strangers(const struct peer__connection *newest)
 {
     struct peers *peers = newest->peers;
@@ -309,8 +316,9 @@ static bool is_source(const struct peer__source *source, const struct peer__conn
            strcmp(source->address, connection->address) == 0;
 }
 
-/* Counts a connection for its address. Returns true if that address is over its limit. An address
- * that is not in the table replaces the oldest one. */
+/* Counts a new connection against the rate limit of its source address. Returns true if the limit
+ * is exceeded. If the address is not in `peers->sources` yet, it replaces the oldest entry
+ * there. */
 static bool count_connection(struct peers *peers, const struct peer__connection *connection)
 {
     const uint64_t now_ms = uv_now(peers->loop);
@@ -336,8 +344,9 @@ static bool count_connection(struct peers *peers, const struct peer__connection 
     return false;
 }
 
-/* Takes a learner's connection off its address's rate limit. Any number of learners may share one
- * NAT address, and all of them connect when a voter starts. */
+/* Undoes count_connection() for an authenticated learner, so that the connection does not count
+ * against the rate limit of its source address. Any number of learners may share one NAT address,
+ * and all of them connect when a voter starts. */
 static void refund_connection(struct peer *learner, const struct peer__connection *connection)
 {
     struct peers *peers = learner->peers;
@@ -385,8 +394,8 @@ static void hang_up(struct peers *peers)
     uv_close((uv_handle_t *)&peers->hung_up, on_hung_up);
 }
 
-/* Call this right after the accept, since the address cannot be read once the other side has
- * gone. */
+/* Records the connection's source address, and whether its source port is privileged. Call this
+ * right after accepting, since the address cannot be read once the other side has disconnected. */
 static void note_address(struct peer__connection *connection)
 {
     struct sockaddr_storage from;
@@ -409,9 +418,10 @@ static void on_next_turn(uv_timer_t *timer)
         on_connection((uv_stream_t *)peers->listener, 0);
 }
 
-/* Returns true if enough connections have been accepted in this event loop iteration, so that the
- * new one must wait for the next. Leaving a connection unaccepted makes libuv turn to other work.
- * Otherwise it would do nothing but accept for as long as connections keep arriving. */
+/* Limits the number of connections accepted per event loop iteration. Returns true if the new
+ * connection must wait for the next iteration. Leaving it unaccepted makes libuv turn to other
+ * work. Without this limit, libuv would do nothing but accept for as long as connections keep
+ * arriving. */
 static bool postpone(struct peers *peers)
 {
     if (!peers->accepts)
@@ -498,7 +508,8 @@ static void refuse_unknown(struct peer__connection *connection, const struct pee
     answer_and_end(connection, refusal);
 }
 
-/* Flushes before closing, because OpenSSL may have an alert to send. */
+/* Logs a failed TLS handshake, and closes the connection. The output is flushed first, because
+ * OpenSSL may have an alert to send. */
 static void on_handshake_failed(struct peer__connection *connection, const char *why)
 {
     connection->peers->counts.refusals++;
@@ -524,7 +535,8 @@ static void send_to_learner(struct peer__connection *connection)
     peers->handler->connected(peers->context, peer->id);
 }
 
-/* A new connection from a peer replaces its older one, even if that still seems to be open. */
+/* Accepts a peer's hello, and sends the answer. `connection` replaces the peer's previous incoming
+ * connection, even if the previous connection still seems to be open. */
 static void welcome(struct peer__connection *connection, struct peer *peer,
                     struct peer_answer *welcome)
 {
@@ -559,8 +571,8 @@ static void take_known(struct peer__connection *connection, struct peer *peer,
     }
 }
 
-/* Passes a hello from an unknown node to the handler. Returns the peer if the handler has added it
- * as one. Otherwise answers the hello and returns NULL. */
+/* Passes a hello from an unknown node to the stranger() callback. If the callback adds the node to
+ * the peers, returns the new peer. Otherwise answers the hello and returns NULL. */
 static struct peer *take_stranger(struct peer__connection *connection,
                                   const struct peer_hello *hello)
 {
@@ -583,8 +595,8 @@ static struct peer *take_stranger(struct peer__connection *connection,
     return NULL;
 }
 
-/* Answers a learner that asks any member for the list of voters. This connection is then closed,
- * and does not replace the learner's regular one. */
+/* Answers a learner's query for the list of voters, which is a hello addressed to PEER_ANYONE. This
+ * connection is then closed, and does not replace the learner's regular connection. */
 static void take_question(struct peer__connection *connection, const struct peer_hello *hello)
 {
     struct peers *peers = connection->peers;

@@ -227,8 +227,9 @@ static struct peer__connection *longest_backlog(const struct peers *peers)
     return longest;
 }
 
-/* Limits the total size of the send queues to learners, by closing the connections with the longest
- * ones. One join token can admit hundreds of learners, which could all refuse to read. */
+/* Updates the total of unsent bytes for all learners with this connection's backlog. While the
+ * total is over its limit, closes the connection with the largest backlog. The limit is needed
+ * because one join token can admit hundreds of learners, which could all refuse to read. */
 static void count_backlog(struct peer__connection *connection)
 {
     struct peers *peers = connection->peers;
@@ -258,8 +259,9 @@ void peer__flush(struct peer__connection *connection)
 
 /* Receiving */
 
-/* Returns the buffer for the next decrypted bytes. All connections share one, unless a connection
- * holds an incomplete frame. */
+/* Returns the buffer into which to decrypt the next bytes. This is normally a buffer that all
+ * connections share. A connection that has received part of a frame uses its own `held` buffer
+ * instead. */
 static uv_buf_t frames_buffer(struct peer__connection *connection)
 {
     struct peer__buffer *held = &connection->held;
@@ -267,8 +269,9 @@ static uv_buf_t frames_buffer(struct peer__connection *connection)
                      : uv_buf_init(connection->peers->read_buffer, LIMIT_PEER_READ_BYTES);
 }
 
-/* libuv keeps reading as long as each read fills its buffer. A learner gets an empty buffer after a
- * full read, which makes libuv turn to other work. */
+/* Gives libuv the buffer for the next read. libuv keeps reading from a socket as long as each read
+ * fills the buffer. So that a learner cannot monopolize the event loop, its connection gets a
+ * zero-length buffer after a full read, which makes libuv turn to other work. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer)
 {
     struct peer__connection *connection = handle->data;
@@ -279,7 +282,8 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer
     *ret_buffer = uv_buf_init(connection->peers->sealed_buffer, size);
 }
 
-/* Keeps an incomplete frame, which needs `awaited` bytes in all. */
+/* Saves the first `len` bytes of an incomplete frame in `connection->held`. Parsing resumes when a
+ * total of `awaited` bytes has arrived. */
 static void hold(struct peer__connection *connection, const char *bytes, size_t len, size_t awaited)
 {
     struct peer__buffer held = {malloc(awaited), len, awaited};

@@ -91,7 +91,8 @@ static uint64_t pause_ms(struct peer *peer)
     return passed_ms < apart_ms ? apart_ms - passed_ms : 0;
 }
 
-/* The connection has ended, or could not be established. */
+/* Handles the failure of an outgoing connection. If it was still being set up, tries the peer's
+ * next address. Otherwise logs the loss and schedules a reconnect. */
 static void on_lost(struct peer__connection *connection, const char *why)
 {
     struct peer *peer = connection->peer;
@@ -112,7 +113,8 @@ static void on_lost(struct peer__connection *connection, const char *why)
     wait_ms(peer, pause_ms(peer));
 }
 
-/* Called when all of the peer's addresses have failed. */
+/* Reports that the peer could not be reached at any of its addresses, and schedules another
+ * attempt. A learner's query to any member (PEER_ANYONE) is not retried. */
 static void cannot_reach(struct peer *peer, const char *why)
 {
     const struct peers_handler *handler = peer->peers->handler;
@@ -141,8 +143,8 @@ static void wait_after_refusal(struct peer *peer)
                 random_between(peer->peers, LIMIT_PEER_REFUSED_MS, LIMIT_PEER_REFUSED_MS * 5 / 4));
 }
 
-/* If the peer has refused this node as "too new", appends advice on how to upgrade to the reason.
- * The peer runs an older release, and cannot give that advice itself. */
+/* If the peer has refused this node as "too new", appends upgrade advice to `answer->reason`. The
+ * peer runs an older release, and cannot give that advice itself. */
 static void add_advice(struct peer_answer *answer)
 {
     const size_t len = strlen(answer->reason);
@@ -187,7 +189,8 @@ void peer__dial_stop(struct peer *peer)
 
 void peer__redial_for_hello(struct peer *peer)
 {
-    /* A connection that has not sent its hello yet will send the new one anyway. */
+    /* There is no need to redial while TCP is still connecting. The hello has not been built yet,
+     * so it will be up to date. */
     if (peer->state != PEER__CONNECTING)
         peer__redial(peer);
 }
@@ -233,7 +236,7 @@ static void on_timer(uv_timer_t *timer)
     next_address(peer, why);
 }
 
-/* From a name to a connection */
+/* Resolving the peer's host name and connecting */
 
 static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *addresses)
 {
@@ -253,8 +256,8 @@ static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *
     peer__release(peers);
 }
 
-/* Resolves the name for each attempt, since its address may have changed. Only the resolver's own
- * timeouts apply. */
+/* Starts an attempt to connect to the peer. The host name is resolved anew for each attempt, since
+ * its address may have changed. The lookup has no timeout other than the resolver's own. */
 static void dial(struct peer *peer)
 {
     struct peers *peers = peer->peers;
@@ -291,7 +294,8 @@ static void drop_addresses(struct peer *peer)
 
 static int connect_to(struct peer *peer, const struct addrinfo *address);
 
-/* Tries the next address. `why` is the reason why the last one has failed. */
+/* Tries to connect to the peer's next address. If none is left, reports the peer as unreachable.
+ * `why` says why the previous address failed. */
 static void next_address(struct peer *peer, const char *why)
 {
     if (peer->out)

@@ -22,11 +22,14 @@ enum peer_frame_state {
 };
 
 struct peer_frame {
-    size_t bytes; /* the frame's size or, for a partial one, the bytes needed to continue */
+    /* The size of the frame, including its header. If even the header is incomplete, this is the
+     * size of the header. */
+    size_t bytes;
     struct span payload;
 };
 
-/* Examines the frame that begins at `bytes`. Writes `ret_frame` for WHOLE and PART. */
+/* Parses the frame that begins at `bytes`, and returns whether it is complete, incomplete or
+ * invalid. `ret_frame` is filled in only for PEER_FRAME_WHOLE and PEER_FRAME_PART. */
 enum peer_frame_state peer_frame_read(char *bytes, size_t len, size_t payload_max,
                                       struct peer_frame *ret_frame);
 

@@ -34,9 +34,11 @@ struct peer__connection;
 
 /* Callbacks from a connection to its owner, which is peer_dial.c or peer_accept.c. */
 struct peer__connection_handler {
-    /* A frame has arrived that is not a message: the hello, or the answer to it. */
+    /* Handles a frame of the opening exchange: the hello on an accepted connection, or the answer
+     * to the hello on an outgoing connection. */
     void (*greeting)(struct peer__connection *connection, struct span payload);
-    /* Both of these must close the connection. `why` is a reason for the operator. */
+    /* handshake_failed() reports a failed TLS handshake, and lost() reports any other failure. Both
+     * must close the connection. `why` is a reason for the operator. */
     void (*handshake_failed)(struct peer__connection *connection, const char *why);
     void (*lost)(struct peer__connection *connection, const char *why);
 };
@@ -47,8 +49,8 @@ struct peer__connection {
     struct peer *peer; /* NULL for an accepted connection until its hello is accepted */
     bool closing;
     bool ends_when_sent; /* close after the queue is sent; input is ignored */
-    /* The last read filled its buffer; a learner's connection then skips a read, to let others
-     * run. */
+    /* Whether the last read filled its buffer. If so, a learner's connection skips its next read,
+     * so that it cannot monopolize the event loop. */
     bool has_had_turn;
     uv_tcp_t tcp;
     uv_connect_t connect;
@@ -57,9 +59,11 @@ struct peer__connection {
     struct peer__buffer queue;   /* plain text that was queued since the last flush */
     struct peer__buffer sealed;  /* encrypted bytes, including those of the handshake */
     struct peer__buffer sending; /* the bytes that libuv is writing */
-    struct peer__buffer held;    /* an incomplete frame; `size` is the length that is needed */
+    /* The received part of an incomplete frame. Parsing resumes when it has `held.size` bytes. */
+    struct peer__buffer held;
     size_t frame_bytes_max;
-    /* For a learner, its unsent bytes, which count against the total limit for all learners. */
+    /* The number of bytes waiting to be sent, if the other side is a learner. They count against a
+     * limit that all learners share. */
     size_t backlog;
     uint64_t accepted_ms;
     bool is_privileged;             /* incoming from a port that only root can bind */
@@ -77,7 +81,8 @@ struct peer__reported {
 /* Counts the connections from one address since `since_ms`, to limit their rate. */
 struct peer__source {
     char address[PEER__FROM_BYTES];
-    bool is_privileged; /* privileged ports are counted separately from the others */
+    /* This entry counts connections from privileged source ports, which have a separate limit. */
+    bool is_privileged;
     uint64_t since_ms;
     uint32_t count;
 };
@@ -116,9 +121,10 @@ struct peer {
      * limit of its address. */
     uint64_t refunds_since_ms;
     uint32_t refunds;
-    uint32_t failures;      /* consecutive failures to connect */
-    uint32_t keys_refused;  /* consecutive keys that the peer has refused */
-    uint32_t extra_wait_ms; /* added to the timeout of a hello, since earlier ones got no answer */
+    uint32_t failures;     /* consecutive failures to connect */
+    uint32_t keys_refused; /* how many of this node's keys the peer has refused in a row */
+    /* Extra time that the peer gets to answer a hello, because earlier hellos timed out. */
+    uint32_t extra_wait_ms;
     uint64_t dialled_ms;
     uint64_t connected_ms;
     bool was_hung_up; /* the last attempt ended before its hello was answered */
@@ -132,7 +138,7 @@ struct peer {
     bool timer_is_closed;
     bool is_unflushed;
     bool removed;
-    bool resolves; /* the peer was removed while its name is being resolved */
+    bool resolves; /* the peer has been removed, but a lookup of its host name is still running */
     struct peer *next_removed;
 };
 
@@ -149,22 +155,29 @@ struct peers {
     uint32_t alive; /* reference count: libuv handles and requests still open */
     bool only_dials;
     bool closed;
-    bool in_turn; /* the handler's turn_end() must be called */
+    /* A connection or message has been reported to the handler, and its turn_end() has not been
+     * called since. */
+    bool in_turn;
     uint16_t port;
     uv_tcp_t *listener; /* NULL if this node does not listen */
-    uv_tcp_t hung_up;   /* accepts and closes a connection for which there is no memory */
+    /* A reserve handle, used to accept and immediately close a connection when there is no memory
+     * for it. */
+    uv_tcp_t hung_up;
     enum {
         PEER__HUNG_UP_FREE,
         PEER__HUNG_UP_CLOSING,
-        PEER__HUNG_UP_AWAITED, /* closing, and another connection waits to be accepted */
+        /* `hung_up` is still closing, and another connection is waiting to be accepted. */
+        PEER__HUNG_UP_AWAITED,
     } hung_up_state;
-    uv_timer_t accept_timer; /* resets `accepts` in the next turn */
+    uv_timer_t accept_timer; /* resets `accepts` in the next event loop iteration */
     uint32_t accepts;        /* connections accepted in this event loop iteration */
     bool is_postponed;       /* a connection waits to be accepted in the next iteration */
     uv_timer_t strangers_timer;
     struct peer__connection *strangers;
     uint32_t strangers_count;
-    int64_t learners_room; /* the unused part of LIMIT_LEARNERS_QUEUE_BYTES */
+    /* How many more bytes may be queued for learners before LIMIT_LEARNERS_QUEUE_BYTES is
+     * reached. */
+    int64_t learners_room;
     struct stranger_counts counts;
     struct peer_counts former_counts; /* totals of the peers that were removed */
     struct peer__reported reported[LIMIT_PEER_LOGGED];
@@ -186,7 +199,8 @@ struct peers {
 
 /* Drops a reference when a libuv handle or request has ended. The last call frees `peers`. */
 void peer__release(struct peers *peers);
-/* The position of the first peer whose id is not below this one. */
+/* Returns the index in `peers->peers` of the first peer whose id is greater than or equal to
+ * `id`. */
 size_t peer__lower_bound(const struct peers *peers, uint64_t id);
 /* Changes the peer's state, and asserts that the transition is allowed. */
 void peer__set_state(struct peer *peer, enum peer__state state);
@@ -196,7 +210,8 @@ struct peer *peer__find(struct peers *peers, uint64_t id);
 uint32_t peer__timeout_ms(const struct peers *peers);
 /* The maximum time for the TLS handshake and the hello together. */
 uint32_t peer__greeting_limit_ms(const struct peers *peers);
-/* Calls the owner's turn_end(), if a connection or a message was reported since the last one. */
+/* Calls the handler's turn_end(), if a connection or a message has been reported to the handler
+ * since turn_end() was last called. */
 void peer__end_turn(struct peers *peers);
 
 /* Appends bytes. Returns false if there is no memory. */
@@ -215,23 +230,26 @@ void peer__tls_context_free(struct peer__tls_context *context);
  * to send are appended to `out`, which must outlive the state. */
 struct peer__tls *peer__tls_new(const struct peer__tls_context *context, uint64_t to,
                                 struct peer__buffer *out);
-/* Chooses the key of a dialled connection, before its handshake. There are peer__tls_choices() keys
- * to try, and the other node has just refused `refused` of them. */
+/* Chooses the key for an outgoing connection, before its handshake. `refused` is the number of keys
+ * that the other node has refused in a row. peer__tls_choices() returns how many keys there are to
+ * try. */
 void peer__tls_choose_key(struct peer__tls *tls, size_t refused);
 size_t peer__tls_choices(const struct peer__tls_context *context);
 void peer__tls_free(struct peer__tls *tls);
 /* Whether the handshake is complete: the other side has the key. */
 bool peer__tls_is_ready(const struct peer__tls *tls);
-/* For an accepted connection, these return whether the other side used a join token instead of a
- * key, and the number of that token or key. */
+/* For an accepted connection, peer__tls_is_invited() returns whether the other side used a join
+ * token instead of a key. peer__tls_credential() returns the number that identifies that token or
+ * key. */
 bool peer__tls_is_invited(const struct peer__tls *tls);
 uint64_t peer__tls_credential(const struct peer__tls *tls);
 /* The id of the learner that has opened the connection; 0 if no learner has. */
 uint64_t peer__tls_learner(const struct peer__tls *tls);
 /* Whether the connection's pre-shared key was derived from a key that this node no longer has. */
 bool peer__tls_is_void(const struct peer__tls *tls);
-/* Continues the handshake. Once that is complete, it encrypts all of `plain`; until then
- * `ret_taken` is 0. Returns false if the connection has failed. */
+/* Encrypts `plain` for sending, and stores the number of bytes consumed in `ret_taken`. An
+ * unfinished handshake is continued first. No bytes are consumed until the handshake is complete,
+ * and after that all of them are. Returns false if the connection has failed. */
 bool peer__tls_put(struct peer__tls *tls, struct span plain, size_t *ret_taken);
 /* Passes in received bytes. Then call peer__tls_read() until it returns no more. */
 void peer__tls_take(struct peer__tls *tls, struct span bytes);
@@ -242,8 +260,9 @@ const char *peer__tls_fault(const struct peer__tls *tls);
 /* After a failed handshake, returns the reason as a refusal code. */
 enum peer_refusal peer__tls_refusal(const struct peer__tls *tls);
 
-/* Creates a connection to the peer `dialled`, or for an accept if that is NULL. Returns NULL, with
- * a negative errno in `ret_error`, if libuv fails or there is no memory. */
+/* Creates an outgoing connection to the peer `dialled`, or an incoming connection if `dialled` is
+ * NULL. Returns NULL, with a negative errno in `ret_error`, if libuv fails or there is no
+ * memory. */
 struct peer__connection *peer__connection_new(struct peers *peers, struct peer *dialled, int family,
                                               const struct peer__connection_handler *handler,
                                               int *ret_error);
@@ -259,7 +278,8 @@ bool peer__put(struct peer__connection *connection, struct span bytes);
 void peer__flush(struct peer__connection *connection);
 size_t peer__queued(const struct peer__connection *connection);
 
-/* These end the connection: the first after a network error, the second after invalid input. */
+/* These close a connection that has failed. Use peer__lost() after a network error, and
+ * peer__fault() after invalid input. */
 void peer__lost(struct peer__connection *connection, const char *why);
 void peer__fault(struct peer__connection *connection, const char *why);
 
@@ -268,7 +288,8 @@ int peer__dial_open(struct peer *peer);
 /* Closes the peer's outgoing connection and timer. Returns whether a name lookup is still
  * running. */
 bool peer__dial_close(struct peer *peer);
-/* Like peer__redial(), but lets a TCP connect that is in flight continue. */
+/* Reconnects so that the peer gets an up-to-date hello. Unlike peer__redial(), it does not
+ * interrupt a TCP connect in progress, since that connection has yet to send its hello. */
 void peer__redial_for_hello(struct peer *peer);
 /* Closes the connection or gives up the attempt, and dials at once. Does nothing for a peer that is
  * idle or being resolved. */

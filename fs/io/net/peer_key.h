@@ -15,8 +15,8 @@ void peer_key_ignore_openssl_conf(void);
 bool peer_key_derive(const struct peer_key *key, const char *identity,
                      unsigned char ret_secret[PEER_KEY_BYTES]);
 
-/* Derives the key of a learner from a key of the cluster. Both have the same number. Returns false
- * if OpenSSL fails. */
+/* Derives the key of the learner `id` from the cluster key `key`. The result has the same key
+ * number as `key`. Returns false if OpenSSL fails. */
 bool peer_key_of_learner(const struct peer_key *key, uint64_t id, struct peer_key *ret_key);
 
 #endif

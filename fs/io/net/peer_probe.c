@@ -42,7 +42,7 @@ static void make_payload(uint64_t identity, char ret_payload[PAYLOAD_BYTES])
     snprintf(ret_payload, PAYLOAD_BYTES, "lockfs knocks %016" PRIx64 "\n", identity);
 }
 
-/* Returns an error of getaddrinfo(3), or 0. */
+/* Resolves a host and port into socket addresses. Returns 0, or an error code of getaddrinfo(3). */
 static int resolve(const struct peer_address *address, struct addrinfo **ret_found)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
@@ -77,7 +77,8 @@ static void run_probe(void *argument)
     atomic_fetch_sub(&probes, 1);
 }
 
-/* A probe has a thread of its own, because libuv's pool must stay free for the daemon's files. */
+/* Each probe is sent from a thread of its own, because libuv's thread pool must stay free for the
+ * daemon's file I/O. */
 void peer_probe_send(const char *address, uint64_t identity)
 {
     struct probe *probe = atomic_load(&probes) < LIMIT_PEER_PROBES ? malloc(sizeof *probe) : NULL;

@@ -20,8 +20,8 @@ struct peer_probe_listener;
  * in `message`. */
 struct peer_probe_listener *peer_probe_listen(const char *address, uint64_t identity, char *message,
                                               size_t size);
-/* Reads the probes that have arrived, without blocking. Returns true once the right one has
- * come. */
+/* Reads the probes that have arrived, without blocking. Returns true once a probe with the expected
+ * identity has arrived. */
 bool peer_probe_poll(struct peer_probe_listener *listener);
 /* Closes and frees the listener, which may be NULL. */
 void peer_probe_close(struct peer_probe_listener *listener);

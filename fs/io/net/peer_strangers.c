@@ -21,7 +21,8 @@ void peer__stranger_remove(struct peer__connection *connection)
     peers->strangers_count--;
 }
 
-/* Returns the slot of this address, or else an expired one, or NULL if all are in use. */
+/* Returns the entry that rate-limits log messages about `address`. If there is none yet, assigns a
+ * free or expired entry to the address. Returns NULL if all entries are in use. */
 static struct peer__reported *find_slot(struct peers *peers, const char *address)
 {
     const uint64_t now_ms = clock_ms();

@@ -45,7 +45,7 @@ struct peer__tls {
     uint64_t to;
     uint64_t learner;    /* the learner's id if one side is a learner, otherwise 0 */
     uint64_t join_token; /* the number of the dialling side's join token, or 0 */
-    uint64_t key;        /* the number of the key from which the PSK is derived */
+    uint64_t key;        /* the number that identifies the key from which the PSK is derived */
     size_t handshake_bytes;
     struct span in; /* received bytes that OpenSSL has not read yet */
     struct peer__buffer *out;
@@ -145,7 +145,8 @@ static SSL_SESSION *make_session(const struct peer__tls *tls)
     return NULL;
 }
 
-/* The PSK callback of the dialling side. OpenSSL frees the session, here and below. */
+/* The callback that gives OpenSSL the pre-shared key (PSK) and its identity for an outgoing
+ * connection. OpenSSL frees the SSL_SESSION that this function or find_session() returns. */
 static int use_session(SSL *ssl, const EVP_MD *hash, const unsigned char **ret_identity,
                        size_t *ret_len, SSL_SESSION **ret_session)
 {
@@ -176,14 +177,16 @@ static bool parse_identity(struct peer__tls *tls)
     return strcmp(tls->identity, expected) == 0;
 }
 
-/* The key of a learner is good only for connections from that learner. */
+/* Whether the roles of the two nodes allow this incoming connection. This node must not be a
+ * learner, and a learner's key may be used only by that learner. */
 static bool has_proper_roles(const struct peer__tls *tls)
 {
     return !tls->context->keys->learner && (!tls->learner || tls->learner == tls->from);
 }
 
-/* The PSK callback of the listening side. The identity is not authenticated yet. Returning no
- * session makes the handshake fail, because there is no certificate to fall back on. */
+/* The callback that gives OpenSSL the pre-shared key for an incoming connection. `identity` comes
+ * from the other side, and is not authenticated yet. Leaving `*ret_session` NULL makes the
+ * handshake fail, because there is no certificate to fall back on. */
 static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
                         SSL_SESSION **ret_session)
 {
@@ -206,8 +209,9 @@ static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
         set_fault(tls, "disagrees about which node is a learner");
         return 1;
     }
-    /* Use the current key for a join token, and also for an unknown key number. The latter then
-     * fails like a wrong key, which both sides report. */
+    /* Use the current key if the other side has a join token, or names a key that this node does
+     * not have. With an unknown key, the handshake then fails just as with a wrong key, which both
+     * sides report. */
     if (tls->join_token || !peer_keys_find(tls->context->keys, tls->key))
         tls->key = tls->context->keys->items[0].number;
     *ret_session = make_session(tls);
@@ -433,7 +437,7 @@ bool peer__tls_put(struct peer__tls *tls, struct span plain, size_t *ret_taken)
 {
     *ret_taken = 0;
     if (tls->fault[0])
-        return true; /* only an alert is left to be sent */
+        return true; /* the connection has already failed, but let the caller send the TLS alert */
     if (!shake_hands(tls))
         return false;
     if (!tls->is_ready || !plain.len)

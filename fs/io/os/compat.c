@@ -61,8 +61,9 @@ static int close_listed(int first)
     return (int)got;
 }
 
-/* Calling close(2) on every possible number is the last resort, because some containers set the
- * descriptor limit to a billion. */
+/* Tries close_range(2) first, and then the list in /proc/self/fd. Calling close(2) on every
+ * possible descriptor is the last resort, because some containers set the descriptor limit to a
+ * billion. */
 int close_from(int first)
 {
     struct rlimit limit;

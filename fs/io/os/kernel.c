@@ -57,8 +57,9 @@ static int try_pidfd_send_signal(void)
     return error_of(sys_pidfd_send_signal(-1, 0));
 }
 
-/* The kernel rejects descriptor -1 with EBADF before it looks at the request. ENOTTY therefore
- * means that something else, such as an emulator, has intercepted the ioctl. */
+/* Tests whether lockfs's ioctls reach the kernel, and returns ENOSYS if not. The kernel rejects
+ * descriptor -1 with EBADF before it looks at the request. ENOTTY therefore means that something
+ * else, such as an emulator, has intercepted the ioctl. */
 static int try_ioctl(void)
 {
     __u64 token;

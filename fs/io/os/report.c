@@ -163,8 +163,9 @@ static int outlet_open(struct outlet *outlet)
     return error;
 }
 
-/* Queues a message. Once one does not fit, it and all later ones are dropped and counted until the
- * thread empties the queue. So the count appears exactly where messages are missing. */
+/* Queues a message for the outlet's thread. If the queue is full, this message and all later
+ * messages are dropped and counted until the thread empties the queue. The number of dropped
+ * messages thus appears in the log exactly where they are missing. */
 static void outlet_put(struct outlet *outlet, enum report_level level, const char *line)
 {
     const size_t size = strlen(line) + 1;
@@ -303,7 +304,8 @@ static void deliver(enum report_level level, const char *message)
     _exit(0);
 }
 
-/* Without report_open() there is no thread, and the line is written directly. */
+/* Queues a line for the thread that writes to stderr. If report_open() has not started that thread,
+ * writes the line directly. */
 static void put_stderr(enum report_level level, const char *line)
 {
     if (to_stderr.is_open)

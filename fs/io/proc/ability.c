@@ -16,8 +16,9 @@
 #include "fs/io/os/privilege.h"
 #include "proc.h"
 
-/* Both ptrace(2) and kcmp(2) take a PID as their second argument. No process has PID 0, so ESRCH
- * shows that the call is available. */
+/* Whether the system call `number`, which is ptrace(2) or kcmp(2), is available. Both take a PID as
+ * their second argument. This passes 0, which no process has, so an available call fails with
+ * ESRCH. */
 static bool reaches_kernel(long number)
 {
     return syscall(number, (long)PTRACE_SEIZE, 0L, 0L, 0L, 0L) != 0 && errno == ESRCH;

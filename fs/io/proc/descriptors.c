@@ -175,8 +175,9 @@ static void note(struct finder *finder, size_t sorted, struct entry *entry, uint
     all[finder->descriptor_count++] = found;
 }
 
-/* Rules out most descriptors by their link target. Reading the link costs a third as much as
- * reading fdinfo, and far less than that for epoll descriptors. */
+/* Whether a descriptor with this link target in /proc/PID/fd could refer to a fenced file. This
+ * rules out most descriptors cheaply: reading the link costs a third as much as reading fdinfo, and
+ * the saving is far greater for epoll descriptors. */
 static bool may_be_file(const char *link)
 {
     return link[0] == '/' && strcmp(link, "/dev/null") != 0 &&
@@ -255,8 +256,8 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
     finder__renew_budgets(finder);
     review(finder);
     const size_t sorted = finder->descriptor_count;
-    /* Start with the processes that opened or locked the files: first those of the fenced holders,
-     * then those of the waiters. */
+    /* Search the processes that opened or locked the files before all others. The first pass covers
+     * the handles that are being fenced, and the second the remaining handles, such as waiters. */
     for (int of_trees = 1; of_trees >= 0; of_trees--)
         for (size_t i = 0; i < 2 * finder->row_count; i++) {
             const struct row *row = &finder->rows[i / 2];

@@ -150,8 +150,10 @@ static void reach_relatives(const struct entry *entry, bool with_group, struct w
 /* What the search for a process tree has not examined yet, in increasing order of importance. */
 enum lack {
     LACKS_NOTHING,
-    LACKS_REPETITION, /* only a repeated search, which does not delay the result */
-    LACKS_OTHERS,     /* work that other users can prolong, such as reading their processes */
+    /* Only a second scan of some processes is outstanding. The result does not wait for it. */
+    LACKS_REPETITION,
+    /* Work is outstanding that other users can prolong, such as reading their processes. */
+    LACKS_OTHERS,
     LACKS_OWN,
 };
 
@@ -278,8 +280,9 @@ static void note_if_hidden(void *context, uint32_t pid)
     shown->spared = (struct process){.pid = pid, .comm = "?"};
 }
 
-/* Reports processes that /proc hides as spared. They are not stopped, because their owner cannot be
- * verified, but they must not be mistaken for having exited. */
+/* If /proc hides a process of the tree, reports that process as exempt from fencing
+ * (SPARED_HIDDEN). Hidden processes are not stopped, because their owner cannot be verified, but
+ * they must not be mistaken for having exited. */
 static void note_hidden(struct finder_tree *shown)
 {
     const struct fence *fence = &shown->fence;

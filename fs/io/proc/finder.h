@@ -24,15 +24,15 @@ struct finder_mount {
     /* Set when predicting what a daemon would do, if that daemon runs as root without CAP_KILL and
      * so can signal only root's processes. */
     bool signals_only_root;
-    bool has_ended; /* the daemon is gone, so `files` no longer reflects closes */
+    bool has_ended; /* the daemon is gone, so `files` may list files that have since been closed */
 };
 
 enum finder_state {
     FINDER_WORKING, /* another round is needed */
     FINDER_FOUND,   /* FENCE_PREPARE is done: the processes are known, but still run */
     FINDER_PAUSED,
-    /* One process could not be paused, although the others are. The caller should ask for
-     * FENCE_KILL. */
+    /* A process in the tree could not be paused, although the others were. The caller should ask
+     * for FENCE_KILL. */
     FINDER_UNTRACEABLE,
     FINDER_KILLED,
 };
@@ -45,7 +45,8 @@ struct finder_tree {
 
     enum finder_state state;
     uint32_t count; /* number of processes in the tree, including killed ones */
-    uint32_t named; /* how many of them are in `processes`, holders before descendants */
+    /* Number of entries in `processes`, which lists holders before their descendants. */
+    uint32_t named;
     struct process processes[LIMIT_FENCE_NAMED];
     enum fence_spared why_spared;
     struct process spared; /* the first process that was exempted from fencing */

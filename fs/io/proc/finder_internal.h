@@ -25,8 +25,8 @@ enum hold {
     HOLD_REFUSED,
 };
 
-/* The start time of a process could not be read yet, because the process was in execve(2) at every
- * attempt. */
+/* Placeholder for a start time that could not be read yet, because the process was in execve(2) at
+ * every attempt. */
 #define START_UNKNOWN UINT64_MAX
 
 /* What the finder knows about one process on this machine. */
@@ -61,7 +61,8 @@ struct entry {
     /* The current scan has missed a descriptor. This is copied to `is_opaque` when the scan
      * completes. */
     bool has_missed;
-    /* A search of memory mappings that began in or before this round can skip this process. */
+    /* The starting round of the last scan that covered this process's memory mappings. A search
+     * that began in or before that round need not read them again. */
     uint64_t mapped_round;
 
     uint32_t pauses; /* number of process trees for which this process is paused */
@@ -205,8 +206,8 @@ void finder__stop_scanner(struct finder *finder);
 
 /* holders.c */
 
-/* Assigns the descriptors of one inode to the open files (rows) that the daemon knows. Initialize
- * it to zeros. */
+/* The state for working out which of the daemon's open files (rows) each descriptor of one inode
+ * belongs to. Initialize it to zeros. */
 struct matching {
     uint64_t inode;
     struct row *rows;
@@ -216,14 +217,18 @@ struct matching {
     struct description *descriptions; /* allocated array, which the caller frees */
     uint32_t description_count;
     bool is_unsteady; /* descriptors have changed since they were found */
-    bool is_split;    /* kcmp(2) failed, so one description may have been numbered twice */
+    /* kcmp(2) failed, so a single open file description may have been given two different
+     * numbers. */
+    bool is_split;
 };
 
 /* A breadth-first traversal of one process tree: the queue of the processes reached so far. */
 struct walk {
     uint64_t number;
     struct entry *first, *last;
-    bool has_postponed; /* whether some process is a holder can only be decided in the next round */
+    /* The walk has left out a process that may be a holder, because that cannot be decided until
+     * the next round. */
+    bool has_postponed;
 };
 
 void finder__reach(struct walk *walk, struct entry *entry);

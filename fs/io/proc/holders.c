@@ -23,9 +23,13 @@
 struct description {
     const struct entry *oldest; /* the oldest process that has this description */
     bool is_matched;
-    bool is_known;               /* found in an earlier round, or in an opener or locker */
-    bool is_possible;            /* may belong to the fence that is being examined */
-    const struct entry *counted; /* the last process for which it was counted */
+    /* The description is not newer than the list of rows: it was found in an earlier round, or in a
+     * process that a row names as its opener or locker. */
+    bool is_known;
+    bool is_possible; /* may belong to the fence that is being examined */
+    /* The last process seen with this description. It keeps a process with duplicate descriptors
+     * from counting the description twice. */
+    const struct entry *counted;
 };
 
 enum evidence { BY_LOCKER, BY_OPENER, BY_AGE };
@@ -40,7 +44,8 @@ void finder__reach(struct walk *walk, struct entry *entry)
     walk->last = entry;
 }
 
-/* Returns how many descriptors come before those of this inode and process. */
+/* Returns the index in the sorted array `all` of the first descriptor with this inode and PID, or
+ * the index at which it would be inserted. */
 static size_t count_before(const struct descriptor *all, size_t count, uint64_t inode, uint32_t pid)
 {
     size_t low = 0;
@@ -61,7 +66,8 @@ static bool is_process(const struct entry *entry, struct process_id id)
     return entry->pid == id.pid && entry->stat.process.start == id.start;
 }
 
-/* Returns the open descriptor of a process after `last`, or its first one. */
+/* Iterates over the open descriptors of the process `id`. Returns the descriptor after `last`, or
+ * the first descriptor if `last` is NULL. Returns NULL at the end. */
 static const struct descriptor *next_of(const struct matching *matching, struct process_id id,
                                         const struct descriptor *last)
 {
@@ -118,7 +124,8 @@ static void describe(struct matching *matching, struct descriptor *descriptor,
     samples[low] = *descriptor;
 }
 
-/* Returns the unmatched description of a process: 0 if it has none, UINT32_MAX if several. */
+/* Returns the number of the only description that the process has open and that is not yet matched
+ * to a row. Returns 0 if there is no such description, and UINT32_MAX if there are several. */
 static uint32_t unmatched_of(const struct matching *matching, struct process_id id)
 {
     uint32_t only = 0;
@@ -145,9 +152,9 @@ static bool match_row(struct matching *matching, struct row *row, enum evidence 
                 only = only ? UINT32_MAX : i;
     if (!only || only == UINT32_MAX)
         return false;
-    /* Reject the match if a process older than the opener also has this description. The opener
-     * then more likely inherited the description than opened it and passed it to the older
-     * process. */
+    /* Reject the match if a process older than the opener also has this description. In that case
+     * the opener has probably inherited the description. It is less likely to have opened it and
+     * passed it to the older process. */
     if (evidence != BY_AGE &&
         finder__is_older(matching->descriptions[only].oldest, row->file.opener))
         return false;
@@ -239,9 +246,9 @@ static uint32_t mark_possible(struct matching *matching, const struct row *own)
             !matching->descriptions[at->description].is_matched;
     for (uint32_t i = 1; i <= matching->description_count; i++)
         possible += matching->descriptions[i].is_possible;
-    /* Normally a process must have all the candidate descriptions. One is enough if all unmatched
-     * rows get the same verdict and can account for all candidates, as with the holders of a shared
-     * lock. */
+    /* Normally a process counts as a holder only if it has all the candidate descriptions. A single
+     * candidate is enough if all unmatched rows have the same verdict and there are at least as
+     * many of these rows as candidates, as with the holders of a shared lock. */
     for (size_t i = 0; i < matching->row_count; i++) {
         if (!matching->rows[i].description && matching->rows[i].verdict != own->verdict)
             return possible;
@@ -361,9 +368,10 @@ static bool has_used(const struct entry *entry, const struct row *row)
     return is_process(entry, row->file.opener) || is_process(entry, row->file.locker);
 }
 
-/* Adds processes that hold the lock through a memory mapping. /proc does not show through which
- * handle a file was mapped. So if the file also has handles with another verdict, a process counts
- * only if it has opened or locked this handle and none of those. */
+/* Adds to the walk the processes that hold the lock through a memory mapping. /proc does not show
+ * through which handle a file was mapped. So if the file also has handles with a different verdict,
+ * a process counts only if it has opened or locked the fenced handle, and has not opened or locked
+ * any handle with a different verdict. */
 static void reach_mappers(struct finder *finder, const struct proc_tree *tree,
                           const struct row *own, struct walk *walk)
 {

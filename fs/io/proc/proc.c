@@ -152,7 +152,8 @@ int proc_read_guarded(uint32_t pid, const char *name, char ret_text[PROC_TEXT_BY
     return task.error;
 }
 
-/* Replaces the path of a link by its target. */
+/* Reads the symlink whose path is in the buffer `data`, and overwrites the buffer with the link's
+ * target, or with "" on failure. */
 static void read_link(void *data)
 {
     char path[PROC_PATH_BYTES];
@@ -326,7 +327,8 @@ static bool has_fatal_signal(const char *text)
                         signals_of(text, "\nSigCgt:"))) != 0;
 }
 
-/* Large, because a long list of groups can precede the fields that are needed. */
+/* The buffer size for /proc/PID/status. It is large because a long list of groups can precede the
+ * fields that are needed. */
 enum { STATUS_BYTES = 16 << 10 };
 
 static int parse_status(const char *text, struct proc_status *ret_status)

@@ -111,8 +111,8 @@ void finder__release(const struct finder *finder, struct entry *entry)
          * detaching. */
         if (is_stopped)
             trace(PTRACE_DETACH, tid, info.si_code >> 8 == PTRACE_EVENT_STOP ? 0 : info.si_signo);
-        /* Listing the threads can skip some while others exit. The process is therefore only known
-         * to be free after a pass that finds no traced thread. */
+        /* A listing of the threads can miss some of them if others exit meanwhile. The process
+         * therefore counts as resumed only after a pass that finds no traced thread. */
         if (is_stopped || trace(PTRACE_INTERRUPT, tid, 0))
             is_free = false;
     }

@@ -63,8 +63,8 @@ static bool has_log(const char *path);
 static void identify_lock(struct data_dir *data_dir);
 static void check_is_original(struct data_dir *data_dir);
 
-/* Uses fstatat(2) because faccessat(3) would call faccessat2(2), which older seccomp profiles
- * reject. */
+/* Whether `name` exists in the directory. Uses fstatat(2) because faccessat(3) would call
+ * faccessat2(2), which older seccomp profiles reject. */
 static bool has_file(int directory, const char *name)
 {
     struct stat status;
@@ -389,7 +389,8 @@ static int format_identity(uint64_t identity, char *text, size_t size)
                           crc32c(0, text, (size_t)len));
 }
 
-/* Returns -ENOENT, without a message, if the file does not exist. */
+/* Reads and verifies the file `identity`. Returns -ENOENT, without a message, if the file does not
+ * exist. */
 static int read_identity(const struct opening *opening, uint64_t *ret_identity)
 {
     char text[IDENTITY_BYTES_MAX];
@@ -431,7 +432,7 @@ static bool is_one_of(const char *name, const char *const *names)
     return *names != NULL;
 }
 
-/* Whether a name is that of a segment of the log, or of a snapshot. */
+/* Whether `name` is the file name of a log segment or a snapshot. */
 static bool is_of_log(const char *name)
 {
     enum { INDEX_DIGITS = 16 };
@@ -439,7 +440,8 @@ static bool is_of_log(const char *name)
            strspn(strchr(name, '-') + 1, "0123456789") == INDEX_DIGITS;
 }
 
-/* Whether a file is one that only a member of a cluster has. */
+/* Whether the file `name` holds cluster data: the log, a snapshot, the space reserved for a
+ * snapshot, or the file `cluster`. */
 static bool is_of_member(const char *name)
 {
     static const char *const names[] = {"cluster", "cluster.new", "reserve", NULL};
@@ -836,10 +838,10 @@ static void identify_lock(struct data_dir *data_dir)
 
 /* Detecting cloned directories */
 
-/* Formats the attributes of the file `identity` that reveal a clone, and returns the length. No
- * copying program can preserve the creation time, or the inode number, which is used if the
- * filesystem has no creation times. The modification time reveals most cases in which a backup was
- * copied over the original. */
+/* Formats the attributes of the file `identity` that change when the directory is copied, and
+ * returns the text's length. The main attribute is the creation time, or the inode number if the
+ * filesystem has no creation times; no copying program can preserve either. The modification time
+ * is included too, because it usually reveals a backup that was copied over the original. */
 static size_t describe_birth(const struct data_dir *data_dir, char *text, size_t size)
 {
     struct sys_statx status = {.stx_mask = 0};

@@ -37,8 +37,9 @@ struct data_dir {
     uint64_t identity; /* random number that identifies the node; not 0 */
     bool made;         /* the directory is new, so fencing tokens start at 1 */
     bool has_log;
-    bool is_invited;   /* a join is unfinished: the file `invited` exists */
-    bool is_replacing; /* the file `replacing` exists */
+    bool is_invited; /* a join is unfinished: the file `invited` exists */
+    /* `lockfs restore`, `recover` or `join --force` is unfinished: the file `replacing` exists. */
+    bool is_replacing;
     bool is_in_use;    /* locked by another process; set only by data_dir_peek() */
     bool has_old_data; /* has data of an earlier cluster, which a successful join must move aside */
     bool discards_old_data;   /* set by the caller to delete old data instead of moving it aside */
@@ -73,11 +74,13 @@ int data_dir_peek(const char *path, char *message, size_t size, struct data_dir 
  * an explanation in `message`. */
 int data_dir_begin_replacing(const char *path, char *message, size_t size);
 bool data_dir_is_replacing(int directory);
-/* Removes the file `replacing`. Returns 0 or a negative errno. */
+/* Records that the cluster's data is no longer being replaced, by removing the file `replacing`.
+ * Returns 0 or a negative errno. */
 int data_dir_end_replacing(struct data_dir *data_dir);
 
-/* Record and test that this node has left the given cluster, using a file `left-ID`. The directory
- * need not be locked. data_dir_note_left() returns 0 or a negative errno. */
+/* data_dir_note_left() records that this node has left the given cluster, by creating the file
+ * `left-ID`, and returns 0 or a negative errno. data_dir_has_left() tests for that file. The
+ * directory need not be locked. */
 int data_dir_note_left(int directory, uint64_t cluster);
 bool data_dir_has_left(int directory, uint64_t cluster);
 
@@ -134,12 +137,14 @@ void data_dir_read_tags(const struct data_dir *data_dir, bool is_first,
  * be called. */
 void data_dir_discard(const struct data_dir *data_dir, const char *path);
 
-/* Creates or removes the file `unserved`. While it exists, data_dir_open() deletes the data and
- * treats the directory as new. Returns 0 or a negative errno. */
+/* Marks a new cluster as not having served any request yet, or removes that mark. The mark is the
+ * file `unserved`. While it exists, data_dir_open() deletes the data and treats the directory as
+ * new. Returns 0 or a negative errno. */
 int data_dir_set_unserved(const struct data_dir *data_dir, bool is_unserved);
 
-/* Test, and create or remove, the file `invited`, which marks an unfinished join. The directory
- * need not be locked. data_dir_set_invited() returns 0 or a negative errno. */
+/* The file `invited` marks an unfinished join. data_dir_is_invited() tests whether it exists.
+ * data_dir_set_invited() creates or removes it, and returns 0 or a negative errno. The directory
+ * need not be locked. */
 bool data_dir_is_invited(int directory);
 int data_dir_set_invited(int directory, bool is_invited);
 

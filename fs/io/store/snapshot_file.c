@@ -177,9 +177,9 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
 }
 
 /* Whether a snapshot is due because replaying the log would take too long. The log's size does not
- * show this, since a small entry can be expensive to apply (rule C28). The threshold grows with the
- * size of the last snapshot, at the rate of ordinary entries, so that a large state is not
- * rewritten too often. */
+ * show this, since a small entry can be expensive to apply (rule C28). Each byte of the last
+ * snapshot raises the threshold by WORK_PER_BYTE, a rate that matches ordinary log entries, so that
+ * a large state is not rewritten too often. */
 static bool is_expensive_to_replay(const struct snapshot_writer *writer, const struct node *node)
 {
     const uint64_t work = node_applied_work(node) - writer->last_work;

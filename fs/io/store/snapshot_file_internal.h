@@ -78,8 +78,9 @@ int snapshot_file__write(struct snapshot_file__output *output, const struct disk
 
 struct snapshot_file__path snapshot_file__reserve_path(const char *directory);
 
-/* Resizes the reserve file, of which `there` bytes are allocated, to `wanted` bytes. If the disk is
- * too full, the file grows as far as it can. Returns the resulting size. */
+/* Resizes the reserve file to `wanted` bytes. `there` is the number of bytes that are already
+ * allocated. If the disk is too full, the file grows as far as it can. Returns the resulting
+ * size. */
 uint64_t snapshot_file__reserve(const struct disk *disk, const char *directory, uint64_t there,
                                 uint64_t wanted);
 
@@ -95,7 +96,7 @@ int snapshot_file__read(const struct disk *disk, const char *path, uint64_t inde
 enum snapshot_file__stage {
     SNAPSHOT__IDLE,
     SNAPSHOT__WRITING, /* the child is writing, or its file waits to be renamed */
-    SNAPSHOT__ON_POOL, /* the thread pool is performing an enum snapshot_file__work */
+    SNAPSHOT__ON_POOL, /* the thread pool is finishing a snapshot or resizing the reserve file */
 };
 
 /* What the thread pool should do with the file that the child has written. In every case it then
@@ -117,7 +118,8 @@ struct snapshot_file__finishing {
     uint64_t reserve_wanted;
 };
 
-/* The event loop's watch on the child that writes a snapshot. Freed when `poll` is closed. */
+/* The child process that writes a snapshot, and the handle through which the event loop waits for
+ * its exit. Freed when `poll` is closed. */
 struct snapshot_file__child {
     uv_poll_t poll;
     int pidfd;
@@ -248,9 +250,9 @@ void snapshot_file__finish_on_pool(void *context);
 /* snapshot_file_reserve.c */
 
 uint64_t snapshot_file__wanted_reserve(const struct snapshot_writer *writer);
-/* Whether the reserve file should grow, because the state has used up a quarter of its margin. This
- * threshold keeps resizing rare, and still lets the state grow while a snapshot is being
- * written. */
+/* Whether the reserve file should grow. The file is kept larger than the next snapshot by a safety
+ * margin, and grows once a quarter of that margin is used up. This threshold keeps resizing rare,
+ * and still lets the node's state grow while a snapshot is being written. */
 bool snapshot_file__is_reserve_short(const struct snapshot_writer *writer);
 /* Whether the reserve file is much larger than needed, and should shrink to free disk space. This
  * happens after a node has caught up with the log: until then it reserves the worst-case growth for

@@ -158,7 +158,8 @@ static int check(struct snapshot_writer *writer)
     return 0;
 }
 
-/* Returns the second lock table's memory to the kernel. It can be large, and is rarely needed. */
+/* Loading a received snapshot takes a second lock table. This returns the memory of the table that
+ * is no longer in use to the kernel, because it can be large and is rarely needed. */
 static void forget_restored(struct node *node)
 {
     size_t bytes;

@@ -112,9 +112,9 @@ void wal_append_state(struct wal *wal, uint64_t write, uint64_t term, uint64_t v
     append(wal, write, &(struct wal__record){.kind = WAL__STATE, .term = term, .vote = vote});
 }
 
-/* The repeated record reuses the caller's last write number, but the caller need not wait for it.
- * So if the record starts a new batch, let the previous batch report that write number as
- * durable. */
+/* The new record of term and vote reuses the last write number, but the log's owner does not need
+ * to wait for this record. So if the record starts a new batch, let the previous batch report that
+ * write number as durable. */
 void wal__append_state_again(struct wal *wal)
 {
     struct wal__batch *before = wal->queue_tail;

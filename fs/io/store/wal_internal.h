@@ -54,7 +54,8 @@ enum {
     /* Version of the file layout. The content of entries is versioned separately
      * (fs/wire/format.h). */
     WAL__VERSION = 3,
-    /* A whole block, so that writing the first records does not rewrite the header. */
+    /* The segment header fills a whole block, so that writing the first records does not rewrite
+     * the header. */
     WAL__SEGMENT_HEADER_BYTES = 4096,
     WAL__RECORD_HEADER_BYTES = 32,
     WAL__FIXED_PAYLOAD_BYTES = 24,
@@ -126,7 +127,9 @@ struct wal__batch {
     uint64_t offset;
     uint64_t first_number;
     uint64_t write; /* write number to report once the batch is durable */
-    bool split;     /* the records with the last write number continue in the next batch */
+    /* The batch ends in the middle of a group of records that share a write number. The rest of the
+     * group follows in the next batch. */
+    bool split;
     bool has_state;
     uint64_t reset_index; /* index of the last reset in the batch; 0 if none */
     /* Lowest entry index in the batch; 1 if it has a reset; 0 if it has neither entries nor a
@@ -168,7 +171,7 @@ struct wal {
     uint64_t durable_index;
 
     uint64_t write;          /* write number of the last record appended */
-    uint64_t previous_write; /* the last write number below `write` */
+    uint64_t previous_write; /* the write number that was in use before `write` */
     uint64_t reported_write;
 
     struct wal__batch *queue;
@@ -185,7 +188,8 @@ struct wal {
     bool held;   /* start no write until wal_flush() or wal_resume() */
     bool halted; /* never start another write */
     enum wal_access access;
-    bool was_left_durable; /* the previous owner synced everything, so recovery need not */
+    /* Recovery can skip syncing, because the previous owner synced everything. */
+    bool was_left_durable;
     bool snapshot_received;
     bool short_of_room; /* the last attempt to create a segment failed */
     bool state_queued;  /* the record from wal__append_state_again() is not yet durable */
@@ -196,8 +200,10 @@ struct wal {
 
     struct wal__summary summary; /* covers all records, including queued ones */
 
-    uint64_t drop_index;       /* delete the segments before this entry; 0 if there are none */
-    uint64_t drop_retry_at_ms; /* nothing is deleted before this time, after a failure */
+    /* Segments that precede the entry with this index are to be deleted. 0 if no deletion is
+     * pending. */
+    uint64_t drop_index;
+    uint64_t drop_retry_at_ms; /* after a failed deletion, the earliest time for the next attempt */
 };
 
 enum {
@@ -236,8 +242,8 @@ void wal__dropped(void *context);
  * to the handler. Does nothing if the directory has no segment. */
 int wal__recover(struct wal *wal, char *message, size_t message_size);
 
-/* wal_read.c: whether record `number`, which holds entry `index`, has not been replaced by a later
- * record. */
+/* wal_read.c: whether the entry `index` in record `number` is still part of the log. It is not if a
+ * later record has replaced it. */
 bool wal__is_live(const struct wal *wal, uint64_t number, uint64_t index);
 /* Returns the position in `segments` at which to start reading the entries from `index` on. */
 size_t wal__find_segment(const struct wal *wal, uint64_t index);
@@ -300,7 +306,8 @@ void wal__summarize(struct wal__summary *summary, const struct wal__record *reco
 void wal__merge_summary(struct wal__summary *summary, const struct wal__summary *other);
 int wal__write_summary(const struct disk *disk, const struct wal__segment *segment,
                        const struct wal__summary *summary);
-/* Merges the summary of a segment into `summary`. False if both of its copies are damaged. */
+/* Reads the summary from a segment's header block, and merges it into `summary`. Returns false if
+ * both copies in the block are damaged. */
 bool wal__read_summary(char *header_block, uint64_t mark, struct wal__summary *summary);
 
 #endif

@@ -20,8 +20,9 @@ bool wal__is_live(const struct wal *wal, uint64_t number, uint64_t index)
     return next == wal->cuts_count || index < wal->cuts[next].index;
 }
 
-/* Finds the last segment whose first entry is not above `index`. That entry replaced all older ones
- * from its index on, so the valid entry `index` cannot be in an earlier segment. */
+/* Finds the last segment whose first entry has an index of at most `index`. Appending that first
+ * entry discarded all existing entries with the same or a higher index, so no earlier segment can
+ * hold the current entry at `index`. */
 size_t wal__find_segment(const struct wal *wal, uint64_t index)
 {
     for (size_t i = wal->segments_count; i > 0; i--) {
@@ -41,7 +42,8 @@ struct walk {
     bool stopped;
 };
 
-/* Returns 0, a negative errno, or 1 if the record at `ret_offset` is damaged. */
+/* Passes the requested entries in one segment to the visitor. Returns 0, a negative errno, or 1 if
+ * a record is damaged, in which case its offset is stored in `ret_offset`. */
 static int walk_segment(struct walk *walk, const struct wal__segment *segment, uint64_t *ret_offset)
 {
     const struct wal *wal = walk->wal;

@@ -55,8 +55,8 @@ bool wal__reserve_segment(struct wal *wal)
                          sizeof *wal->segments);
 }
 
-/* The last WAL__RECORD_BYTES_MAX of each segment are not counted, because a record may not fit
- * there. */
+/* The last WAL__RECORD_BYTES_MAX bytes of each segment are not counted, because they stay unused if
+ * the next record does not fit. */
 uint64_t wal_room(const struct wal *wal)
 {
     uint64_t room = 0;

@@ -42,8 +42,8 @@ static bool advance(const struct rendering *file, bool descends, struct lock_vie
     return false;
 }
 
-/* Whether to skip the permission checks. They are skipped if the daemon's own user, who also sees
- * all locks in `events`, reads `.lockfs/locks` without having written "below INODE". */
+/* Whether to skip the permission checks: true if the daemon's own user reads all of
+ * `.lockfs/locks`. That user sees all locks in `events` anyway. */
 static bool sees_all(const struct rendering *file)
 {
     return file->naming == NAMING_LISTED && !file->reader->start &&
@@ -82,7 +82,8 @@ static bool resume(const struct rendering *file, struct lock_view *ret_lock)
         if (exists && is_open(file, ret_lock))
             continue;
         if (!exists || depth < cursor->depth)
-            /* Skip the "lock" line: the lock is gone, or was listed. */
+            /* Skip the "lock" line, because the lock no longer exists or its line has already been
+             * output. */
             cursor->part = TREE_PART_HOLDERS;
         cursor->depth = depth;
         return false;
@@ -93,8 +94,9 @@ static bool resume(const struct rendering *file, struct lock_view *ret_lock)
 /* Adds the next line for the current lock. Returns false if the lock has no more lines. */
 typedef bool next_of_lock(const struct rendering *file, bool is_shown, struct text *line);
 
-/* Adds the next line at or below the lock of `file`. If this step's budget of work runs out first,
- * it adds nothing and makes the read end early. Returns false at the end. */
+/* Produces the next line of output for the tree of locks that starts at `file.lock`. If this step's
+ * work limit is reached first, it leaves `line` unchanged and makes the read end early. Returns
+ * false when the whole tree has been listed. */
 static bool walk(struct rendering file, next_of_lock *next, struct text *line)
 {
     const uint64_t before = local__work(file.requests);

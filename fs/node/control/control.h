@@ -75,7 +75,8 @@ struct control_part {
     uint64_t command_events; /* the position in the event ring at which the current command began */
     bool serves_stale;       /* the current read is served without confirmation by a quorum */
     int64_t started_ms;      /* the wall-clock time at which the node started */
-    uint64_t backup_tasks;   /* the number of the last struct node_backup_ticket */
+    /* Counts the reads of `.lockfs/backup`, to give each a unique struct node_backup_ticket. */
+    uint64_t backup_tasks;
     /* A buffer of LIMIT_CONTROL_LINE_BYTES per reader, in the reader's slot. */
     struct slab reader_lines;
     char *line; /* scratch buffer of LIMIT_CONTROL_LINE_BYTES for rendering a line */
@@ -185,7 +186,9 @@ struct voter_counts {
     uint64_t quorum;
     uint64_t working;
     uint64_t by_disk[DISK_HANGS + 1]; /* the voters that are up, by enum disk_health */
-    uint64_t wrong_clocks;            /* counted over all members, not only voters */
+    /* The number of members, voters or not, whose clock runs too fast or too slow according to
+     * session_clock_is_wrong(). */
+    uint64_t wrong_clocks;
 };
 
 enum zone_loss { ZONES_UNUSED, ZONE_LOSS_SURVIVED, ZONE_LOSS_FATAL };
@@ -214,8 +217,9 @@ control_show control__show_stale;
 /* members_file.c */
 control_next_line control__next_member;
 control_write control__write_members;
-/* Call this after a live restart, which discards any unfinished command written to
- * `.lockfs/members`. It gives an error to the caller that is waiting for the result. */
+/* If a command that was written to `.lockfs/members` through this handle has no result yet, sets
+ * its result to an error message. Call this after a live restart, which discards unfinished
+ * commands. */
 void control__fail_member_task(struct requests *requests, const struct handle *handle);
 /* Reads the result of the last command that was written to `.lockfs/members`. */
 control_read control__read_answer;

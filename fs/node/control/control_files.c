@@ -10,9 +10,9 @@
 #include "control.h"
 #include "fs/state/jobs/event_names.h"
 
-/* The handlers of one control file. If `read` is set, it serves all reads. Otherwise the text is
- * that of `show` followed by the lines of `next_line`, either of which may be NULL. Without
- * `write`, a write fails with EPERM. */
+/* The handlers of one control file. If `read` is set, it serves all reads. Otherwise the file
+ * consists of the output of `show` followed by the lines from `next_line`, and either function may
+ * be NULL. If `write` is NULL, a write fails with EPERM. */
 struct control_file {
     control_show *show;
     control_next_line *next_line;
@@ -106,8 +106,8 @@ static bool render(enum control control, const struct rendering *file, struct te
     return line->len || (files[control].next_line && files[control].next_line(file, line));
 }
 
-/* Whether a control file has too many lines to compute its exact size. Without this limit, every
- * claim of any user would slow down open(2). */
+/* Whether a control file has too many lines for its exact size to be computed. Without this limit,
+ * opening the file would get slower with each claim that any user acquires. */
 static bool has_many_lines(enum control control, const struct lock_view *lock)
 {
     const uint32_t lines = control == CONTROL_WAITERS   ? lock->waiters_count
@@ -170,8 +170,8 @@ static void append_line(const struct requests *requests, struct reader *reader, 
 }
 
 /* Moves the reader to `offset` if the text there is still in its buffer, and otherwise returns
- * false. bash(1) reads ahead and seeks back after each line. If the file were generated again, that
- * offset could fall in the middle of another line. */
+ * false. This matters for bash(1), which reads ahead and seeks back after each line. If the file
+ * were generated again for such a seek, the offset could fall in the middle of another line. */
 static bool seek_in_text(struct reader *reader, uint64_t offset)
 {
     const uint64_t begin = reader->offset - reader->line_used;
@@ -182,7 +182,8 @@ static bool seek_in_text(struct reader *reader, uint64_t offset)
     return true;
 }
 
-/* Renders the next line into the reader. False at the end. */
+/* Appends the next line of the file to the reader's buffer. Returns false at the end of the
+ * file. */
 static bool refill(enum control control, const struct rendering *file)
 {
     struct reader *reader = file->reader;
@@ -225,9 +226,9 @@ static size_t take(enum control control, const struct rendering *file, char *buf
     return taken;
 }
 
-/* Advances a restarted reader to `offset`, or to the end of the file. Returns false if that is too
- * far. Only files that were short at open(2) are seekable, so this fails only if the file has grown
- * since. */
+/* Skips text until a reader that was reset to the start of the file reaches `offset` or the end of
+ * the file. Returns false if there is too much text to skip. Only files that were short at open(2)
+ * are seekable, so this fails only if the file has grown since. */
 static bool skip_to(enum control control, const struct rendering *file, uint64_t offset)
 {
     if (offset > file->reader->offset)

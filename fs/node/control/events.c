@@ -51,8 +51,9 @@ static void add(struct requests *requests, const struct event *event)
     event_ring_add(&requests->events, &shown);
 }
 
-/* Whether the current command may write another event. More lines than fit into the ring would only
- * overwrite each other, and long paths make them expensive (rule C28). */
+/* Whether the command being applied may add another line to `.lockfs/events`. A command stops
+ * adding lines once it has filled the whole ring buffer. Further lines would only overwrite its
+ * earlier lines, and are expensive to format if paths are long (rule C28). */
 static bool has_room(const struct requests *requests)
 {
     return !requests->step->catches_up &&

@@ -16,8 +16,9 @@ static void add_period(struct json *json, int64_t begin_s, int64_t end_s)
     json_number(json, "period_end", (uint64_t)end_s);
 }
 
-/* Returns the command of the last successful attempt. A run without a label has the name of its
- * process instead, which may contain any bytes, so anything but plain text is omitted. */
+/* Returns the command of the job's last successful attempt, or "" if there is none or the command
+ * is not plain text. The latter can happen because a run without a label records its process name
+ * as the command, and a process name may contain any bytes. */
 static const char *done_by(const struct lock_table *table, const struct job *job)
 {
     const struct run *run = lock_table_previous_run(table, job, NULL);
@@ -54,8 +55,9 @@ static void add_job(const struct requests *requests, const struct job *job, stru
     json_number(json, "id", job->id);
 }
 
-/* A run's "identity" is a hash of the command's arguments, from which they could be guessed. Other
- * users therefore see it only if the job is shared. */
+/* A run's "identity" is a hash of its command's arguments, and could be used to guess those
+ * arguments. Unless the job is shared or belongs to a group, the hash is therefore shown only to
+ * root, the job's owner and the user of the run. */
 void control__add_job_progress(const struct requests *requests, const struct node_request *request,
                                const struct job *job, struct text *line)
 {

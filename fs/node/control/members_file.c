@@ -34,7 +34,7 @@ static const char *state_of(const struct requests *requests, uint64_t id)
     return session_clock_permille(requests->session, id) > 0 ? "fast-clock" : "slow-clock";
 }
 
-/* NULL and an empty text are shown as a hyphen. */
+/* Appends a space and `word` to the line. A word that is NULL or empty is shown as a hyphen. */
 static void add_word(struct text *line, const char *word)
 {
     text_string(line, " ");
@@ -344,7 +344,8 @@ static bool names_voter(const struct requests *requests, const struct order *ord
     return found;
 }
 
-/* Whether a member stays after this removal, and votes or may vote. */
+/* Whether a member is a voter or a spare that will still be in the cluster after the removal in
+ * `order`. */
 static bool stays(const struct requests *requests, const struct order *order,
                   const struct member_view *record)
 {

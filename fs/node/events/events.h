@@ -55,7 +55,8 @@ enum {
 struct node_io_counts {
     uint64_t log_syncs; /* batches of log records made durable, with one fdatasync each */
     uint64_t log_disk_bytes;
-    uint64_t log_write_ms; /* age of the log write in flight, or 0 if there is none */
+    /* How long the current log write has been in progress, or 0 if there is none. */
+    uint64_t log_write_ms;
     struct histogram log_sync_times;
     struct histogram commit_times;  /* from appending an entry to applying it, on the leader */
     struct histogram acquire_times; /* from a lock request to the reply that grants it */
@@ -131,7 +132,9 @@ struct node_config {
     uint32_t pid;           /* the worker's PID, shown in .lockfs/status */
     uint64_t pid_namespace; /* inode of the PID namespace that callers' PIDs refer to */
     char version[LIMIT_VERSION_BYTES + 1];
-    char machine_tags[MACHINE_TAGS_BYTES]; /* shown in .lockfs/status; empty if unknown */
+    /* This machine's tags as a comma-separated list, for `.lockfs/status`; empty if unknown. A tag
+     * is a short ID that distinguishes machines with the same name when they hold manual claims. */
+    char machine_tags[MACHINE_TAGS_BYTES];
     /* The host name, which the cluster uses as this node's name. It is empty if unknown. */
     char host[LIMIT_MEMBER_NAME_BYTES + 1];
     char zone[LIMIT_ZONE_BYTES + 1]; /* names the machines that may fail together; may be empty */
@@ -142,8 +145,9 @@ struct node_config {
     /* The I/O layer owns these counters, and updates them before `.lockfs/metrics` is read. NULL if
      * nothing is counted. */
     const struct node_io_counts *io_counts;
-    /* The I/O layer owns this array and keeps it up to date. It is sorted by id, with unused items
-     * (id 0) at the end. NULL if nothing is known about other nodes. */
+    /* What the I/O layer knows about the other nodes, or NULL if it knows nothing. The I/O layer
+     * owns this array and keeps it up to date. The array is sorted by id, with unused items (id 0)
+     * at the end. */
     const struct node_io_peer *io_peers;
     size_t io_peers_count;
     /* The member names that are stored in the data directory, or NULL. The I/O layer owns them. */
@@ -154,8 +158,12 @@ struct node_config {
      * snapshot takes precedence. */
     const struct raft_member *members;
     size_t members_count;
-    bool fencer_only_kills;     /* the fencer may not use ptrace(2), and so cannot pause */
-    const char *fencer_ability; /* text for `.lockfs/status`; NULL if unknown */
+    /* The fencer can kill holders but not pause them, because it is not allowed to use
+     * ptrace(2). */
+    bool fencer_only_kills;
+    /* Says in `.lockfs/status` whether the fencer has the privileges and facilities that it needs:
+     * "ready", or "lacks:" followed by a list. NULL if unknown. */
+    const char *fencer_ability;
     bool joins;
     bool has_fencer;    /* the I/O layer runs a fencer, as fence.h describes */
     bool has_announcer; /* the I/O layer triggers inotify events, as announcement.h describes */
@@ -166,15 +174,17 @@ struct node_config {
     /* Whether this node, as the leader, creates the directory `files`. That happens once in the
      * life of a cluster (rule A6). */
     bool creates_default_directory;
-    uint32_t orphan_ms;   /* how long unlinked inodes are kept; 0 means LIMIT_ORPHAN_MS */
-    uint32_t election_ms; /* in this member and the next two, 0 selects the default below */
+    uint32_t orphan_ms; /* how long unlinked inodes are kept; 0 means LIMIT_ORPHAN_MS */
+    /* Raft's election timeout. In this field and the next two, 0 selects the corresponding
+     * NODE_*_DEFAULT below. */
+    uint32_t election_ms;
     uint32_t heartbeat_ms;
     uint32_t max_drift_permille;
     uint32_t chunk_bytes; /* snapshot bytes per message; 0 means RAFT_CHUNK_BYTES_MAX */
     /* How often the leader makes all members compare their lock tables; 0 means never. */
     uint64_t compare_ms;
-    /* Identifies the file in the data directory that this daemon keeps locked. Both are 0 unless
-     * that file is on a local filesystem. */
+    /* The device and inode number of the file that this daemon keeps locked in its data directory.
+     * Both are 0 unless that file is on a local filesystem. */
     uint64_t file_device;
     uint64_t file_inode;
     /* The previous daemon's handles whose holders may still rely on a lease that LOCKFS_IOC_LEASE
@@ -290,8 +300,9 @@ struct relative {
     bool is_interactive; /* the process is a shell with job control */
 };
 
-/* The processes around a caller that creates or writes a lockfile. The node decides from these
- * which process holds the lockfile. */
+/* The candidates for the holder of a lockfile that a caller creates or writes: the caller, its
+ * ancestors, and the process whose PID is in the file. The node decides which of them holds the
+ * lockfile. */
 struct lineage {
     /* The caller, its parent, and so on, as far as they are in the caller's POSIX session. The I/O
      * layer may take two shortcuts:
@@ -301,14 +312,15 @@ struct lineage {
     struct relative ancestors[LIMIT_ANCESTORS];
     size_t count;
     uint32_t number; /* the PID in the lockfile, copied from node_needs.number */
-    /* The process with that PID in the caller's PID namespace; its pid is 0 if there is none. */
+    /* The process that has the PID `number` in the caller's PID namespace. If there is no such
+     * process, `named.process.pid` is 0. */
     struct relative named;
     bool may_signal; /* the caller may send signals to `named` */
 };
 
-/* Whether ancestor `i` is assumed to create a lockfile on behalf of its parent. A subshell locks
- * for its script, and so do mkdir(1) and ln(1). Other programs that use O_EXCL do not: cp(1) and
- * tar(1) use it just to create files. */
+/* Whether ancestor `i` is assumed to create a lockfile on behalf of its parent process. Subshells,
+ * mkdir(1) and ln(1) are assumed to lock for the script that runs them. Other programs that use
+ * O_EXCL are not, because cp(1) and tar(1), for example, use that flag just to create files. */
 static inline bool lineage_acts_for_parent(const struct lineage *lineage, size_t i, enum node_op op)
 {
     return lineage->ancestors[i].is_subshell || (!i && op != NODE_OP_CREATE && op != NODE_OP_MKNOD);
@@ -361,11 +373,13 @@ struct node_request {
             bool exclusive; /* a CREATE with O_EXCL */
             bool write;
             bool truncate; /* O_TRUNC, which affects only ordinary files */
-            bool unnamed;  /* a CREATE with LOCKFS_O_UNNAMED */
+            /* A CREATE with LOCKFS_O_UNNAMED. In the root directory, it creates a file that can be
+             * locked but does not yet appear in the directory. */
+            bool unnamed;
             enum opener opener;
             /* For OPENDIR: the paths inside lockfs on which something is mounted
-             * (fs/io/mount/submounts.h). If the open needs them and they are NULL, it fails with
-             * ERESTART. The I/O layer then searches for them and retries. */
+             * (fs/io/mount/submounts.h). If the node needs this list and it is NULL, the request
+             * fails with ERESTART. The I/O layer then builds the list and repeats the request. */
             struct span submounts;
         } open;
         struct {
@@ -378,7 +392,9 @@ struct node_request {
             struct span data;
         } write;
         struct {
-            bool may_be_stale; /* the attributes only serve the kernel's permission check */
+            /* Outdated attributes are acceptable, because the kernel needs them only for its
+             * permission check. */
+            bool may_be_stale;
         } getattr;
         struct {
             uint64_t offset; /* 0 at first, then `next` of the last entry consumed */
@@ -622,7 +638,8 @@ struct node_event {
             uint64_t value;
         } digest;
         struct {
-            uint64_t to; /* 0: the node chooses a voter */
+            /* The node that is to become the leader; if 0, this node chooses a voter. */
+            uint64_t to;
         } transfer;
         struct {
             /* The kernel aborts the mount when any request gets older than this. A wait for a lock
@@ -781,7 +798,8 @@ struct node_notice {
     struct process process;
     /* FORCED: the node of `process`, or 0 for this node. STATE_DIFFERS: the node that differs. */
     uint64_t node;
-    uint64_t holder_node;    /* DECLARED_DEAD: the node of `holder`; `node` is that of `process` */
+    /* DECLARED_DEAD: the node on which `holder` ran. `node` is the node on which `process` runs. */
+    uint64_t holder_node;
     int32_t permille;        /* CLOCK: the difference in rate; negative if the clock is slower */
     uint32_t uid;            /* SHORT_CLAIM, OVER_QUOTA: the user of `process` */
     bool had_content;        /* SHORT_CLAIM: the close discarded the file's content */
@@ -1004,7 +1022,9 @@ struct node_restoring {
 /* The ring buffer with the text of `.lockfs/events`. It can be placed in shared memory to survive a
  * live restart. Initialize it to zeros. */
 struct node_event_lines {
-    volatile uint64_t reached; /* high-water mark: nothing was ever written beyond here */
+    /* The largest end position of any write to the ring so far. It is advanced before the text is
+     * copied. */
+    volatile uint64_t reached;
     char ring[LIMIT_EVENTS_BYTES];
 };
 

@@ -28,7 +28,8 @@
 /* How the fencer determines the holders of a lock. The *opener* is the process that opened the
  * file, and the *locker* is the one that requested the lock. */
 enum fence_kind {
-    FENCE_OPEN_FILE = 1, /* flock or O_EXCL: all processes that share the open file */
+    /* Flock or O_EXCL: the holders are all processes that share the open file. */
+    FENCE_OPEN_FILE = 1,
     /* An fcntl lock is held by the locker, as long as it has the file open. If FENCE_CLOSER_AT is
      * set, the lock is treated like FENCE_OPEN_FILE. */
     FENCE_LOCKER,
@@ -36,7 +37,8 @@ enum fence_kind {
      * After the locker's death, they are the opener's children that are younger than the locker.
      * The opener and the locker supervise the holders, and are not stopped themselves. */
     FENCE_COMMAND,
-    FENCE_LOCKFILE, /* a lockfile: the first of the fence's `processes` that is alive */
+    /* The holder of a lockfile is the first of the fence's `processes` that is still alive. */
+    FENCE_LOCKFILE,
 };
 
 /* Why a process tree is killed. */
@@ -62,25 +64,32 @@ enum { FENCE_OPENER_AT, FENCE_LOCKER_AT, FENCE_CLOSER_AT };
 enum { FENCE_HOLDER_AT, FENCE_LOCK_OWNER_AT, FENCE_FILE_OWNER_AT, FENCE_USERS };
 
 struct fence {
-    uint64_t id;    /* unique within this boot; 0 if the row is free */
-    uint32_t kind;  /* a value of enum fence_kind */
-    uint32_t cause; /* a value of enum fence_cause; once set, it is never cleared */
+    /* Identifies the fence, and is unique until the machine reboots. It is 0 if the row is free. */
+    uint64_t id;
+    uint32_t kind; /* a value of enum fence_kind */
+    /* Why the process tree must be killed (enum fence_cause), or 0 if no kill is due. Once set, it
+     * is never cleared. */
+    uint32_t cause;
     /* The lock is guaranteed for `lease_ms` after `heard_ms`, the time at which the node sent its
      * last confirmed lease renewal. The process tree is paused `margin_ms` before the lease
      * ends. */
     uint32_t lease_ms;
     uint32_t margin_ms;
-    uint64_t lock;   /* the id of the lock, or of the top directory of an ordinary file */
-    uint64_t inode;  /* the st_ino of the file */
-    uint64_t handle; /* the claim's open file; for a lockfile, a hash that identifies it */
-    uint64_t token;  /* the token of the first claim with this fence; 0 for a lockfile */
-    struct process_id processes[LIMIT_HOLDER_PROCESSES]; /* pid is 0 if unused or unknown */
+    uint64_t lock;  /* the id of the lock, or of the top directory of an ordinary file */
+    uint64_t inode; /* the st_ino of the file */
+    /* The handle of the claim's open file, or a hash that identifies the lockfile. */
+    uint64_t handle;
+    uint64_t token; /* the token of the first claim with this fence; 0 for a lockfile */
+    /* The processes from which the fencer finds the holders, as enum fence_kind describes. An
+     * element's pid is 0 if it is unused or unknown. */
+    struct process_id processes[LIMIT_HOLDER_PROCESSES];
     /* The fencer stops only processes that all of these users may signal: the holder's user, and
      * the users who could cause the loss of the lock. Unused elements are 0, since root may signal
      * any process. */
     uint32_t users[FENCE_USERS];
     uint32_t account; /* the user whose quota is charged for the reports (rule C17) */
-    /* Relative to the mount point, for messages; may be truncated. */
+    /* The path of the locked file, for use in messages. It is relative to the mount point, and may
+     * be truncated. */
     char path[LIMIT_FENCE_PATH_BYTES];
 };
 
@@ -101,8 +110,9 @@ enum fence_verdict {
     FENCE_KILL,
 };
 
-/* The inputs of fence_verdict(), on the scale of clock_ms(). They are signed because a pause of the
- * machine moves the lease back, possibly below zero (rule C2). */
+/* The times that fence_verdict() needs, on the scale of clock_ms(). They are signed because the
+ * start of the lease is moved to an earlier time, possibly below zero, when the whole machine has
+ * been paused (rule C2). */
 struct fence_times {
     int64_t now_ms;
     int64_t heard_ms; /* the start of the lease, from the latest NODE_ACTION_FENCE_LEASE */
@@ -141,7 +151,8 @@ enum fence_outcome {
 /* The fencer's report to the node of what it has done with one fence. */
 struct fence_report {
     uint32_t row;
-    struct fence fence; /* the row as the fencer read it; FENCE_KILLED adds the cause */
+    /* A copy of the fence as the fencer read it. For FENCE_KILLED, its `cause` is filled in. */
+    struct fence fence;
     enum fence_outcome outcome;
     int64_t heard_ms; /* the start of the lease on which the verdict was based */
     uint32_t count;   /* the number of processes in the tree */

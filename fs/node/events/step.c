@@ -50,8 +50,8 @@ const struct node_io_peer *step_io_peer(const struct step *step, uint64_t id)
     return NULL;
 }
 
-/* The peer's last reported time is extrapolated with the monotonic clock, so a jump of this
- * machine's wall clock shows at once. */
+/* Estimates the peer's wall clock as the time that it last reported plus the monotonic time that
+ * has passed since. A jump of this machine's wall clock therefore affects the result at once. */
 int64_t step_date_ahead_ms(const struct step *step, const struct node_io_peer *peer)
 {
     return peer->date_ms + (int64_t)(step->now_ms - peer->dated_ms) - step->own_wall_ms;

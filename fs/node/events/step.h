@@ -59,10 +59,10 @@ static inline uint32_t step_max_drift_permille(const struct step *step)
 
 /* Stops the node permanently. `reason` must be a static string. */
 void step_fail(struct step *step, const char *reason);
-/* Stops the node, because another daemon has taken the place of this one. */
+/* Stops the node permanently, because another daemon is running under this node's identity. */
 void step_fence(struct step *step);
-/* Stops the node, because the log has commands of its session that it never sent. Its machine was
- * rolled back or cloned. */
+/* Stops the node permanently, because the log has commands from this node's session that the node
+ * never sent. That means that this machine was rolled back or cloned. */
 void step_fail_outdated(struct step *step);
 
 /* Returns what the I/O layer knows about the node `id`, or NULL if it knows nothing. */

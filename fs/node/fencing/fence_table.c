@@ -14,8 +14,8 @@
 
 static const size_t in_unused = offsetof(struct fence_record, in_unused);
 
-/* Returns the process that is part of a fence's lookup key. The fence of a lockfile has none, and
- * is identified by its `handle` alone. */
+/* Returns the process that requested the lock, which is part of the fence's lookup key. For a
+ * lockfile the result has PID 0, because such a fence is identified by its `handle` alone. */
 static struct process_id locker_of(const struct fence *fence)
 {
     if (fence->kind == FENCE_LOCKFILE)

@@ -8,18 +8,19 @@
  */
 #include "fencing_internal.h"
 
-/* The deadline of a claim whose holder is paused, which is never reached. UINT64_MAX would not do,
- * because it means "no deadline". With a finite deadline the node keeps checking the claim, so the
- * session does not lapse and a lease renewal is noticed. */
+/* The deadline for a claim whose holder is paused. It is so far in the future that it is never
+ * reached. UINT64_MAX would not do, because that value means "no deadline". With a finite deadline
+ * the node keeps checking the claim, so the session does not lapse and a lease renewal is
+ * noticed. */
 #define WHILE_PAUSED_MS ((uint64_t)INT64_MAX)
 
-/* The node waits for the fencer to confirm a pause in intervals of this length, and counts the
- * intervals. If the node itself stalls and cannot read the report, that uses up only one of
- * them. */
+/* The node limits its wait for the fencer's confirmation of a pause by counting intervals of this
+ * length. If the node itself stalls and cannot read the report, the stall uses up only one
+ * interval, however long it lasts. */
 enum { REPORT_STEP_MS = LIMIT_FENCE_REPORT_MS / 3 };
 
-/* Returns how many intervals to wait. The fencer handles each fence separately, so it gets one more
- * for every thousand fences. */
+/* Returns how many intervals of REPORT_STEP_MS the node waits for the fencer's report. The fencer
+ * handles each fence separately, so one interval is added for every thousand fences. */
 static uint32_t report_steps(const struct fencing *fencing)
 {
     return LIMIT_FENCE_REPORT_MS / REPORT_STEP_MS + fencing->records.used / 1000;

@@ -89,13 +89,14 @@ uint32_t fencing_use(struct fencing *fencing, const struct fence *wanted);
 /* Drops a reference to the fence in `*row`, and sets `*row` to 0. Does nothing if it is 0
  * already. */
 void fencing_leave(struct fencing *fencing, uint32_t *row);
-/* Records in a handle's fences that their locks have survived a close(2) by `pid`. Call it after
- * the POSIX locks of that process have dropped their fences. */
+/* Records in a handle's fences that the locks taken by process `pid` have survived its close(2),
+ * and so belong to the open file rather than to the process. Call it after dropping the fence
+ * references of that process's POSIX locks. */
 void fencing_note_closer(struct fencing *fencing, uint64_t handle, uint32_t pid);
 /* Shortens the lease of a fence to `lease_ms`. Does nothing if it is already that short. */
 void fencing_shorten(struct fencing *fencing, uint32_t row, uint32_t lease_ms, uint32_t margin_ms);
-/* Replaces the fence of a lockfile if a newly written PID names another holder. Does nothing while
- * the old holder is being killed. */
+/* Moves the fence of a lockfile to a new holder, after a PID was written to the file. Does nothing
+ * if `wanted` names the same processes as before, or while the old holder is being killed. */
 void fencing_pass_on(struct fencing *fencing, uint32_t row, const struct fence *wanted);
 /* Drops the unused fences, and then publishes the lease to the fencer. That may resume paused
  * holders, so fencing_kill() must already have been called for every lost lock. */
@@ -111,20 +112,21 @@ void fencing_republish(struct fencing *fencing);
  * - shortly after now if the fencer has yet to report the pause;
  * - 0 if the holder cannot be paused or is being killed. */
 uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row);
-/* Names the user who has broken a lockfile, before its holder is killed. The fencer spares
- * processes that this user may not signal. */
+/* Records which user has broken a lockfile, so that the fencer spares the processes that this user
+ * may not signal. Call it before ordering the kill of the holder. */
 void fencing_set_breaker(struct fencing *fencing, uint32_t row, uint32_t uid);
 /* Orders the fencer to kill the fence's process tree, unless that was ordered before. */
 void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause);
-/* Takes a report of the fencer. Returns true if it is the first report of a kill, and a claim or a
- * lockfile still uses the fence in `report->row`. The caller must then deal with that lock. */
+/* Records a report from the fencer, and updates the state of the fence in `report->row`. Returns
+ * true if this is the first report that the holder was killed, and a claim or a lockfile still uses
+ * the fence. The caller must then deal with that claim or lockfile. */
 bool fencing_take_report(struct fencing *fencing, const struct fence_report *report);
 /* Whether the fencer has recently killed one of `holders`, an array of LIMIT_HOLDER_PROCESSES
  * elements. */
 bool fencing_was_killed(const struct fencing *fencing, const struct process_id *holders);
 /* Whether the fencer may have killed a process without having reported it yet. */
 bool fencing_may_kill_be_unreported(const struct fencing *fencing);
-/* Returns the current counts. */
+/* Returns the current numbers of unconfirmed kills, paused process trees and dropped reports. */
 struct fencing_counts fencing_counts(const struct fencing *fencing);
 
 /* Recording reports in the replicated log */
@@ -134,7 +136,9 @@ struct fencing_counts fencing_counts(const struct fencing *fencing);
 bool fencing_tick(struct fencing *fencing);
 /* Proposes FENCED commands for the oldest reports that are not in the log yet. */
 void fencing_propose_reports(struct fencing *fencing);
-/* Call this for each applied FENCED command. `error` is its result: 0 or a negative errno. */
+/* Marks a report as logged, so that it is not proposed again. Call this for each applied FENCED
+ * command. `error` is the command's result: 0 or a negative errno. After any error but EPERM, the
+ * report is kept for a retry. */
 void fencing_report_applied(struct fencing *fencing, const struct command *command, int error);
 /* Whether a graceful shutdown should keep waiting for kills to be logged. If so, this also arms the
  * timer. */

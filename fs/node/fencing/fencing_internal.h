@@ -59,12 +59,13 @@ struct fencing {
     struct list unused;
     uint32_t killing; /* the number of fences in HOLDER_KILLING */
     uint64_t made;
-    int64_t published_ms; /* the heartbeat time in the last NODE_ACTION_FENCE_LEASE */
+    /* The start of the lease, as last sent to the fencer in NODE_ACTION_FENCE_LEASE. */
+    int64_t published_ms;
     struct recent_table killed_processes;
     struct fence_notes notes;
 };
 
-/* Returns a row for writing. The row must exist. */
+/* Returns a modifiable pointer to the fence record in `row`, which must exist. */
 static inline struct fence_record *fencing__at(const struct fencing *fencing, uint32_t row)
 {
     return slab_at(&fencing->records, row);

@@ -100,8 +100,9 @@ static void name_processes(struct fence_note *note, const struct fence_report *r
         note->holder = report->processes[0];
 }
 
-/* Whether the fencer found nobody because it had already killed the holder. A process that has also
- * locked its own lockfile has two fences, and is killed for the lock first. */
+/* Whether the fencer found no holder of a lockfile because it had already killed that process. A
+ * process that also has a claim on its own lockfile has two fences, and is killed through the
+ * claim's fence first. */
 static bool was_killed_before(const struct fencing *fencing, const struct fence_report *report)
 {
     return report->why_spared == SPARED_NOT_FOUND && report->fence.kind == FENCE_LOCKFILE &&
@@ -260,8 +261,8 @@ void fencing_report_applied(struct fencing *fencing, const struct command *comma
 {
     struct fence_notes *notes = &fencing->notes;
     uint32_t slot = notes->due.head;
-    /* Keep the note for a retry after an error. The exception is EPERM: a learner that may not
-     * report this event now never will. */
+    /* After an error, keep the note so that it is proposed again. The exception is EPERM, which
+     * means that this node is a learner and will never be allowed to report this event. */
     if (command->node != fencing->step->config.id || (error && error != -EPERM))
         return;
     for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {

@@ -1,6 +1,8 @@
 /*
  * Cancels a lock request that has timed out, was interrupted, or can no longer succeed. Its command
  * may still be applied, so a CANCEL command follows it and undoes any grant (rule C8).
+ *
+ * requests_interrupt() in fs/node/requests/requests.c decides whether a signal cancels a request.
  */
 #include <assert.h>
 #include <errno.h>

@@ -13,8 +13,8 @@
 
 #include "inflight.h"
 
-/* Returns when a handle in doubt loses its claims, which is the earliest end of a grace period
- * among its fences, or 0 if it has no grace period. */
+/* Returns the time at which a handle whose lease has run out loses its claims. That is when the
+ * first of its fences' grace periods ends. Returns 0 if the handle has no grace period. */
 static uint64_t grace_until_ms(struct requests *requests, struct handle *handle)
 {
     struct fence_walk walk = {0};
@@ -26,8 +26,8 @@ static uint64_t grace_until_ms(struct requests *requests, struct handle *handle)
     return until_ms == UINT64_MAX ? 0 : until_ms;
 }
 
-/* Returns when a handle in doubt or with withheld claims loses them. Returns UINT64_MAX for any
- * other handle, which only its lease limits. */
+/* Returns the time at which a handle's claims must be ended, if they are in doubt or withheld.
+ * Otherwise returns UINT64_MAX, because the claims then last as long as the lease. */
 static uint64_t deadline_ms(struct requests *requests, struct handle *handle)
 {
     if (local__is_in_doubt(requests, handle))
@@ -93,8 +93,9 @@ void inflight__withhold_replacement(struct requests *requests, struct handle *ha
                             : inflight__promised_ms(requests, handle));
 }
 
-/* `lockfs run` kills its own command after a loss. If it has missed its deadline, perhaps because
- * it is suspended, make the fencer kill the command instead. */
+/* Makes the fencer kill the child command of a `lockfs run` that has lost its lock. `lockfs run`
+ * normally kills the child itself, so this is done only if `lockfs run` has missed its deadline,
+ * perhaps because it is suspended. */
 static void overrule_guard(struct requests *requests, struct handle *handle)
 {
     if (!handle->on_loss.guards_command || !handle->withheld_until_ms ||

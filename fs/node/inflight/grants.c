@@ -98,8 +98,9 @@ static void answer_unreported(struct requests *requests, struct handle *handle,
     }
 }
 
-/* Iterates over the requests with a pending grant of one claim, oldest first. Pass 0 as `at` for
- * the first. Returns the request's link, or 0 at the end. */
+/* Iterates over the requests that have a pending grant of the claim `token`, oldest first. `at` is
+ * the previous result, or 0 to begin. Returns a number that local__linked() converts to the
+ * request, or 0 at the end. */
 static uint32_t next_pending(const struct requests *requests, uint64_t token, uint32_t at)
 {
     const struct index *index = &requests->inflight->granted_by_token;
@@ -136,8 +137,9 @@ static bool is_time_to_pause(const struct requests *requests, const struct effec
            lock_table_fence_of(requests->table, view.lock) != FENCE_OFF;
 }
 
-/* Whether a grant may be reported now. It may not while the node is restoring a snapshot, because
- * the node does not know yet what has become of the claim. */
+/* Whether a grant may be reported now: the lease covers the claim, and it is not yet time to pause
+ * holders. Returns false while the node is restoring a snapshot, because the node does not know yet
+ * what has become of the claim. */
 static bool is_covered(const struct requests *requests, const struct effect *claim)
 {
     return !replica_is_restoring(requests->replica) &&
@@ -243,8 +245,9 @@ static void keep_given_up(struct requests *requests, struct handle *handle,
     keep_replacement(requests, handle, &claim);
 }
 
-/* Drops the records of the claims that the conversion `by` has replaced. The lock table normally
- * reports their end, but a snapshot does not. */
+/* Drops the records of the fcntl claims that the new claim `by` has replaced in a conversion. The
+ * lock table normally tells the node that such claims have ended, but not when it is restored from
+ * a snapshot. */
 static void forget_replaced(struct requests *requests, uint32_t inode, const struct claim_view *by)
 {
     struct claim_view view;
@@ -277,10 +280,10 @@ void inflight__keep_conversions(struct requests *requests)
     }
 }
 
-/* Before a pending grant is reported, adopts later conversions within its range. For example,
- * request A is granted bytes 0 to 9, and is pending. Request B of the same owner converts bytes 5
- * to 9, and is cancelled. The caller of A will rely on all ten bytes, so B's claim must count as
- * reported too. Returns a negative errno if that is not possible. */
+/* Before a pending grant is reported, records the claims of later, cancelled conversions within its
+ * byte range as reported too. For example, request A is granted bytes 0 to 9, and is pending.
+ * Request B of the same owner converts bytes 5 to 9, and is cancelled. The caller of A will rely on
+ * all ten bytes, so B's claim must be kept. Returns a negative errno if that is not possible. */
 static int keep_conversions_within(struct requests *requests, const struct handle *handle,
                                    const struct request *request)
 {
@@ -313,7 +316,8 @@ enum outcome {
     OUTCOME_WAIT_FOR_LEASE, /* the lease does not cover the claim yet */
     OUTCOME_REPORT,         /* the caller gets a new claim */
     OUTCOME_CONFIRM,        /* the claim has already been reported */
-    OUTCOME_UNREPORTED,     /* the request found a claim that a cancelled request was granted */
+    /* The claim is already held, but was granted to a cancelled request and never reported. */
+    OUTCOME_UNREPORTED,
 };
 
 static enum outcome outcome_of(const struct requests *requests, const struct handle *handle,

@@ -34,7 +34,7 @@ struct unapplied_run_end {
     struct run_outcome outcome;
 };
 
-/* This folder's part of struct requests. */
+/* The state that the code in fs/node/inflight keeps. `requests->inflight` points to it. */
 struct inflight_part {
     struct index requests_by_seq;
     struct index requests_by_handle;
@@ -72,9 +72,9 @@ void inflight__retry_in_order(struct requests *requests);
  * reply waits if the lease does not cover the claim yet. */
 void inflight__settle_request(struct requests *requests, struct handle *handle,
                               struct request *request, const struct effect *claim, int error);
-/* Handles a request that has lost its place in the queue, or its pending grant. The request is
- * proposed again if it is blocking, or had found its claim already held. Otherwise it fails. It
- * always fails if its handle has lost a claim. */
+/* Retries or fails a request that has lost its place in the queue, or its pending grant. A flock or
+ * fcntl request is proposed again if it is blocking, or if its pending result was "already held".
+ * Any other request fails, as does every request whose handle has lost a claim. */
 void inflight__retry_or_fail(struct requests *requests, struct request *request);
 /* Retries or fails the requests for a claim that has ended before its grant was reported. Do not
  * call this for a claim that was converted, or two pending requests would convert each other's
@@ -82,16 +82,16 @@ void inflight__retry_or_fail(struct requests *requests, struct request *request)
 void inflight__end_pending_grants(struct requests *requests, uint64_t token);
 /* Fails or retries the requests for a claim that was revoked before its grant was reported. */
 void inflight__revoke_pending_grants(struct requests *requests, uint64_t token);
-/* Records as reported the claims of cancelled fcntl conversions that include bytes which their
- * owner believes it holds (rule C8). Call this after restoring a snapshot, which may have skipped
- * the grant of such a conversion. */
+/* Lets fcntl owners keep the bytes that they believe they hold, even if a cancelled conversion has
+ * moved those bytes to a new claim (rule C8). Each such claim is recorded as reported. Call this
+ * after restoring a snapshot, which may have skipped the grant of the conversion. */
 void inflight__keep_conversions(struct requests *requests);
 
 /* releases_and_losses.c */
 /* Releases the claims of a handle that its caller has closed. */
 void inflight__handle_close(struct requests *requests, struct handle *handle);
-/* Call this when the lock table has ended a claim of the handle. Unless the caller asked for that,
- * further requests through the handle fail with ESTALE. */
+/* Updates a handle after the lock table has ended one of its claims. If the claim was reported and
+ * its holder did not ask for it to end, further requests through the handle fail with ESTALE. */
 void inflight__claim_ended(struct requests *requests, struct handle *handle,
                            const struct effect *effect);
 /* Notifies the users of a handle that its claims are lost, but does not yet end the claims in the
@@ -109,20 +109,21 @@ void inflight__forget_commands(struct requests *requests);
 /* Serves FLUSH. As POSIX requires, closing any descriptor of a file releases all fcntl locks that
  * the closing process has on it. */
 int inflight__flush(struct requests *requests, const struct node_request *request);
-/* Releases the fcntl locks of a process that has exited, where the kernel may send no FLUSH. */
+/* Releases those fcntl locks of an exited process for which the kernel may never send a FLUSH. */
 void inflight__flush_all_of(struct requests *requests, const struct process *process);
 
 /* grace.c */
-/* Call this when the fencer has killed a process tree that held a claim. The claim's handle loses
- * all its claims, at once or as soon as no other process can rely on them. */
+/* Ends all claims of a handle after the fencer has killed a process tree that held one of them. The
+ * claims end at once, or as soon as no other process can rely on them. */
 void inflight__holder_killed(struct requests *requests, const struct fence_report *report);
 /* Takes away the claims of a handle although its lease may still be valid, as `lockfs break` or a
  * shutdown does. The claims are withheld from others until the holders are killed and any promised
  * lease is over, or until the holders release them. */
 void inflight__take_claims(struct requests *requests, struct handle *handle,
                            enum node_notice_type why);
-/* Call this when a handle that has lost its claims gets a new fcntl claim by a conversion. The
- * holder may still rely on those bytes, so the new claim is withheld from others as well. */
+/* Keeps other requesters from getting a new fcntl claim's bytes while the holder may still rely on
+ * them, and orders the kill of any fenced holders. Call this when a conversion gives a new claim to
+ * a handle that has already lost its claims. */
 void inflight__withhold_replacement(struct requests *requests, struct handle *handle);
 
 /* lock_requests.c */
@@ -195,7 +196,8 @@ void inflight__end_restarts_of(struct requests *requests, const struct process *
 uint32_t inflight__remember_undo(struct requests *requests, struct request *request);
 /* When the next session begins, proposes all undos that are not applied yet. */
 void inflight__repeat_undos(struct requests *requests);
-/* Whether a link to this inode is being undone. */
+/* Whether a hard link to the inode `id` is being removed again, because the request to create the
+ * link has failed. */
 bool inflight__undoes_link_to(const struct requests *requests, uint64_t id);
 /* Whether the name that the command `made_by` has created is being removed by an undo. */
 bool inflight__undoes(const struct requests *requests, const struct undo_command *made_by);
@@ -208,19 +210,20 @@ void inflight__set_run(struct requests *requests, struct handle *handle, uint64_
 /* Proposes the END_RUN of a handle's run, if it has one. */
 void inflight__propose_run_end(struct requests *requests, struct handle *handle,
                                struct run_outcome outcome);
-/* When a session ends, notes its unapplied END_RUN commands. For each unapplied BEGIN_RUN, it notes
- * an END_RUN with RUN_UNDONE. */
+/* Saves the unapplied END_RUN commands of a session that is ending, so that the next session can
+ * propose them again. For each unapplied BEGIN_RUN, it saves an END_RUN with RUN_UNDONE. */
 void inflight__remember_run_ends(struct requests *requests);
 /* When the next session begins, proposes the commands that inflight__remember_run_ends() has
  * saved. */
 void inflight__repeat_run_ends(struct requests *requests);
 
 /* submit.c */
-/* Copies the caller's identity into a command. inflight__submit() does this itself if
- * command_names_caller(). */
+/* Copies the caller's identity into a command. inflight__submit() does this itself for the commands
+ * for which command_names_caller() returns true. */
 void inflight__name_caller(const struct node_request *from, struct command *command);
-/* Proposes the command of a request, whose `struct request` then waits for the result. Returns 0,
- * or a negative errno with which the request must still be answered. */
+/* Proposes `command` on behalf of the request `from`, and records the request as waiting for the
+ * result. Returns 0 or a negative errno. After an error, no reply has been sent yet, and the
+ * request must be answered with that errno. */
 int inflight__submit(struct requests *requests, const struct node_request *from,
                      struct command *command, uint64_t handle, bool is_release);
 /* Moves a request to REQUEST_FREE, and frees its resources. A reply must be sent next. */
@@ -285,8 +288,9 @@ int inflight__propose_when(struct requests *requests, struct command *command, b
  * transition is allowed. */
 void inflight__set_state(struct requests *requests, struct request *request,
                          enum request_state state);
-/* Counts what a command reserves, when it is proposed (`change` is 1) and when it is applied (-1).
- * Returns the handle that the command keeps alive, or NULL. */
+/* Reserves the resources that a command may need when it is proposed (`change` is 1), or frees them
+ * when it is applied (-1). Returns the handle that must not be freed while the command is in
+ * flight, or NULL. */
 struct handle *inflight__count_command(struct requests *requests, const struct command *command,
                                        int change);
 

@@ -47,8 +47,8 @@ void inflight__remember_run_ends(struct requests *requests)
     }
 }
 
-/* The result of each proposal is ignored: there is room for these commands, since as many fitted
- * into the previous session's queue of unapplied commands. */
+/* The result of inflight__propose() can be ignored here. The previous session's queue of unapplied
+ * commands held at least this many commands, so the new session's queue has room for them. */
 void inflight__repeat_run_ends(struct requests *requests)
 {
     for (uint32_t i = 0; i < requests->inflight->run_ends_count; i++) {

@@ -86,7 +86,8 @@ static int prepare_acquire(struct requests *requests, const struct node_request 
     command->account = request->account;
     command->process = request->process;
     command->claim.wait = asked->wait;
-    /* A retry keeps the earlier result, because the caller's groups are no longer known. */
+    /* Check for write permission only at the first attempt, because the caller's groups are no
+     * longer known during a retry. */
     if (!asked->allowed)
         handle->may_write = local__may_write(requests, request, handle);
     command->claim.by_reader = !handle->may_write;
@@ -108,7 +109,8 @@ static int prepare_acquire(struct requests *requests, const struct node_request 
     return inflight__table_refuses(requests, handle, asked) ? -EWOULDBLOCK : 0;
 }
 
-/* Call this after proposing a command that is certain to release the handle's flock claim. */
+/* Records that the command which was just proposed is certain to release the handle's flock claim.
+ * Does nothing if an earlier such command is still in flight. */
 static void note_given_back(const struct requests *requests, struct handle *handle)
 {
     if (handle->flock.give_back_seq <= session_applied_seq(requests->session))
@@ -122,9 +124,9 @@ static int acquire_flock(struct requests *requests, const struct node_request *r
     int error = prepare_acquire(requests, request, handle, asked, command);
     if (error)
         return error;
-    /* Decide which process is shown as the holder. A different program that locks an inherited
-     * descriptor acts for the opener, as `flock 9` does for a script. A child that runs the same
-     * program, such as a daemon, acts for itself. */
+    /* Decide which process is shown as the holder when the locking process did not open the file.
+     * If the two run different programs, as when a script calls `flock 9`, show the opener. If they
+     * run the same program, as when a daemon has forked, show the locking process. */
     const char *opener = handle->opener.comm;
     command->claim.shows_opener =
         command->claim.opener.pid && memcmp(opener, request->process.comm, strlen(opener) + 1) != 0;

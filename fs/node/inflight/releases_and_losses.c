@@ -35,7 +35,8 @@ static bool forget_fcntl_of(struct requests *requests, uint32_t inode, uint64_t 
 enum flush_reply {
     FLUSH_AFTER_COMMIT, /* normal case: no node shows the claims after close(2) returns (rule C7) */
     FLUSH_UNCOMMITTED,  /* at once, because the cluster currently cannot commit */
-    FLUSH_AT_ONCE,      /* the owner had no reported claim, or no caller waits for the reply */
+    /* At once, because the owner had no reported claim, or no caller waits for the reply. */
+    FLUSH_AT_ONCE,
 };
 
 static enum flush_reply flush_reply_of(const struct requests *requests,
@@ -67,9 +68,10 @@ static void unlock_closed(struct requests *requests, const struct node_request *
         .claim.owner = request->fcntl.owner,
         .claim.range_end = UINT64_MAX,
     };
-    /* The UNLOCK may be refused unless `reserved` is set: reported claims have reserved log space
-     * for it, but a lock request that is still in flight has not. After a refusal, any claim that
-     * such a request gets lasts until its handle is closed. */
+    /* Unless `reserved` is set, the UNLOCK may be refused for lack of log space. Only reported
+     * claims reserve space for an UNLOCK; lock requests that are still in flight do not. If the
+     * UNLOCK is refused and such a request is then granted, the new claim lasts until its handle is
+     * closed. */
     const bool urgent = inflight__is_awaited(requests, slot);
     int error = 0;
     switch (flush_reply_of(requests, request, held)) {
@@ -196,8 +198,8 @@ void inflight__flush_all_of(struct requests *requests, const struct process *pro
     }
 }
 
-/* Marks a handle as lost, wakes its pollers, logs the loss, and sends the signal that was asked
- * for. */
+/* Marks a handle as lost, wakes the callers that poll it, logs the loss, and sends the signal that
+ * was registered with LOCKFS_IOC_ON_LOSS, if any. */
 static void report_loss(struct requests *requests, struct handle *handle, enum node_notice_type why,
                         uint64_t token, const struct process *holder)
 {

@@ -46,7 +46,8 @@ static void add(uint32_t *counter, int change)
     *counter += (uint32_t)change;
 }
 
-/* Reserves (1) or returns (-1) the record that an fcntl claim of the handle will need. */
+/* Reserves a struct fcntl_record for a claim that the handle may be granted (`change` is 1), or
+ * cancels that reservation (-1). */
 static void count_fcntl(struct requests *requests, const struct handle *handle, int change)
 {
     add(&requests->fcntl_requests, change);
@@ -119,8 +120,8 @@ struct handle *inflight__count_command(struct requests *requests, const struct c
     return handle;
 }
 
-/* Remembers the latest UNLINK, because other nodes may apply it, and see its claim gone, before
- * this node does. */
+/* Records the sequence number of this node's latest UNLINK command. Other nodes may apply the
+ * command before this node does, and so see earlier that the unlinked claim has ended. */
 static void note_unlink(struct requests *requests, const struct command *command)
 {
     if (command->type == COMMAND_UNLINK)

@@ -86,8 +86,9 @@ static int submit(struct requests *requests, const struct node_request *from,
     return 0;
 }
 
-/* Whether the request must keep a copy of the command's name. The CANCEL of a MKDIR names the
- * directory, and a FORCE waits for the claims on its name to end. */
+/* Whether the request must keep a copy of `command->name`. A MKDIR needs the directory's name in
+ * case it is cancelled. A FORCE or DECLARE_DEAD needs the file's name in order to wait for the
+ * claims on that file to end. */
 static bool needs_name_later(const struct command *command)
 {
     return command->type == COMMAND_MKDIR || command->type == COMMAND_FORCE ||

@@ -13,8 +13,8 @@ void inflight__forget_undo(struct requests *requests, uint32_t slot)
     slab_give(&requests->inflight->undos, slot);
 }
 
-/* Proposes a FILE_UNDO. If there is no room for it, the name stays, as it would if this machine
- * died. */
+/* Proposes a FILE_UNDO. If there is no room for the command, the created name is left behind, just
+ * as it would be if this machine died. */
 static void propose_undo(struct requests *requests, uint32_t slot)
 {
     const struct undo *undo = slab_at(&requests->inflight->undos, slot);

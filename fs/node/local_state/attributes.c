@@ -77,10 +77,10 @@ static int64_t locked_ms(const struct requests *requests, uint64_t lock, struct 
     return 0;
 }
 
-/* Gets the attributes of a file. If `known` stands for a name, they are those of the file that
- * currently has that name. A file whose claim has ended has a link count of 0, unless its name is
- * still locked by flock or fcntl, because other processes then find the same file under that
- * name. */
+/* Gets the attributes of a file in a lock directory. `known` is the inode of a file or of a name.
+ * For a name, the result describes the file that currently has that name. A file whose claim has
+ * ended has a link count of 0. The exception is a file whose name is still locked by flock or
+ * fcntl, because other processes then find the same file under that name. */
 static int file_attr(const struct requests *requests, const struct kernel_inode *known,
                      struct node_attr *ret_attr)
 {
@@ -160,7 +160,8 @@ static int lockfs_attr(const struct requests *requests, enum control control,
     return 0;
 }
 
-/* Whether the mtime is that of the last change, and so was not chosen by a program. */
+/* Whether the mtime equals the time of the inode's last change, and so was not set explicitly by a
+ * program. */
 static bool has_natural_mtime(const struct inode_view *inode)
 {
     return (uint64_t)inode->mtime_ns == (uint64_t)inode->ctime_ms * 1000000;
@@ -199,8 +200,9 @@ static void show_present(const struct requests *requests, struct node_attr *attr
     attr->set_mtime_ns = 0;
 }
 
-/* Returns false if a program has set the directory's mtime explicitly. Such an mtime must stay
- * exact, because the program may be using it as a lock. */
+/* Whether the current time may be shown as the directory's mtime. The directory must be busy (local
+ * callers queue to change its lockfiles), and no program may have set its mtime explicitly, since
+ * such an mtime may serve as a lock. */
 bool local__may_show_present(const struct requests *requests, uint64_t id)
 {
     struct inode_view inode;
@@ -216,8 +218,9 @@ static bool may_miss_entries(const struct requests *requests, const struct lock_
            local__counts_as_busy(requests, lock);
 }
 
-/* Gets the attributes of a top-level directory for ordinary files. Every path leads through the
- * root, so its attributes never wait for a change in flight, and show the current time instead. */
+/* Gets the attributes of a top-level directory for ordinary files. A request for the root
+ * directory's attributes never waits for a change in flight, because every path leads through the
+ * root. During such a change, the root shows the current time as its mtime and ctime instead. */
 static int top_attr(const struct requests *requests, const struct lock_view *lock,
                     struct node_attr *ret_attr)
 {
@@ -244,8 +247,8 @@ static struct node_attr control_attr(const struct requests *requests, const stru
                               .ctime_ms = requests->step->own_wall_ms};
 }
 
-/* The symbolic link `holders` has the same owner as the root, because with fs.protected_symlinks
- * the kernel would not follow it otherwise. */
+/* Returns the attributes of the symbolic link `holders`. The link has the same owner as the root
+ * directory, because with fs.protected_symlinks the kernel would not follow it otherwise. */
 static struct node_attr holders_link_attr(const struct requests *requests,
                                           const struct lock_view *root)
 {

@@ -17,8 +17,8 @@ static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
     return false;
 }
 
-/* A directory also counts as busy while an unlink(2) in it, which the node has made the kernel
- * restart, has yet to return. Otherwise another thread could create the name again, and inotify(7)
+/* A directory also counts as busy while a restarted unlink(2) of a file in it has yet to return
+ * (see restart_records.c). Otherwise another thread could create the name again, and inotify(7)
  * would report the creation before the removal. */
 bool local__is_busy_directory(const struct requests *requests, uint64_t ino)
 {

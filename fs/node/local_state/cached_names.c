@@ -52,9 +52,9 @@ static void count_open(struct opened_name *opened, bool after_pause, uint64_t no
 }
 
 /* Counts an open of a free name. Returns whether the name has now been opened NODE_OPENED_OFTEN
- * times without a pause. A pause is a time without any open in the whole directory. Gaps between
- * the opens of one name do not count, because they grow when callers queue for the kernel's lock on
- * the directory. */
+ * times. The count starts again when NODE_OPENED_AGAIN_MS pass without an open in the whole
+ * directory. That limit is not applied to the opens of each single name, because the gaps between
+ * them grow when callers queue for the kernel's lock on the directory. */
 static bool count_open_of_name(struct requests *requests, const struct kernel_inode *name)
 {
     const struct span text = TREE_NAME(&requests->tree, name);

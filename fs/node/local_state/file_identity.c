@@ -52,9 +52,10 @@ bool local__handle_is_replaced(const struct requests *requests, const struct han
            is_replaced(requests, tree_at(&requests->tree, handle->file));
 }
 
-/* Replaces a file's inode number with that of its name. Returns false if the name now belongs to
- * another file. A file that nobody has claimed is treated as whichever file currently has its name,
- * except in a SETATTR, which must not change the attributes of a later claim. */
+/* If `*inode` is the inode number of a file, replaces it with the inode number of the file's name
+ * (tree.h explains the difference). Returns false if the name now belongs to another file. A file
+ * that nobody has claimed is treated as whichever file currently has its name, except in a SETATTR,
+ * which must not change the attributes of a later claim. */
 static bool find_name(const struct requests *requests, enum node_op op, uint64_t *inode)
 {
     const struct kernel_inode *file = tree_inode(&requests->tree, *inode);
@@ -115,9 +116,9 @@ int local__error_of_removed(const struct requests *requests, const struct kernel
     return !lock || lock->trusted_name ? -ESTALE : -ENOENT;
 }
 
-/* Whether the path of a lock's inode, followed by `name`, may exist now, even if the lock was
- * removed and recreated. Sets `ret_lock` to the id of the lock at that path, or to 0 if it is not a
- * lock. */
+/* Whether the path DIR/`name` may exist now, where DIR is the path of the lock directory `inode`.
+ * That directory may have been removed and recreated in the meantime. Sets `ret_lock` to the id of
+ * the lock at DIR/`name`, or to 0 if there is no lock at that path. */
 static bool may_lead_anywhere(const struct requests *requests, const struct kernel_inode *inode,
                               struct span name, uint64_t *ret_lock)
 {
@@ -180,9 +181,9 @@ uint64_t local__fcntl_owner(const struct node_request *request, const struct han
     return request->fcntl.owner ^ inode_owner_mask(handle->recreated);
 }
 
-/* A file that was linked or renamed can inherit the lock of the unlinked file that had its new
- * name. This function points the request's handle at that lock. If that is not possible, the lock
- * table later fails the request with ESTALE. */
+/* When a link or rename gives a file the name of an unlinked file, it can inherit the unlinked
+ * file's lock. This function points the request's handle at the inherited lock. If that is not
+ * possible, the lock table later fails the request with ESTALE. */
 void local__follow_lock(struct requests *requests, const struct node_request *request)
 {
     char buffer[INODE_LOCK_NAME_BYTES];

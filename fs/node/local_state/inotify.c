@@ -131,8 +131,8 @@ void local__note_forgotten(struct requests *requests, uint64_t number, uint64_t 
 
 /* Recording changes that may have to be announced */
 
-/* Schedules a check of the record. If the file still has a name by then, `change` is announced, and
- * otherwise its removal. */
+/* Schedules an announcement for the file in `slot`, if `slot` is not 0. When it is due, `change` is
+ * announced if the file still has a name. Otherwise the file's removal is announced. */
 static void note_change(struct requests *requests, uint32_t slot, enum announcement_kind change)
 {
     if (!slot)
@@ -192,7 +192,8 @@ void local__check_all_watchable(struct requests *requests)
     requests->announcements.unchecked = requests->announcements.files.touched;
 }
 
-/* Checks whether the commands that a snapshot has skipped moved or removed this record's file. */
+/* After a snapshot has replaced the lock table, schedules an announcement if the file in `slot` was
+ * moved or removed by a command that this node never applied. */
 static void check_after_snapshot(struct requests *requests, uint32_t slot)
 {
     const struct watchable *file = file_at(requests, slot);

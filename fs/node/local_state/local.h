@@ -81,8 +81,9 @@ struct command *local__prepared_command(const struct requests *requests,
 /* Changes the state of a restarted system call, and resets its timeout. */
 void local__set_restart_state(struct requests *requests, struct restarted_call *call,
                               enum restart_state state);
-/* Call this for each reply. It tracks the progress of restarted system calls, adjusts their
- * replies, and keeps the kernel from caching the attributes of a contended directory. */
+/* Adjusts a reply before it is sent, and must be called for every reply. It tracks the progress of
+ * restarted system calls, rewrites their replies, and keeps the kernel from caching the attributes
+ * of a contended directory. */
 void local__adapt_reply(struct requests *requests, struct node_reply *reply);
 /* Returns the reply to a GETATTR of a restarted call's directory, for use once the call's command
  * has succeeded. */
@@ -112,8 +113,9 @@ int local__reply_ordinary(struct requests *requests, const struct node_request *
 
 /* attributes.c */
 /* Whether a directory changes so often that approximate attributes may be shown for it: the current
- * time, and a link count of 1. A node whose read lease covers only particular keys shows these, so
- * that the lease need not cover the directory's entries (rule C12). */
+ * time as its mtime, and a link count of 1. A node shows these if its read lease covers only
+ * particular parts of the lock table, so that the lease need not cover the directory's entries
+ * (rule C12). */
 bool local__counts_as_busy(const struct requests *requests, const struct lock_view *lock);
 /* Whether a directory for files may show the current time as its mtime while files in it are being
  * created or removed, so that a GETATTR need not wait for those changes. */
@@ -148,8 +150,8 @@ struct handle *local__own_handle(const struct requests *requests, const struct f
 /* inode_numbers.c: the st_ino of files whose name now belongs to another claim, and of control
  * files. */
 uint64_t local__replaced_ino(const struct requests *requests, const struct kernel_inode *file);
-/* Returns the st_ino of a control file. With CONTROL_NONE, returns that of the symbolic link which
- * redirects to the lock's file `flock`. */
+/* Returns the st_ino of a lock's control file. If `control` is CONTROL_NONE, returns the st_ino of
+ * the symbolic link that redirects to the lock's file `flock`. */
 uint64_t local__control_ino(uint64_t lock, enum control control);
 
 /* cached_names.c */
@@ -159,8 +161,10 @@ uint32_t local__cache_name(struct requests *requests, const struct handle *handl
 /* Counts an OPEN of a cached name, for which the kernel may have skipped the LOOKUP. */
 void local__note_cached_open(struct requests *requests, const struct kernel_inode *file);
 /* Whether an OPEN of a cached name must fail with ESTALE, which makes the kernel look the name up.
- * It must if the name is free and the caller may not create it, or if the name now has an O_EXCL
- * claim, whose mode the kernel has to check. */
+ * There are two such cases:
+ * - The name is free, and the caller has no permission to create it.
+ * - The name now has an O_EXCL claim, and the kernel has to check the permission bits of that
+ *   claim's file. */
 bool local__must_look_up(const struct requests *requests, const struct kernel_inode *file,
                          bool may_claim);
 /* Stops treating a name as cached if stat(2), chmod(2) or a similar call reaches it while nobody
@@ -180,12 +184,12 @@ bool local__unlinks_closed_claim(const struct requests *requests,
                                  const struct file_view *present);
 
 /* file_identity.c */
-/* Returns the fcntl lock owner of a request, as the lock table knows it. A process counts as a
- * different owner in each file that shares a lock (rule C22). */
+/* Returns the id under which the lock table knows the fcntl lock owner of a request. If several
+ * files share one lock (rule C22), the same process has a different id for each of those files. */
 uint64_t local__fcntl_owner(const struct node_request *request, const struct handle *handle);
-/* An open file that is linked or renamed can inherit the lock of the unlinked file that had its new
- * name (rule C22). If a locking request concerns such a file, this moves its handle to the
- * inherited lock. */
+/* When a link or rename gives an open file the name of an unlinked file, it can inherit the
+ * unlinked file's lock (rule C22). If a locking request concerns such a file, this function moves
+ * the request's handle to the inherited lock. */
 void local__follow_lock(struct requests *requests, const struct node_request *request);
 /* Returns how many milliseconds the kernel may cache the name of the lock in this inode slot.
  * Unless the result is 0, the inode remembers that name from now on. */
@@ -198,16 +202,20 @@ int local__error_of_lookup_in_removed(const struct requests *requests,
 /* Finds or creates the inode of the file that currently has this name. Returns its slot, or 0 if
  * there is no room. */
 uint32_t local__make_file_inode(struct requests *requests, uint32_t name);
-/* Returns the inode with this number or, if that is a file, the inode of the file's name. Returns
- * NULL if the number is unknown. */
+/* Returns the inode with this number, or NULL if the number is unknown. A file in a lock directory
+ * and its name have separate inodes (tree.h). For such a file, the inode of the name is
+ * returned. */
 const struct kernel_inode *local__name_inode(const struct requests *requests, uint64_t number);
-/* Whether a handle holds no claim, and the name of its file belongs to another claim by now. */
+/* Whether a handle's file was created by an O_EXCL claim, and another O_EXCL claim has since taken
+ * the file's name. Always false while the handle holds a claim. */
 bool local__handle_is_replaced(const struct requests *requests, const struct handle *handle);
-/* Copies a request, and replaces the inode of a file by the inode of its name if the operation is
- * about the name. Returns a negative errno if another file has that name by now. */
+/* Copies `request` to `ret_request`. A file in a lock directory and its name have separate inodes
+ * (tree.h). If the operation acts on the name, the copy refers to the name's inode instead of the
+ * file's. Returns 0, or a negative errno if another file has that name by now. */
 int local__find_names(const struct requests *requests, const struct node_request *request,
                       struct node_request *ret_request);
-/* Links the handle to the file that has its name now. Returns false if there is no room. */
+/* Sets `handle->file` to the file that currently has the name under which the handle was opened.
+ * Returns false if there is no room for that file's inode. */
 bool local__handle_attach_file(struct requests *requests, struct handle *handle);
 /* The id of the ordinary file, or of the top directory of ordinary files, that has this inode
  * number. Returns 0 for any other number. */
@@ -229,7 +237,8 @@ bool local__has_lost_lock(const struct requests *requests, const struct node_req
 /* Like local__has_lost_lock(), for the file of a handle. */
 bool local__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
                              const struct handle *handle);
-/* Whether a handle holds nothing, and its opener has lost a lock through another descriptor. */
+/* Whether a handle holds no claim, and the process that opened it has lost a lock on the same file
+ * through another descriptor. */
 bool local__shares_loss(const struct requests *requests, const struct handle *handle);
 /* Whether the caller may mistake the current O_EXCL claim on `file` for its own, because the caller
  * or an ancestor has lost a claim on that name and still has it open. If the caller removed the
@@ -297,13 +306,17 @@ bool local__is_foreign_claim(const struct requests *requests, const struct node_
 /* Examines the unapplied log entries up to `index`, and marks what they may change. Returns false
  * if this node lacks one of them or cannot predict its effect. */
 bool local__mark_up_to(struct requests *requests, uint64_t index);
-/* Whether an unapplied entry that local__mark_up_to() has examined may change, respectively, a
- * lock's claims or waiters, the file that has a name, or any ordinary file. */
+/* These three functions return whether an unapplied log entry may change, respectively:
+ * - the claims or waiters of a lock;
+ * - the file with the given name;
+ * - any ordinary file.
+ * They consider only the entries that local__mark_up_to() has examined. */
 bool local__lock_may_change(const struct requests *requests, const struct lock_view *lock);
 bool local__name_may_change(const struct requests *requests, uint64_t lock, struct span name);
 bool local__files_may_change(const struct requests *requests);
-/* Whether an examined, unapplied entry may change this ordinary file or directory, one of its
- * names, or a name in it. */
+/* Whether an unapplied log entry may change the ordinary file or directory `id`, one of its names,
+ * or, for a directory, one of its entries. Only the log entries that local__mark_up_to() has
+ * examined are considered. */
 bool local__inode_may_change(const struct requests *requests, uint64_t id);
 /* Like local__inode_may_change(), but ignores the creation and removal of known plain files in a
  * directory. These change only its listing and timestamps, and local__name_may_change() covers
@@ -324,8 +337,8 @@ bool local__may_be_held(const struct requests *requests, uint64_t lock);
 /* Whether this node's commands in flight may release or downgrade a claim that competes with claims
  * on this name. False positives are possible. */
 bool local__may_give_back(const struct requests *requests, uint64_t lock, struct span name);
-/* Whether this node knows that the claim cannot be granted now to a caller that holds nothing.
- * O_EXCL is then refused without a command. */
+/* Whether this node knows for certain that a claim on `name` in this mode cannot be granted now to
+ * a caller that holds no claim. If so, an O_EXCL request is refused without proposing a command. */
 bool local__is_taken(const struct requests *requests, uint64_t lock, struct span name,
                      enum claim_mode mode);
 /* Whether the command may end a conflicting claim whose lease has expired, and which its holder
@@ -380,12 +393,12 @@ bool local__has_room_for_fcntl(const struct requests *requests);
  * the log space reserved for its release. Returns NULL if there is none. */
 struct fcntl_record *local__fcntl_within(const struct requests *requests, uint32_t inode,
                                          uint64_t owner, uint64_t start, uint64_t end);
-/* Notes a proposed UNLOCK in the records that it affects. Other nodes may apply it before this node
- * does. */
+/* Records a proposed UNLOCK in the struct fcntl_record of each claim that it affects. This is
+ * needed because other nodes may apply the UNLOCK before this node does. */
 void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
                               const struct command *unlock);
-/* Call this when an UNLOCK was refused. The claims that it would have ended get their fences and
- * their reserved log space back. */
+/* After an fcntl UNLOCK was refused, restores the fences and the reserved log space of the claims
+ * that it would have ended. */
 void local__note_unlock_refused(struct requests *requests, const struct command *unlock);
 /* Whether the lock table has ended or revoked a claim that callers still rely on, because the loss
  * has not been reported to them. */
@@ -433,14 +446,14 @@ uint64_t local__write_holder(const struct requests *requests, const struct handl
 void local__handle_set_locker(struct requests *requests, struct handle *handle,
                               const struct process *process);
 /* Returns a process's fencing token in a lock, or 0 if it has none. That is the largest token among
- * the claims that the process holds, or has lost without closing the file. While the process holds
- * any claim, the claims that it has released count too. `ret_lost` says whether the token's claim
- * was lost. */
+ * the claims that the process holds, or has lost without closing the file. Claims that the process
+ * has released count too, as long as it has held some claim in the lock ever since. `ret_lost` says
+ * whether the token's claim was lost. */
 uint64_t local__token_of(const struct requests *requests, uint64_t lock,
                          const struct process *process, bool *ret_lost);
-/* Iterates over a process's handles in a lock that hold or have lost a claim. `user` selects the
- * handles that it opened, or those that it only locked. Pass NULL as `last` for the first. Returns
- * NULL at the end. */
+/* Iterates over those handles of a process that hold or have lost a claim in `lock`. USER_OPENER
+ * selects the handles that the process opened, and USER_LOCKER those that it locked but did not
+ * open. `last` is the previous result, or NULL to begin. Returns NULL at the end. */
 const struct handle *local__next_handle_of(const struct requests *requests, uint64_t lock,
                                            const struct process *process, enum handle_user user,
                                            const struct handle *last);
@@ -504,7 +517,8 @@ const char *local__resource_label(enum node_resource what);
 /* Adds the lines of `.lockfs/users` that follow `key`, and advances the key. Returns false at the
  * end. */
 bool local__next_user(const struct requests *requests, uint64_t *key, struct text *lines);
-/* Asks the kernel to forget inodes if there are many, or if one was refused. */
+/* Asks the kernel to forget unused inodes if many inodes are allocated, or if an attempt to
+ * allocate an inode was refused. */
 void local__trim_inodes(struct requests *requests);
 /* Checks the current user's quota. Returns true if it allows `count` more of a resource, and
  * otherwise counts and logs the refusal. */
@@ -561,8 +575,8 @@ struct fence_walk {
  * at the end. */
 uint32_t *local__next_fence_of(const struct requests *requests, struct handle *handle,
                                struct fence_walk *walk);
-/* Shortens all fences of a handle after its TTL has decreased, because a handle loses all its
- * claims together. */
+/* Shortens the lease in all fences of a handle after the handle's TTL has decreased. Every fence is
+ * affected, because a handle loses all its claims together. */
 void local__shorten_fences_of(struct requests *requests, struct handle *handle);
 /* Drops the references that a handle's claims have to their fences. */
 void local__leave_fences_of(struct requests *requests, struct handle *handle);

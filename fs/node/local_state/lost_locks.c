@@ -25,8 +25,9 @@ static size_t generations_to_user(const struct node_request *request, const stru
     return to_opener < to_locker ? to_opener : to_locker;
 }
 
-/* A special number of generations, for a caller that is not a descendant of the opener but has the
- * same user. It may have inherited the descriptor from a process that has exited. */
+/* A special value in place of a distance from generations_to_user(). It means that the caller is
+ * not a descendant of the handle's opener, but runs as the same user. Such a caller may have
+ * inherited the descriptor from a process that has exited. */
 static const size_t maybe_inherited = SIZE_MAX - 1;
 
 /* Asks the I/O layer to check whether the handle's opener has exited. Does nothing if either
@@ -68,9 +69,10 @@ static uint32_t next_lost_on(const struct requests *requests, uint32_t name, uin
     return slot;
 }
 
-/* Returns the number of generations between the caller and the nearest ancestor that has lost a
- * lock on the file. Returns maybe_inherited if only another process of its user has, and SIZE_MAX
- * if none has. */
+/* Finds the nearest process among the caller and its ancestors that has lost a lock on the file.
+ * Returns 0 for the caller itself, 1 for its parent, and so on. If there is no such process,
+ * returns `maybe_inherited` if another process of the caller's user has lost a lock on the file,
+ * and SIZE_MAX otherwise. */
 static size_t nearest_loser(const struct requests *requests, const struct node_request *request,
                             uint64_t lock, struct span name, struct node_needs *needs)
 {
@@ -93,8 +95,9 @@ static size_t nearest_loser(const struct requests *requests, const struct node_r
     return nearest;
 }
 
-/* The handle through which the caller holds a lock on a file, or else the handle of its nearest
- * ancestor that holds one. Returns NULL if there is none. */
+/* Returns the handle through which the calling process holds a lock on a file. If it holds none,
+ * its parent process is tried, then its grandparent, and so on. Returns NULL if none of them holds
+ * a lock on the file. */
 static const struct handle *nearest_holder(const struct requests *requests,
                                            const struct node_request *request, uint64_t lock,
                                            struct span name)

@@ -51,8 +51,8 @@ static void add_use(struct text *lines, uint32_t account, enum node_resource wha
     text_string(lines, "\n");
 }
 
-/* The upper half of the key is the resource, and the lower half is a cursor over the users of that
- * resource. */
+/* `*key` is the position in the listing. Its upper 32 bits select the resource, and its lower 32
+ * bits are a cursor over the users of that resource. */
 bool local__next_user(const struct requests *requests, uint64_t *key, struct text *lines)
 {
     uint32_t what = (uint32_t)(*key >> 32);

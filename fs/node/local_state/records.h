@@ -32,8 +32,9 @@
 #include "fs/wire/format.h"
 #include "tree.h"
 
-/* The largest generation in a handle number, after which the generation wraps to 0. The count
- * starts just below this limit, so that tests exercise the wraparound. */
+/* A handle number consists of a slot and a generation, which tells successive uses of the slot
+ * apart. This is the largest generation, after which the count wraps to 0. The count starts just
+ * below this limit, so that tests exercise the wraparound. */
 #define NODE_GENERATIONS INT32_MAX
 
 enum handle_type {
@@ -61,7 +62,8 @@ enum claims_state {
 
 /* The properties of a handle that determine in which indexes claims_by_process.c lists it. */
 struct handle_role {
-    uint64_t token; /* 0 if the handle neither holds a claim nor is stale */
+    /* A copy of the handle's `token`; 0 unless it holds a claim or handle_is_stale() is true. */
+    uint64_t token;
     bool holds;
     bool lost;
 };
@@ -82,8 +84,9 @@ struct handle_control {
 struct handle_listing {
     /* Entries with this id or a higher one were created after the listing began. */
     uint64_t end;
-    /* The high part of the entry ids in the last READDIR reply, which does not fit into a 32-bit
-     * offset. */
+    /* The upper bits of the entry ids in the last READDIR reply. They do not fit into a 32-bit
+     * directory offset, so they are kept here for the next READDIR
+     * (fs/node/operations/dirent_offsets.c). */
     uint64_t era;
 };
 
@@ -123,12 +126,16 @@ struct handle_fcntl {
 /* HANDLE_FILE: what the caller has chosen by ioctl(2) for the claims that it will request. */
 struct handle_options {
     uint32_t label;  /* the slot of its LOCKFS_IOC_LABEL texts in `labels`, or 0 */
-    uint32_t ttl_ms; /* the TTL set by LOCKFS_IOC_TTL, or 0 */
-    /* `outer_token` and `yields` describe a lock that is requested while another is held.
-     * LOCKFS_NESTING_DECLARE sets them, and they are copied into ACQUIRE commands. */
+    uint32_t ttl_ms; /* the TTL for future claims (LOCKFS_IOC_TTL); 0 selects the default */
+    /* Hints for the deadlock detector, which LOCKFS_NESTING_DECLARE sets and which are copied into
+     * the ACQUIRE commands for flock. `outer_token` identifies a claim whose holder is waiting for
+     * this request, as an outer `lockfs run` waits for a nested one, or is 0. `yields` means that
+     * the caller gives up its own claims if it has to wait for long. */
     uint64_t outer_token;
     bool yields;
-    bool is_standby; /* set by LOCKFS_IOC_STANDBY */
+    /* The caller is a standby that expects to wait for a long time, so reports of long waits omit
+     * it (LOCKFS_IOC_STANDBY). */
+    bool is_standby;
 };
 
 /* HANDLE_FILE: the run of a --once-per job that is in progress under the claim. */
@@ -153,7 +160,8 @@ struct handle_promise {
      * PROMISED_TO_MANY for several processes or an unknown one. */
     uint32_t pid;
     uint64_t until_ms; /* the latest end of a lease that was reported */
-    /* The promise is recorded once the I/O layer's `promises_written` reaches this number. */
+    /* The sequence number of this promise's record. The record has been written to its file once
+     * the I/O layer's `promises_written` reaches this number. */
     uint64_t number;
 };
 
@@ -165,11 +173,13 @@ struct handle {
     uint64_t ahead; /* for upgrade tests: shifts all other members, as a later release might */
 #endif
     enum handle_state state;
-    enum claims_state claims; /* CLAIMS_INTACT unless the handle is open */
-    enum handle_type type;    /* 0 if the handle is free */
-    uint32_t account;         /* the user whose quota is charged for the handle and its claims */
-    /* The slot in the inode tree of the name, lock or directory that is open. The handle pins that
-     * inode. */
+    /* Whether a claim was taken away from the handle. Always CLAIMS_INTACT if the handle is not
+     * open. */
+    enum claims_state claims;
+    enum handle_type type; /* 0 if the handle is free */
+    uint32_t account;      /* the user whose quota is charged for the handle and its claims */
+    /* The open name, lock or directory, as a slot in the table of inodes (tree.h). The handle holds
+     * a reference that keeps this inode from being freed. */
     uint32_t inode;
     struct process opener;
     uint32_t commands; /* how many commands of this handle are in flight */
@@ -197,11 +207,11 @@ struct handle {
     /* The opener, or a later caller, had permission to change the file, as local__may_write()
      * determines it. */
     bool may_write;
-    /* The id of the open ordinary file if it was recreated, and shares the lock of an unlinked file
-     * of the same name (rule C22). Otherwise 0. */
+    /* If the open ordinary file has replaced an unlinked file of the same name, and shares that
+     * file's lock (rule C22), this is the inode id of the open file. Otherwise it is 0. */
     uint64_t recreated;
     uint32_t ttl_ms; /* the shortest TTL among the handle's claims */
-    uint64_t token;  /* the largest token since the handle last held nothing */
+    uint64_t token;  /* the largest token that the handle was granted since it last held no claim */
     /* The seq of the last UNLINK, which may end all claims of the handle, or 0. */
     uint64_t unlink_seq;
     /* For an ordinary file, the hash of its path at the last grant. Otherwise 0. */
@@ -264,7 +274,8 @@ struct opened_name {
     uint64_t hash;
     uint64_t first_ms;
     uint64_t last_ms;
-    uint32_t opens; /* saturates at NODE_OPENED_OFTEN; 0 if the entry is free */
+    /* The number of opens, counted up to NODE_OPENED_OFTEN; 0 if the entry is free. */
+    uint32_t opens;
 };
 
 /* `opened_names` is a set-associative table. These are its total size and the size of each set. */
@@ -298,9 +309,9 @@ enum restart_state {
     RESTART_OVERDUE,  /* the caller has not come back for the result in time */
 };
 
-/* An open(2) or unlink(2) of a lockfile that the node has made the kernel restart, so that it can
- * wait for its commit without holding the directory's lock. fs/node/operations/restarted_calls.c
- * describes the steps. */
+/* An open(2) or unlink(2) of a lockfile that the node has made the kernel restart. The second
+ * attempt can wait for the commit without holding the kernel's lock on the directory.
+ * fs/node/operations/restarted_calls.c describes the steps. */
 struct restarted_call {
     struct recent recent; /* the key is the calling thread */
     enum restart_state state;
@@ -315,17 +326,21 @@ struct restarted_call {
     struct node_attr file_attr;      /* for UNLINK: the file's attributes at the first attempt */
     uint32_t uid;
     uint32_t mode;
-    uint32_t slot;       /* in RESTART_PROPOSED: the request slot of the waiting GETATTR */
-    bool may_have_ended; /* the thread's further requests may belong to other system calls */
+    uint32_t slot; /* in RESTART_PROPOSED: the request slot of the waiting GETATTR */
+    /* The system call may already have returned, so further requests from its thread may belong to
+     * other calls. */
+    bool may_have_ended;
     bool is_uncommitted; /* UNLINK: the removal was deferred for lack of a quorum */
     uint8_t lookups;     /* how often the name has been looked up since the command */
     struct copied_name name;
 };
 
 struct restarts {
-    struct recent_table directories; /* contains struct directory_use */
-    struct recent_table calls;       /* contains struct restarted_call */
-    struct command *commands;        /* the prepared command for each slot of `calls` */
+    /* The last lockfile change in each directory, as struct directory_use. */
+    struct recent_table directories;
+    /* The restarted system call of each thread, as struct restarted_call. */
+    struct recent_table calls;
+    struct command *commands; /* the prepared command for each slot of `calls` */
     /* The threads that have received ESTALE for any reason. The kernel restarts a call only once,
      * so these may already be in their last attempt. */
     struct recent_table threads;
@@ -337,8 +352,9 @@ struct claimant {
     uint64_t start;
     uint32_t pid;
     uint32_t holding; /* how many of the process's open files hold a claim */
-    /* The largest token that the process has released since it last held nothing, or 0. This keeps
-     * its token from decreasing when it closes the newer of two files. */
+    /* The largest token that the process has released since it last held no claim in this lock, or
+     * 0. This keeps the process's fencing token from decreasing when it holds two claims and
+     * releases the newer claim first. */
     uint64_t released;
     struct {
         struct list as[HANDLE_USERS];
@@ -363,7 +379,7 @@ enum refusal {
 /* Counts since the start of the daemon, for the metrics. */
 struct node_counts {
     /* The first counters cover the claims and waits of the whole cluster. */
-    uint64_t grants[CLAIM_FCNTL + 1]; /* indexed by enum claim_kind */
+    uint64_t grants[CLAIM_FCNTL + 1]; /* the number of grants, for each enum claim_kind */
     uint64_t releases;
     uint64_t lost_unlinked;
     uint64_t lost_forced;
@@ -444,7 +460,7 @@ struct request {
     uint64_t linked;       /* LINK of an ordinary file: the id of that file */
     uint64_t target_token; /* FORCE, REVOKE and GIVE_BACK: the claim to end */
     uint64_t duration_ms;  /* KEEP: how long the manual lock is to last */
-    uint64_t owner;        /* SETLK: the lock owner, followed by the byte range */
+    uint64_t owner; /* SETLK: the fcntl lock owner; the next two members are the byte range */
     uint64_t range_start;
     uint64_t range_end;
     uint32_t uid;
@@ -468,8 +484,8 @@ struct request {
      * a long WRITE to an ordinary file. */
     uint32_t saved;
     uint32_t saved_len;
-    /* A long WRITE is split into several commands. This is the number of those proposed after
-     * `seq`. */
+    /* A long WRITE is split into several commands. This counts the commands that have already been
+     * proposed after command number `seq`. */
     uint32_t followers;
     /* In REQUEST_GRANTED: the granted claim, which the next three members describe. */
     uint64_t token;
@@ -477,7 +493,7 @@ struct request {
     enum claim_kind claim_kind;
     enum grant_origin origin;
     uint32_t handle_slot; /* 0 if the request has no handle */
-    bool is_of_owner;     /* the request is listed in requests_by_owner */
+    bool is_of_owner; /* an fcntl request that is indexed by its lock owner, in requests_by_owner */
     /* This request asks for some bytes of an fcntl claim that was granted to a cancelled request
      * and never reported. That claim is kept for now, so inflight__end_leftovers() must run again
      * when this request finishes. */
@@ -556,7 +572,8 @@ struct announcements {
     struct list due;
     struct list sent;
     uint32_t sent_count;
-    uint32_t unchecked; /* the records up to this slot were not checked since the last snapshot */
+    /* After a snapshot, the records in `files` up to this slot remain to be checked. */
+    uint32_t unchecked;
     bool wants_trim;
 };
 
@@ -593,7 +610,7 @@ struct requests {
 
     /* Open files and their claims. */
     struct slab handles;
-    uint32_t generation; /* the generation in the newest handle's number */
+    uint32_t generation; /* counter that forms the high 32 bits of each new handle's number */
     struct slab labels;  /* contains struct lockfs_label */
     struct slab fcntl_records;
     struct index fcntl_by_token;

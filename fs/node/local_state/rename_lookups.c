@@ -13,9 +13,9 @@
  */
 #include "local.h"
 
-/* Returns the key for a thread's sequence of lookups. Threads outside the daemon's PID namespace
- * cannot be distinguished, so they share one sequence per file, which only a rename of that file on
- * this node ends. */
+/* Returns the key under which a thread's sequence of lookups is recorded. Threads outside the
+ * daemon's PID namespace cannot be distinguished, so they share one sequence per file. A shared
+ * sequence ends only when that file is renamed on this node. */
 static uint64_t key_of(const struct node_request *request, uint64_t id)
 {
     return request->thread ? request->thread : id | TREE_ORDINARY;

@@ -101,8 +101,8 @@ struct node_reply local__directory_for_call(const struct restarted_call *call, u
     return (struct node_reply){.slot = slot, .type = NODE_REPLY_ATTR, .attr = call->directory_attr};
 }
 
-/* Updates a restarted call from a reply to its thread. Any error may end the system call, because
- * the kernel passes it on to the caller. */
+/* Updates the state of a restarted system call when a reply is sent to its thread. Any error reply
+ * may end the system call, because the kernel passes the error on to the caller. */
 static void follow_call(struct requests *requests, struct restarted_call *call,
                         const struct request *request, struct node_reply *reply)
 {
@@ -131,8 +131,8 @@ void local__adapt_reply(struct requests *requests, struct node_reply *reply)
     else if (!node_op_walks_path(request->op) && reply->type != NODE_REPLY_ATTR)
         recent_forget(&restarts->threads, request->thread);
     request->thread = 0;
-    /* Keep the kernel from caching a busy directory's attributes, or a second attempt would send no
-     * GETATTR. */
+    /* Keep the kernel from caching a busy directory's attributes. Otherwise a restarted system call
+     * would not send the GETATTR during which it waits for its commit. */
     if (reply->attr_valid_ms && local__is_busy_directory(requests, reply->attr.ino))
         reply->attr_valid_ms = 0;
 }

@@ -63,8 +63,8 @@ struct kernel_inode {
     uint64_t lock;
     uint64_t lookups;
     uint32_t pins;
-    /* The slot of the parent inode, which this one pins. The parent of a name is its lock, and that
-     * of a file is its name. A lock has 0 here. */
+    /* The slot of the parent inode, which stays pinned while this inode exists. A name's parent is
+     * its lock, and a file's parent is its name. A lock has 0 here. */
     uint32_t parent;
     uint32_t name; /* for a name: its text, in `chunks` */
     uint32_t name_len;
@@ -126,8 +126,8 @@ uint32_t tree_make_name(struct tree *tree, uint32_t parent, struct span name);
  * `name`. A `claim` of 0 selects the file that represents the name while it has no such claim. */
 uint32_t tree_find_file(const struct tree *tree, uint32_t name, uint64_t claim);
 uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim);
-/* Returns the st_ino that a name has or would get. It is the same on all nodes and at all times,
- * unless it collides with that of another name which this node already knows. */
+/* Returns the st_ino that a name has or would get. The number is the same on all nodes and at all
+ * times, unless this node has already given it to another name. */
 uint32_t tree_ino_of_name(const struct tree *tree, uint64_t lock, struct span name);
 /* Whether one more inode fits into both the table and the current user's quota. */
 bool tree_has_room(const struct tree *tree);

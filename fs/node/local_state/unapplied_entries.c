@@ -170,8 +170,9 @@ bool local__inode_itself_may_change(const struct requests *requests, uint64_t id
             lock_table_is_flock_file(requests->table, id));
 }
 
-/* The root directory counts as changing while the creation of any file is unapplied. To make room,
- * that creation may delete unused files that flock users have left in the root. */
+/* Whether an unapplied entry may change an inode or, for a directory, its listing. The root
+ * directory counts as changing while the creation of any file is unapplied. To make room, that
+ * creation may delete unused files that flock users have left in the root. */
 bool local__inode_may_change(const struct requests *requests, uint64_t id)
 {
     return local__inode_itself_may_change(requests, id) ||

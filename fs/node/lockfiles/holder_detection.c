@@ -8,8 +8,9 @@
  */
 #include "lockfiles_internal.h"
 
-/* Returns the id of the ordinary file that a request writes, or of the directory to which it adds a
- * name, or 0. Sets `ret_name` to that name. */
+/* Returns the id of the ordinary file that a request writes, or of the directory in which the
+ * request creates a name. Returns 0 if that is not an ordinary file or directory. Sets `ret_name`
+ * to the name being created. */
 static uint64_t destination_of(const struct requests *requests, const struct node_request *request,
                                struct span *ret_name)
 {
@@ -32,8 +33,8 @@ static bool makes_lockfile(const struct requests *requests, const struct node_re
                                             requests->step->config.id, &creators);
 }
 
-/* Returns the number, presumably a PID, with which the file's content will begin after the
- * request. */
+/* Predicts the file's content after the request, and returns the number at the start of that
+ * content, which is presumably a PID. */
 static uint32_t number_after(const struct requests *requests, const struct node_request *request)
 {
     char text[LIMIT_PID_TEXT_BYTES] = {0};

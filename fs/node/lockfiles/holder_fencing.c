@@ -176,8 +176,8 @@ int64_t lockfiles_update_fences(struct requests *requests)
         step_arm_timer(requests->step, requests->step->now_ms + 1);
     else
         fences->reviewed_ms = heard_ms;
-    /* Return the start of the lease up to which all changes have been reviewed, but never a time
-     * after `heard_ms`, which a pause of the machine can move back. */
+    /* Return the time of the latest lease renewal for which all earlier changes have been reviewed.
+     * Limit it to `heard_ms`, which can move backwards after a pause of the machine. */
     return fences->reviewed_ms < heard_ms ? fences->reviewed_ms : heard_ms;
 }
 

@@ -48,16 +48,17 @@ int64_t lockfiles_update_fences(struct requests *requests);
 /* Schedules a review of all lockfile fences. Call it when a snapshot has replaced the lock
  * table. */
 void lockfiles_sweep_fences(struct requests *requests);
-/* Call this when a FILE_WRITE has been applied. `is_reported` says whether the writer gets a
- * success reply. If not, a PID that the write has put into a lockfile does not cause that lockfile
- * to be fenced. */
+/* Keeps a lockfile from being fenced because of a PID write that its writer believes to have
+ * failed. Call this when a FILE_WRITE has been applied. `is_reported` says whether the writer gets
+ * a success reply. */
 void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
                               bool is_reported);
-/* Call this when the holder of a lockfile has been killed. If another process wrote its PID into
- * the lockfile in the meantime, that process is fenced now. */
+/* Updates the fence of a lockfile whose holder has been killed. If another process has written its
+ * own PID into the lockfile in the meantime, that process is fenced now. */
 void lockfiles_holder_killed(struct requests *requests, uint64_t key);
-/* Call this before this node's INCARNATION is applied. If the cluster has no earlier session of the
- * node (`is_new_member`), the lockfiles that the previous daemon has fenced count as lost. */
+/* Records whether this node is a new member, meaning that the cluster has no earlier session of it.
+ * If so, the lockfiles that the previous daemon has fenced count as lost. Call this before this
+ * node's INCARNATION is applied. */
 void lockfiles_note_incarnation(struct requests *requests, bool is_new_member);
 /* Orders the fencer to kill the holders of all fenced lockfiles, because the daemon is stopping.
  * Does nothing on the only voter, without which no lockfile can expire. */
@@ -76,9 +77,11 @@ void lockfiles_note_killed(struct requests *requests, const struct fence_report 
 /* Starts watching new holders of lockfiles, and proposes HOLDER_ENDED for those that have ended.
  * Call it at the end of each step. */
 void lockfiles_holders_tick(struct requests *requests);
-/* Advances the watches that were waiting for this process to exit. */
+/* Handles the exit of a watched process. For each lockfile that it held, the node will go on to
+ * watch the holder's next process, if there is one. */
 void lockfiles_holder_ended(struct requests *requests, const struct process *process);
-/* Whether a HOLDER_ENDED command is in flight. */
+/* Whether this node has reported the end of a lockfile's holder in a HOLDER_ENDED command that is
+ * not applied yet. */
 bool lockfiles_is_reporting_holders(const struct requests *requests);
 /* Drops all watches, so that they are rebuilt from the lock table. Call it for a new session, and
  * when a snapshot has replaced the table. */
@@ -98,9 +101,9 @@ void lockfiles_pin_unlink(struct requests *requests, struct command *command);
  * space, and returns true. Returns false for other commands and errors, if the lock table would
  * refuse the removal, or if too many are already deferred. */
 bool lockfiles_defer_removal(struct requests *requests, const struct command *command, int error);
-/* Call this before inflight__give_up(). If the request removes one of this node's lockfiles and
- * that removal can be deferred, the caller will see success. Any other change to such a lockfile is
- * recorded as having an unknown outcome. */
+/* Handles a change to one of this node's lockfiles when the node stops waiting for its result. If
+ * the change is a removal that can be deferred, the requesting process will see success. Any other
+ * change is recorded as having an unknown outcome. Call this before inflight__give_up(). */
 void lockfiles_abandon_change(struct requests *requests, struct request *request);
 /* Whether a name must be hidden because its removal has been reported to the caller but is not
  * committed yet. */
@@ -124,9 +127,9 @@ void lockfiles_removals_tick(struct requests *requests);
  * failing. */
 bool lockfiles_keep_waiting(struct requests *requests, const struct node_request *request,
                             uint64_t waited_ms);
-/* Decides about a read that no quorum has confirmed. Returns true if the caller may serve it from
- * the local lock table. Otherwise this function has replied, with ETIMEDOUT or with attributes that
- * show only that the name is taken. */
+/* Checks whether a read that no quorum has confirmed may be served from the local lock table, and
+ * returns true if so. Otherwise this function replies to the request itself, with ETIMEDOUT or with
+ * attributes that show only that the name is taken. */
 bool lockfiles_screen_read(struct requests *requests, const struct node_request *request);
 /* Returns the fence row of a lockfile that is protected against removal by other nodes, or 0 if it
  * is unprotected or not fenced. */

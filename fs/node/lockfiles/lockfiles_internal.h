@@ -18,8 +18,9 @@ struct removal {
 struct holder_watch {
     uint64_t holder; /* the id of the holder's record in the lock table, which may be gone */
     enum { WATCH_FREE, WATCH_RUNNING, WATCH_DUE, WATCH_ENDED } state;
-    bool confirms; /* the watch waits for the kill after a revocation, not for an exit */
-    uint32_t left; /* how many of the holder's processes remain to be watched */
+    /* The lockfile was revoked, and the watch must confirm that its holder was killed. */
+    bool confirms;
+    uint32_t left;             /* how many of the holder's processes remain to be watched */
     struct process_id process; /* the process being watched, in WATCH_RUNNING */
     struct shared_chain by_process;
     struct link in_list; /* links the list `due` or `ended` */
@@ -43,13 +44,13 @@ struct holder_watches {
  * restart. */
 struct lockfile_fences {
     bool follows_changes; /* false if changes were missed, so that a sweep is needed */
-    uint64_t changes;     /* how many of lock_table_fence_changes() have been reviewed */
+    uint64_t changes;     /* number of fence changes in the lock table that have been reviewed */
     int64_t reviewed_ms;  /* the latest heartbeat time that may be published to the fencer */
     bool sweeps;
     /* The sweep's position in the fence table; `cursor` is its position in the lock table. */
     uint32_t row;
     uint32_t cursor;
-    int64_t sweep_heard_ms; /* the start of the node's lease when the sweep began */
+    int64_t sweep_heard_ms; /* time of the last confirmed lease renewal when the sweep began */
     /* A new fence is waiting for a lease renewal, until `awaits_until_ms` at most. */
     bool has_postponed;
     uint64_t awaits_until_ms;

@@ -69,7 +69,8 @@ static bool can_redirect(const struct requests *requests, const struct lock_view
            !lock_table_find(requests->table, lock->id, flock_name);
 }
 
-/* Whether a path in `submounts` begins with that of the lock. */
+/* Whether something is mounted under the lock's directory. `submounts` lists the mount points
+ * inside lockfs, as NUL-terminated paths. */
 static bool has_submount(struct requests *requests, uint64_t lock, struct span submounts)
 {
     struct text path = {.data = requests->data, .size = NODE_DATA_BYTES};

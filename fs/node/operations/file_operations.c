@@ -49,8 +49,8 @@ static int check_create(const struct requests *requests, const struct node_reque
     return local__is_taken(requests, ret_lock->id, request->name, CLAIM_EXCLUSIVE) ? -EEXIST : 0;
 }
 
-/* Logs a notice if the caller already holds a lock with the limit 1, and tries to create a second
- * name in it. */
+/* Logs a notice if the caller tries to create a second name in a lock that allows only one holder,
+ * and that the caller already holds. */
 static void notice_second_name(struct requests *requests, const struct node_request *request,
                                const struct lock_view *lock)
 {
@@ -193,9 +193,9 @@ static struct handle *live_handle(const struct requests *requests,
     return stale || shares_lost_lock(requests, handle) ? NULL : handle;
 }
 
-/* Call this before a reply that would confirm the handle's claims to the caller. Returns -ETIMEDOUT
- * if their lease has run out, since only the cluster knows whether they are lost. The claims are
- * kept, because a paused holder may still resume. */
+/* Checks that a reply may tell the caller that the handle still holds its claims. Returns 0 if so,
+ * or -ETIMEDOUT if their lease has run out, since only the cluster then knows whether they are
+ * lost. The claims are kept, because a paused holder may still resume. */
 static int confirm_claims(const struct requests *requests, const struct handle *handle)
 {
     return local__is_in_doubt(requests, handle) ? -ETIMEDOUT : 0;

@@ -9,8 +9,8 @@
 
 #include "operations.h"
 
-/* Finds or creates the inode of the file that currently has a name. Returns its slot, or 0 if there
- * is no room. */
+/* Finds or creates the inode of the file that is currently named `text` in the lock directory
+ * `parent`. Returns its slot, or 0 if there is no room. */
 static uint32_t make_file(struct requests *requests, uint32_t parent, struct span text)
 {
     const uint32_t name = tree_make_name(&requests->tree, parent, text);
@@ -352,8 +352,8 @@ void operations__add_dirent(struct requests *requests, size_t at, struct span na
         (struct node_dirent){{requests->operations->dirent_names[at], name.len}, ino, type, next};
 }
 
-/* Adds the file that follows the one with `id`, if its id is below `end`. Otherwise returns false.
- */
+/* Adds the next file after the file `id` to a READDIR reply, as entry number `at`. Returns false if
+ * there is no further file with an id below `end`. */
 static bool next_file_dirent(struct requests *requests, const struct lock_view *lock, size_t at,
                              uint64_t id, uint64_t end)
 {
@@ -393,8 +393,8 @@ static bool is_listed(const struct requests *requests, enum names_place place,
            (control != CONTROL_TOKEN || local__may_be_held(requests, lock->id));
 }
 
-/* Adds the entry that follows `position`, if its id is below `end`. Returns false at the end of the
- * directory. */
+/* Adds the directory entry that follows `position` to a READDIR reply, as entry number `at`.
+ * Entries with an id of `end` or higher are omitted. Returns false at the end of the directory. */
 static bool next_dirent(struct requests *requests, uint64_t number, const struct lock_view *lock,
                         size_t at, uint64_t position, uint64_t end)
 {
@@ -443,8 +443,9 @@ static bool next_dirent(struct requests *requests, uint64_t number, const struct
     return next_file_dirent(requests, lock, at, id, end);
 }
 
-/* Only entries that existed when the listing began are listed. Otherwise a program that renames
- * each entry as it reads it would never come to the end. */
+/* Returns the id at which a directory listing stops, so that it shows only entries that existed
+ * when it began. Otherwise a program that renames each entry as it reads it would never come to the
+ * end. */
 uint64_t operations__end_of_list(const struct requests *requests,
                                  const struct node_request *request)
 {

@@ -7,7 +7,8 @@
 
 #include "operations.h"
 
-/* Whether the claims of these processes alone keep a request of the handle from being granted. */
+/* Whether the claims on the files that `processes` have opened are enough by themselves to block a
+ * lock request on `handle`. */
 static bool is_kept_out(const struct requests *requests, const struct handle *handle,
                         const struct process *processes, size_t count, uint32_t flags)
 {

@@ -98,8 +98,10 @@ int operations__answer_test(struct requests *requests, uint32_t slot, const stru
 operation_in_lock operations__fsync;
 /* Breaks claims or lockfiles: LOCKFS_IOC_FORCE, LOCKFS_IOC_REVOKE and LOCKFS_IOC_DEAD. */
 operation_in_lock operations__force;
-/* These serve LOCKFS_IOC_ON_LOSS, _TOKEN, _LEASE, _SLOT, _TTL, _LABEL and _STANDBY, in that
- * order. */
+/* These serve the following ioctls on an open file, in this order: LOCKFS_IOC_ON_LOSS chooses the
+ * signal to send when the claim is lost. _TOKEN, _LEASE and _SLOT return the claim's token,
+ * remaining lease and slot number. _TTL and _LABEL set the TTL and the label of future claims.
+ * _STANDBY excludes future waits from reports of long waits. */
 operation_in_lock operations__choose_signal;
 operation_in_lock operations__get_token;
 operation_in_lock operations__get_lease;
@@ -107,9 +109,9 @@ operation_in_lock operations__get_slot;
 operation_in_lock operations__choose_ttl;
 operation_in_lock operations__label;
 operation_in_lock operations__stand_by;
-/* Copies the structure of an ioctl, which has `size` bytes, and finds its open file. Fails with
- * ESTALE if the file has lost its claim, and with EOPNOTSUPP for a control file. The caller checks
- * the texts in the structure by text_from_array(). */
+/* Copies the argument of an ioctl, a struct of `size` bytes, and finds the handle on which the
+ * ioctl was called. Fails with ESTALE if the handle has lost its claim, and with EOPNOTSUPP for a
+ * control file. The caller must validate any strings in the struct with text_from_array(). */
 int operations__take_structure(struct requests *requests, const struct node_request *request,
                                void *ret_structure, size_t size, struct handle **ret_handle);
 operation_in_lock operations__poll;
@@ -147,13 +149,15 @@ operation_in_lock operations__end_run;
 /* xattr.c */
 operation_in_lock operations__getxattr;
 operation_in_lock operations__listxattr;
-operation_in_lock operations__get_role; /* serves LOCKFS_IOC_ROLE */
+/* LOCKFS_IOC_ROLE: is the file a lockfile, unnamed, or neither? */
+operation_in_lock operations__get_role;
 /* Whether a request is a GETXATTR that asks for the state of a job or of fencing. It is answered
  * without a linearizable read, and so may be out of date. That cannot make a job run twice, because
  * only the BEGIN_RUN command decides whether a job runs. */
 bool operations__asks_for_records(const struct node_request *request);
 
-/* manual_claims.c: serves LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK. */
+/* manual_claims.c: creates or renews a manual claim (LOCKFS_IOC_KEEP), or releases it
+ * (LOCKFS_IOC_GIVE_BACK). */
 operation_in_lock operations__manual;
 
 /* name_operations.c */

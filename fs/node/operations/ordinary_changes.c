@@ -26,7 +26,8 @@ int operations__submit_change(struct requests *requests, const struct node_reque
     return 0;
 }
 
-/* Whether a change goes through an open file that has lost a lock (rule C19). */
+/* Whether changes through the handle `number` must be refused, because it has lost a lock or is no
+ * longer open (rule C19). Returns false if `number` is 0. */
 static bool is_fenced(const struct requests *requests, uint64_t number)
 {
     const struct handle *handle = number ? local__handle(requests, number) : NULL;
@@ -36,8 +37,8 @@ static bool is_fenced(const struct requests *requests, uint64_t number)
             local__has_unreported_loss(requests, local__holding_handle(requests, handle)));
 }
 
-/* Whether the caller changes a file on which it has lost a lock (rule C20). An open file that holds
- * a lock itself may be written. */
+/* Whether the request would change a file on which the caller has lost a lock (rule C20). Returns
+ * false if the request uses a handle that currently holds a lock. */
 static bool changes_lost_file(const struct requests *requests, const struct node_request *request)
 {
     if (!requests->lost_handles.count ||
@@ -105,7 +106,8 @@ static int write_file(struct requests *requests, const struct node_request *requ
     return 0;
 }
 
-/* Rebuilds the part of the kernel's request that `struct request` keeps. */
+/* Reconstructs the kernel's request from the fields that `struct request` has saved. All other
+ * fields are zero. */
 static struct node_request request_of(const struct requests *requests,
                                       const struct request *request)
 {
@@ -185,8 +187,9 @@ static void describe_setattr(const struct requests *requests, const struct node_
     local__describe_mtime(requests, request, &command->file.set);
 }
 
-/* A rename out of a top-level directory for files fails with EBUSY. After EXDEV, mv(1) would copy
- * the file instead. */
+/* Fills in the FILE_RENAME command for a request. Returns 0 or a negative errno. If the new name
+ * cannot be an ordinary file, for example in a lock directory, the error is EBUSY. It is not EXDEV,
+ * because mv(1) would then copy the file instead. */
 static int describe_rename(const struct requests *requests, const struct node_request *request,
                            struct command *command)
 {

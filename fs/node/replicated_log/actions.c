@@ -242,7 +242,7 @@ bool replica_is_deferred(const struct replica *replica)
     return replica->deferred_ms != 0;
 }
 
-/* Deferred entries are written even if this node is no longer the leader. */
+/* Writes the deferred entries once they are due, even if this node is no longer the leader. */
 void replica_tick(struct replica *replica)
 {
     if (replica->deferred_ms && replica->step->now_ms >= replica->deferred_ms)

@@ -172,7 +172,8 @@ struct committed_entry {
     struct span data;
 };
 
-/* Returns false if no entry is left to apply, or if it must first be read back from the disk. */
+/* Gets the next committed entry to apply. Returns false if there is none, or if the entry must
+ * first be read back from the disk. */
 static bool next_entry(struct replica *replica, struct committed_entry *ret_entry)
 {
     const uint64_t index = replica->applied + 1;

@@ -20,7 +20,7 @@ struct replica;
 /* Allocates the replica from the arena. Returns NULL during the sizing pass, in which the arena
  * only adds up the memory needed. */
 struct replica *replica_layout(struct arena *arena, const struct node_limits *limits);
-/* Returns false if the configuration is invalid. */
+/* Initializes the replica and its Raft core. Returns false if the configuration is invalid. */
 bool replica_init(struct replica *replica, struct step *step, struct lock_table *table);
 
 /* Events */

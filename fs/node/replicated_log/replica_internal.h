@@ -42,7 +42,7 @@ struct replica {
     struct replica_status status;
     uint64_t commit;
     uint64_t applied;
-    uint64_t replay_last;              /* last index of the REPLAY in progress, or 0 */
+    uint64_t replay_last; /* last index of the entries being read back from disk, or 0 */
     const struct node_event *replayed; /* the next entry, as read back from disk */
     uint64_t deferred_ms; /* when deferred entries must be written; 0 if there are none */
 

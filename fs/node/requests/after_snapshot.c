@@ -26,7 +26,8 @@ static bool is_missing(const struct requests *requests, uint64_t token)
     return token && !lock_table_find_token(requests->table, token, &view);
 }
 
-/* Whether the snapshot includes a command of this node that the node has not applied. */
+/* Whether this node's command number `seq` was skipped: the snapshot has its result, but this node
+ * has not applied it. */
 static bool is_skipped(const struct requests *requests, uint64_t seq)
 {
     struct command_result result;
@@ -34,8 +35,8 @@ static bool is_skipped(const struct requests *requests, uint64_t seq)
            lock_table_get_result(requests->table, requests->step->config.id, seq, &result);
 }
 
-/* Whether the owner of an fcntl claim has lost nothing on the file since that claim was granted, so
- * that any change must come from this node's own commands. */
+/* Whether the owner of this fcntl claim has lost no lock on the file since the claim was granted.
+ * If so, any change to the claim was caused by this node's own commands. */
 static bool has_kept(const struct requests *requests, const struct fcntl_record *record)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, record->inode);
@@ -100,9 +101,10 @@ static void lose_if_shrunk(struct requests *requests, uint64_t asking_handle, ui
     }
 }
 
-/* Marks claims in doubt as lost if some of their bytes are gone. A skipped conversion may have
- * moved those bytes to a new claim, which then expired. Such a conversion still has an unanswered
- * request or an unapplied CANCEL on this node, so only the owners of those are checked. */
+/* Finds the fcntl claims that are in doubt and whose owner no longer holds all their bytes, and
+ * marks them as lost. A skipped conversion may have moved those bytes to a new claim, which then
+ * expired. Such a conversion still has an unanswered request or an unapplied CANCEL on this node,
+ * so only the lock owners in those requests and commands are checked. */
 static void lose_shrunk_in_doubt(struct requests *requests)
 {
     struct command command;
@@ -203,7 +205,8 @@ static void end_by(struct requests *requests, const struct command *command,
                    command->claim.range_end, 0, cause);
 }
 
-/* Takes the results of this node's commands up to number `last` from the table, in order. */
+/* Processes this node's skipped commands in order, up to sequence number `last`, using the results
+ * that the lock table has stored for them. */
 static void take_results(struct requests *requests, uint64_t last)
 {
     struct command command;
@@ -239,10 +242,10 @@ static void end_converted(struct requests *requests, const struct request *reque
                    claim->since, CAUSE_CONVERTED);
 }
 
-/* Sets `token` in the waiting requests. With `waiters`, those that are still queued in the table
- * get STILL_WAITS. Without it, those that were granted get their claim's token. This makes one pass
- * over the table, because a separate search for each request would be too slow for a handle with
- * many requests. */
+/* Looks up the waiting requests in the new lock table, and records the outcome in each request's
+ * `token`. If `waiters` is true, requests that are still queued get STILL_WAITS. If it is false,
+ * requests that were granted get their claim's token. This makes one pass over the table, because a
+ * separate search for each request would be too slow for a handle with many requests. */
 static void match_waits(struct requests *requests, bool waiters)
 {
     struct claim_view view = {.position = 0};

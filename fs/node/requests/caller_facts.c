@@ -68,8 +68,8 @@ static bool find_claim(const struct requests *requests, const struct node_reques
 }
 
 /* Whether the request names an O_EXCL claim of the calling process itself. If not, the caller's
- * ancestors are needed, because the caller may be confusing the current claim with an earlier claim
- * that an ancestor has closed or lost. */
+ * ancestor processes must be looked up, because the caller may be confusing the current claim with
+ * an earlier claim that one of those processes has closed or lost. */
 static bool is_own_claim(const struct requests *requests, const struct node_request *request)
 {
     struct file_view file;
@@ -91,8 +91,9 @@ static bool needs_ancestors(const struct requests *requests, const struct node_r
         return has_losses || inflight__may_bypass_queue(requests, request);
     case NODE_OP_UNLINK:
     case NODE_OP_RENAME:
-        /* For an ordinary file, the ancestors are needed if any open file on this node holds or has
-         * lost a lock, because that open file may be an ancestor's. */
+        /* For an ordinary file, the caller's ancestor processes are needed if any open file on this
+         * node holds or has lost a lock, because that open file may belong to one of those
+         * processes. */
         return local__ordinary_inode(requests, request->inode)
                    ? requests->handles_by_token.count != 0
                    : !is_own_claim(requests, request);

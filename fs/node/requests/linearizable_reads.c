@@ -132,7 +132,7 @@ static void send_round(struct requests *requests)
     session_send_to_leader(requests->session, &message);
 }
 
-/* Whether the answer to round trip `number` would serve a request. */
+/* Whether any request is waiting for round trip `number` or for an earlier round trip. */
 static bool is_awaited(const struct requests *requests, uint64_t number)
 {
     const struct request *first = local__linked(requests, requests->reading.head);
@@ -147,7 +147,8 @@ static bool is_at_or_below(const struct requests *requests, uint64_t lock, uint6
     return lock == above;
 }
 
-/* Whether a descriptor that has lost a claim in a lock or below it is still open. */
+/* Whether a file that is still open has lost a claim, either in the lock directory `above` or in a
+ * lock below that directory. */
 static bool is_way_to_loss(const struct requests *requests, uint64_t above)
 {
     for (uint32_t slot = 1; requests->lost_handles.count && slot <= requests->handles.touched;
@@ -389,7 +390,8 @@ static void keep_confirmation(struct requests *requests, uint64_t number, uint64
     requests->reads->confirmed[at].by_read_lease = by_read_lease;
 }
 
-/* Serves the requests that round trips up to `number` answer, in order of arrival. */
+/* Serves, in order of arrival, the requests that were waiting for round trip `number` or for an
+ * earlier round trip. */
 static void serve_confirmed(struct requests *requests, uint64_t number, uint64_t sent_ms)
 {
     const uint64_t before = local__work(requests);

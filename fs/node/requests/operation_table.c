@@ -157,8 +157,9 @@ static bool lookup_needs_read(const struct requests *requests, const struct node
     struct lock_view lock;
     if (!local__is_control_name(requests, request->inode, request->name))
         return !is_own_name(requests, request);
-    /* Every lock has its control files, so no read is needed unless the lock was removed, and may
-     * have been recreated. */
+    /* A control file exists as long as its lock does. Its lookup therefore needs a linearizable
+     * read only if the lock is missing from this node's table, since the lock may have been
+     * recreated. */
     return !lock_table_get_lock(requests->table, tree_inode(&requests->tree, request->inode)->lock,
                                 &lock);
 }
@@ -203,8 +204,9 @@ static bool is_readable(const struct requests *requests, const struct node_reque
     return !operations__is_closed_or_lost(requests, request->handle);
 }
 
-/* A symbolic link never changes, so READLINK is as fresh as the preceding LOOKUP. It needs a read
- * only without a quorum, when that LOOKUP was answered locally. */
+/* Whether a READLINK needs a linearizable read. A symbolic link never changes, so the answer is as
+ * fresh as the preceding LOOKUP. The read is needed only while there is no quorum, because that
+ * LOOKUP was then answered from local state. */
 static bool if_stalled(const struct requests *requests, const struct node_request *request)
 {
     (void)request;

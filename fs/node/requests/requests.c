@@ -107,7 +107,8 @@ void requests_take(struct requests *requests, const struct node_request *request
     requests__read_linearizably(requests, &target);
 }
 
-/* Ends a request whose command may still be applied, or whose answer may still come. */
+/* Stops waiting for the outcome of a request, and replies to its caller. The request's command may
+ * still be applied later or, for a read of a backup, the data may still arrive. */
 static void abandon(struct requests *requests, struct request *request, int error)
 {
     if (request->state == REQUEST_BACKING_UP) {
@@ -123,9 +124,9 @@ static void abandon(struct requests *requests, struct request *request, int erro
     inflight__give_up(requests, request, error);
 }
 
-/* Whether a request is waiting for another holder, or must be assumed to be. A blocking request
- * whose command has no result yet never times out. It therefore counts as waiting from the time at
- * which a non-blocking request would have timed out. */
+/* Whether a request is waiting for another holder to release a lock, or must be assumed to be
+ * waiting. A blocking request whose command has no result yet never times out. It therefore counts
+ * as waiting from the time at which a non-blocking request would have timed out. */
 static bool is_waiting(const struct requests *requests, const struct request *request)
 {
     if (request->state == REQUEST_WAITING)

@@ -42,11 +42,13 @@ void requests_take(struct requests *requests, const struct node_request *request
 
 /* Results and effects of applied commands */
 
-/* Call these before and after each command is applied. */
+/* Call these before and after each command is applied. They set and clear the current command, and
+ * prepare for reporting its effects in messages, metrics and inotify events. */
 void requests_begin_command(struct requests *requests, const struct command *command);
 void requests_end_command(struct requests *requests);
-/* These take the result of an applied command, and each of its effects on claims and waiters. `own`
- * is the command as this node's session proposed it, or NULL if it comes from elsewhere. */
+/* requests_take_result() handles the result of an applied command, and requests_take_effect()
+ * handles one effect of that command on a claim or waiter. `own` is the command as this node's
+ * session proposed it, or NULL if it comes from elsewhere. */
 void requests_take_result(struct requests *requests, const struct command *command,
                           const struct command *own, const struct command_result *result);
 void requests_take_effect(struct requests *requests, const struct effect *effect);

@@ -47,8 +47,9 @@ struct linearizable_reads {
     } confirmed[READS_KEPT]; /* round trips that were answered, and whose index is not applied
                                 yet */
     uint32_t confirmed_count;
-    uint64_t overdue_index; /* a read under a read lease has waited too long for this entry */
-    char *saved;            /* scratch buffer of NODE_SAVED_BYTES for one serialized request */
+    /* Log index of an entry for which a read under a read lease has waited too long. */
+    uint64_t overdue_index;
+    char *saved; /* scratch buffer of NODE_SAVED_BYTES for one serialized request */
 };
 
 struct drain {
@@ -63,17 +64,21 @@ struct target {
         TARGET_IN_LOCK,  /* a lock, a name in it, or one of its control files */
         TARGET_LOCKFS,   /* the directory `.lockfs`, or a file in it */
         TARGET_ORDINARY, /* an ordinary file or directory, or a name in one (rule A6) */
-        TARGET_GONE,     /* the inode is unknown, or another file has its name by now */
+        TARGET_GONE,     /* the inode is unknown, or its name now refers to a different file */
     } type;
-    int error; /* if another file has the name: the negative errno for the reply; else 0 */
+    /* The negative errno to reply with if the name now refers to a different file; else 0. */
+    int error;
     const struct node_request *request;
-    /* The request with a file's inode replaced by that of its name; unset for TARGET_ORDINARY. */
+    /* A copy of `request`. For operations that act on a file's name, its `inode` is the inode that
+     * represents the name instead of the file (see local__find_names()). Not set for
+     * TARGET_ORDINARY. */
     struct node_request named;
 };
 
 /* Facts about a caller that cost a read of /proc. operation_table.c lists the facts that each
- * operation may need, and caller_facts.c decides which of them a given request needs. The caller's
- * ancestors have no bit here, because caller_facts.c alone decides about them. */
+ * operation may need, and caller_facts.c decides which of them a given request needs. There is no
+ * bit for the caller's ancestor processes, because caller_facts.c alone decides when those are
+ * needed. */
 enum caller_fact {
     CALLER_GROUPS = 1,
     CALLER_NAMESPACE = 2,
@@ -103,16 +108,19 @@ void requests__read_timed_out(struct requests *requests, struct request *request
 /* operation_table.c */
 void requests__find_target(const struct requests *requests, const struct node_request *request,
                            struct target *ret_target);
-/* Whether the answer must wait until this node has applied all that is committed. */
+/* Whether the request needs a linearizable read, so that its answer must wait until this node has
+ * applied all committed entries. */
 bool requests__needs_read(const struct requests *requests, const struct target *target);
 /* Serves a request from the state that this node has applied. Returns false for a READ of a control
  * file that has used up this step's work without producing data, and must be served again. */
 bool requests__serve(struct requests *requests, const struct target *target);
-/* Returns the facts on which an operation may depend, as bits of enum caller_fact. */
+/* Returns the facts about the calling process that an operation may need, as bits of enum
+ * caller_fact. */
 unsigned requests__caller_facts(enum node_op op);
 
 /* caller_facts.c */
-/* Whether a request reads about many locks, so that any group of its caller may matter. */
+/* Whether a request reads information about many locks, so that the permission checks need all
+ * groups of the calling user. */
 bool requests__needs_all_groups(const struct node_request *request);
 
 /* unaffected_reads.c */
@@ -126,8 +134,9 @@ bool requests__is_unaffected(struct requests *requests, const struct target *tar
 bool requests__keys_of(const struct requests *requests, const struct target *target,
                        struct read_keys *ret_keys);
 void requests__want_keys(struct requests *requests, const struct read_keys *keys);
-/* Call this for a directory listing, and for a read that needs the leader. If a program is visiting
- * the listed names one by one, the keys of the next names are requested in advance. */
+/* Prefetches read lease keys: if a program is visiting the names of a directory that it has listed,
+ * the keys of the next names are requested in advance. Call this for a directory listing, and for a
+ * read that needs the leader. */
 void requests__want_keys_ahead(struct requests *requests, const struct node_request *request);
 /* Returns the keys to request in the next round trip to the leader. Keys that no read has used for
  * LIMIT_KEY_QUESTIONS round trips are dropped. */

@@ -44,8 +44,8 @@ static void mkdir_applied(struct requests *requests, struct request *request, ui
                        tree_number(inode, CONTROL_NONE), local__cache_lock_name(requests, inode));
 }
 
-/* Returns the token to the ioctl's struct lockfs_manual. A reply overwrites the struct from its
- * start, so it must repeat the duration, which comes first. */
+/* Replies to an ioctl for a manual claim, returning `token` in the caller's struct lockfs_manual. A
+ * reply overwrites the struct from its start, so it must repeat the duration, which comes first. */
 static void reply_manual(struct requests *requests, uint32_t slot, uint64_t duration_ms,
                          uint64_t token)
 {
@@ -131,7 +131,8 @@ void requests__answer_forcing(struct requests *requests)
             inflight__conclude(requests, request, 0);
 }
 
-/* Finds the process that takes claims away from others by this command, for messages and events. */
+/* If the command can end other processes' claims, records which process requested it, so that
+ * messages and events can name that process. */
 static void find_ender(struct requests *requests, const struct command *command)
 {
     bool ends = command->type == COMMAND_UNLINK;

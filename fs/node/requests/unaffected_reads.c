@@ -15,10 +15,10 @@ static bool is_top_settled(const struct requests *requests, uint64_t id)
                                                  : !local__inode_may_change(requests, id);
 }
 
-/* Whether the attributes of a lock are settled. Unapplied claims usually do not matter: they affect
- * only the mtime, for which local__attr() then shows the current time. They do matter if mkdir or
- * utimens has set the mtime, because a program that locks with mkdir concludes from any other mtime
- * that it has lost the lock. */
+/* Whether no unapplied entry can change the attributes that a lock directory shows. Unapplied
+ * claims usually do not matter: they affect only the mtime, for which local__attr() then shows the
+ * current time. They do matter if mkdir or utimens has set the mtime, because a program that locks
+ * with mkdir concludes from any other mtime that it has lost the lock. */
 static bool are_attributes_settled(const struct requests *requests, const struct lock_view *lock)
 {
     if (lock->release == RELEASE_NEVER)
@@ -51,7 +51,8 @@ static bool is_lookup_settled(const struct requests *requests, const struct lock
                : is_name_settled(requests, lock, name);
 }
 
-/* An unlinked file is never settled, because it may disappear when its last lock is released. */
+/* Whether no unapplied entry can change the answer to a read of an ordinary file or directory.
+ * Always false for an unlinked file, which may disappear when its last lock is released. */
 static bool is_ordinary_settled(const struct requests *requests, const struct node_request *request)
 {
     const uint64_t id = local__ordinary_inode(requests, request->inode);
@@ -74,8 +75,8 @@ static bool is_ordinary_settled(const struct requests *requests, const struct no
     }
 }
 
-/* Checks a read in a lock directory. The lock's settings need no check, because a command that
- * changes them already makes all reads wait. */
+/* Whether no unapplied entry can change the answer to a read in a lock directory. The lock's
+ * settings need no check, because a command that changes them already makes all reads wait. */
 static bool is_named_settled(const struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = local__name_inode(requests, request->inode);

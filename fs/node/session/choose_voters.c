@@ -139,7 +139,8 @@ static bool is_dispensable(const struct census *census, const struct member *vot
 
 /* The best candidate for each kind of change, or NULL. */
 struct choice {
-    const struct member *unused;  /* a leaving member that no quorum needs */
+    /* A leaving non-voter, or a leaving voter that is not ready and is safe to remove. */
+    const struct member *unused;
     const struct member *leaving; /* a live voter that is leaving, and safe to remove */
     const struct member *added;   /* a new member that is not in the Raft configuration yet */
     /* The spare to promote: from the zone with the fewest voters, preferably one that replaces a
@@ -200,9 +201,10 @@ static struct choice choose(const struct census *census, const struct member *me
 
 /* Choosing the next change */
 
-/* Whether votes may move to balance the zones, which requires that every voter is ready and stays.
- * No move begins while the best spare is unstable, because it might have to be undone. A move that
- * is half done, as an even number of voters shows, is finished anyway. */
+/* Whether voters may now be exchanged with spares to balance the zones. That requires every voter
+ * to be ready and MEMBER_STAYS. No exchange begins while the best spare is unstable, because it
+ * might have to be undone. An even number of voters means that an exchange is half done, and it is
+ * then finished even with an unstable spare. */
 static bool is_calm(const struct census *census, const struct choice *choice)
 {
     const bool spare_is_unstable = choice->spare && choice->spare->unstable;

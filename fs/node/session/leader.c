@@ -121,8 +121,8 @@ static void notify_holders(struct session *session, const struct command *comman
     }
 }
 
-/* Whether a command changes what nodes look up without asking the leader: permissions, TTLs, and
- * who is a member. */
+/* Whether all nodes must learn of a command at once, because it changes data that they use without
+ * asking the leader: permissions, TTLs, or the cluster's membership. */
 static bool concerns_all(const struct command *command)
 {
     return (command->type == COMMAND_SET_LOCK && !(command->set.attributes & ATTRIBUTE_MTIME)) ||

@@ -81,8 +81,8 @@ static uint64_t counts_from(const struct session *session, const struct lessee *
     return latest(own_ms, session->leader.period_ms);
 }
 
-/* Returns until when a scan of claims or lockfiles that completes now stays valid. Nothing that the
- * scan has missed can expire before then. */
+/* Returns the time until which the result of a scan of claims or lockfiles stays valid, if the scan
+ * completes now. Nothing that the scan has missed can expire before then. */
 static uint64_t survey_until_ms(const struct session *session)
 {
     return session->step->now_ms + ttl_min_ms(session) / 4;
@@ -102,8 +102,9 @@ static bool take_step(struct session *session)
     return true;
 }
 
-/* Call this after logging an expiry that is as expensive to apply as the expiry of `weight`
- * claims. */
+/* Records the log index of the expiry that was just logged, and counts it towards the limit on
+ * unapplied expiries. `weight` is the cost of applying it, where the expiry of one claim costs
+ * 1. */
 static void note_expiry(struct session *session, struct lessee *lessee, uint32_t weight)
 {
     lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
@@ -146,9 +147,9 @@ void session__expire_wanted(struct session *session, const struct command *comma
         end_if_expired(session, tokens[i]);
 }
 
-/* Logs the expiry of each claim of a session whose TTL has passed. This is where a lease ends for
- * all nodes except its holder, which has stopped relying on it earlier. Returns false if claims are
- * left for a later step. */
+/* Logs the expiry of each of a session's claims whose TTL has passed. That log entry ends the claim
+ * for all other nodes; the holder's node has already stopped relying on it. Returns false if claims
+ * are left for a later step. */
 static bool expire_claims(struct session *session, struct lessee *lessee)
 {
     struct claim_survey *survey = &lessee->survey;
@@ -229,8 +230,8 @@ static uint64_t silent_from(const struct session *session, const struct lessee *
     return latest(counts_from(session, lessee), latest(lessee->received_ms, lessee->restarting_ms));
 }
 
-/* Logs the expiry of the lockfiles whose lifetime has passed since the session was last heard at
- * `silent_ms` (rule C21). Returns when to check again. */
+/* Logs the expiry of a session's lockfiles whose lifetime has run out. The lifetime counts from
+ * `silent_ms`, when the session was last heard from (rule C21). Returns when to check again. */
 static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee, uint64_t silent_ms)
 {
     const uint64_t now_ms = session->step->now_ms;

@@ -51,8 +51,8 @@ bool session__has_counted_to(struct session *session, uint64_t due_ms)
     return false;
 }
 
-/* Returns when the session's heartbeat age last started to count in this period: at its last
- * message, grant or start, or at the start of the period. */
+/* Returns the time from which the session counts as silent. That is the latest of its last message,
+ * its last grant, its start, and the start of the current measurement period. */
 static uint64_t quiet_from_ms(const struct session *session, const struct lessee *lessee)
 {
     const uint64_t granted_ms =

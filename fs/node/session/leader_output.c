@@ -44,7 +44,8 @@ void session__add_to_batch(const struct session *session, struct timer_batch *ba
     batch->index = raft_get_last_index(replica_raft(session->replica));
 }
 
-/* Poll less often while the voters' disks are full, because a commit may then take long. */
+/* Returns when a timer should next check whether its log entries are applied. The interval is
+ * longer while the voters' disks are full, because a commit may then take a long time. */
 uint64_t session__poll_ms(const struct session *session)
 {
     return session->step->now_ms +

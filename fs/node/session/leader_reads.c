@@ -120,10 +120,10 @@ void session__take_read(struct session *session, const struct session_message *m
     lessee->reads[at].read = session_read(session, false);
 }
 
-/* Whether enough is applied to confirm a renewal that arrived when the log ended at `index`. Full
- * disks may keep those entries from being committed for longer than any lease. The renewal then
- * waits only for the expiries of its own session, which are the only entries that could contradict
- * it. */
+/* Whether the leader has applied enough of the log to confirm a renewal. Normally it must have
+ * applied all entries up to `index`, the end of the log when the renewal arrived. But full disks
+ * may keep those entries from being committed for longer than any lease. The renewal then waits
+ * only for the expiries of its own session, which are the only entries that could contradict it. */
 static bool is_applied_for_renewal(const struct session *session, const struct lessee *lessee,
                                    uint64_t index)
 {

@@ -28,7 +28,8 @@ struct lessee *session__lessee_of(const struct session *session, uint64_t id)
                                                              : NULL;
 }
 
-/* Returns a free record, or reuses that of a session which the lock table does not have. */
+/* Returns a record for a new session: an unused record, or else a record whose session is not in
+ * the lock table. Returns NULL if there is neither. */
 static struct lessee *make_room(struct session *session)
 {
     if (session->leader.lessees_count < session->step->limits.table.sessions)

@@ -215,9 +215,10 @@ static void count_manual_time(struct session *session)
     timer->due_ms = timer->from_ms + (until_ms * rate + 999) / 1000;
 }
 
-/* Orphans. The table records no times, only the order in which orphans were used. So the leader
- * samples the table's `next_id` at intervals, and ends the orphans that were last used before the
- * oldest sample. No caller waits for that, so this arms no timer. */
+/* Logs the deletion of orphans (removed files that may still be open) that have long been unused.
+ * The table records no times, only the order in which orphans were used. So the leader samples the
+ * table's `next_id` at intervals, and deletes the orphans that were last used before the oldest
+ * sample. No caller waits for that, so this arms no timer. */
 static void end_old_orphans(struct session *session)
 {
     struct leader *leader = &session->leader;

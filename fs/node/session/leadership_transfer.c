@@ -23,8 +23,9 @@ static bool comes_before(const struct session *session, uint64_t a, uint64_t b)
     return a_works == session_member_works(session, b) ? a < b : a_works;
 }
 
-/* Chooses the voter to transfer leadership to, if possible not the one that was tried last. With
- * `has_room`, only voters with room qualify. Returns 0 if there is none. */
+/* Chooses the voter to transfer leadership to, avoiding the target of the last attempt if possible.
+ * If `has_room` is set, a voter qualifies only if it has reported enough disk space to lead and is
+ * not stuck. Returns 0 if no voter qualifies. */
 static uint64_t next_transferee(const struct session *session, bool has_room)
 {
     struct raft_member members[RAFT_MEMBERS_MAX];

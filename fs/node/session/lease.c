@@ -108,8 +108,8 @@ void session_forget_ttls(struct session *session)
     session_forget_held(session);
 }
 
-/* When the cluster's TTL is lowered, the old value applies until the next renewal, as it does on
- * the leader. */
+/* Returns the TTL of this node's session. When the cluster's TTL is lowered, the old value applies
+ * until the next renewal, as it does on the leader. */
 uint32_t session__own_ttl_ms(const struct session *session)
 {
     uint32_t ttl_ms = session_ttl_ms(session);

@@ -76,8 +76,9 @@ static bool is_ready(const struct session *session, const struct raft_member *me
            (member->voter || session_disk_health(session, member->id) == DISK_WORKS);
 }
 
-/* Marks a member that is down or has restarted as unstable, so that no vote moves back to it soon.
- * A member without a name is exempt, because it is starting for the first time. */
+/* Marks a member that is down or has restarted as unstable, so that it is not soon made a voter
+ * again to balance the zones. A member without a name is exempt, because it is starting for the
+ * first time. */
 void session__note_unstable(struct session *session, uint64_t id)
 {
     struct lessee *lessee = session_leads(session) ? session__lessee_of(session, id) : NULL;
@@ -99,7 +100,8 @@ static bool is_unstable(const struct session *session, uint64_t id)
     return lessee && now_ms < lessee->stable_ms;
 }
 
-/* Lists the members of the latest Raft configuration, and those that only have a record. */
+/* Lists the members of the latest Raft configuration, followed by the members that are recorded
+ * only in the lock table. Returns their number. */
 static size_t list_members(const struct session *session, struct member *ret_members)
 {
     const struct raft *raft = replica_raft(session->replica);
@@ -247,8 +249,9 @@ void session__suspend_member_changes(struct session *session)
     session->leader.members_known_ms = session->step->now_ms + step_election_ms(session->step) + 1;
 }
 
-/* Logs the next record, or makes the next change of the configuration. Returns false if there is
- * nothing to do now. */
+/* Takes the next step in updating the membership: logs a command that updates the member records or
+ * the cluster's format, or else changes the Raft configuration. Returns false if there is nothing
+ * to do now. */
 static bool advance(struct session *session, const struct member *members, size_t count)
 {
     struct raft_change change;
@@ -317,7 +320,8 @@ static bool vote_could_move(const struct session *session, const struct member *
 }
 
 /* Decides which non-voters are "quiet", and so get fewer messages. A quiet member answers too
- * rarely to count as ready, so one that a change needs must not be quiet. */
+ * rarely to count as ready, so a member must not be quiet while a membership change depends on
+ * it. */
 static void choose_quiet(struct session *session, const struct member *members, size_t count)
 {
     const bool seeks = vote_could_move(session, members, count);

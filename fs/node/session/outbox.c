@@ -154,15 +154,15 @@ static void narrow(struct session *session, uint64_t commands, uint64_t at_most)
     session->narrow_window.until_ms = session->step->now_ms + LIMIT_NARROW_WINDOW_MS;
 }
 
-/* Shrinks the window after an expensive command. Every renewal in the cluster waits until the
- * entries before it are applied (rule C1), so a full window of expensive commands could make leases
- * run out. */
+/* Shrinks the window, which is the number of commands that may be in flight, after a command that
+ * was expensive to apply. Every renewal in the cluster waits until the entries before it are
+ * applied (rule C1), so a full window of expensive commands could make leases run out. */
 void session_note_work(struct session *session, uint64_t work)
 {
     if (work <= LIMIT_WINDOW_WORK / LIMIT_WINDOW)
         return;
     const uint64_t commands = work < LIMIT_WINDOW_WORK ? LIMIT_WINDOW_WORK / work : 1;
-    /* Let the window grow by only one command at a time, because more expensive ones may be
+    /* Let the window grow by only one command at a time, because further expensive commands may be
      * waiting. */
     narrow(session, commands, window(session) + 1);
 }
@@ -383,8 +383,9 @@ int session_propose(struct session *session, struct command *command, bool is_re
     if (error)
         return error;
 
-    /* Shrink the window in advance for a command that may be expensive. Otherwise a full window
-     * could be in flight before the cost of the first one is known. */
+    /* If this command may be expensive to apply, lower the limit on commands in flight now.
+     * Otherwise a full window of such commands could be sent before the cost of the first is
+     * known. */
     if (session->seq - session->own.applied >= LIMIT_CROWD_WINDOW &&
         lock_table_may_be_expensive(session->table, command))
         narrow(session, LIMIT_CROWD_WINDOW, window(session));

@@ -16,9 +16,9 @@ static bool is_active(const struct session *session, const struct lessee *lessee
     return session->step->now_ms < lessee->active_until_ms;
 }
 
-/* Requests come in bursts, so a learner stays active for an election timeout after each one. The
- * time is also recorded for the session that the lock table has for the node, which is an older one
- * until a restarted daemon's new session has begun. */
+/* Marks a node as active for one election timeout, because requests come in bursts. The mark is
+ * also set on the node's session in the lock table. After a restart of the daemon, that is still
+ * the old session until the new session has begun. */
 void session__note_active(struct session *session, struct lessee *lessee)
 {
     if (!is_active(session, lessee))

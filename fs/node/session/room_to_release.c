@@ -94,7 +94,7 @@ int session__request_room(struct session *session, size_t len, uint64_t growth, 
     uint64_t entries_free;
     uint64_t bytes_free;
     replica_get_free(session->replica, &entries_free, &bytes_free);
-    /* New work leaves a quarter of the entries in memory free for releases. */
+    /* Reserve a quarter of the in-memory log entries for releases. */
     uint64_t entries_kept = is_release ? 0 : session->step->limits.pending_entries / 4;
 
     bool log_full = is_release ? session->step->log_room < len + LIMIT_RECORD_OVERHEAD_BYTES

@@ -290,7 +290,8 @@ void session_advanced(struct session *session)
     session__outbox_send(session);
 }
 
-/* When the INCARNATION or the commands that are not applied are resent; 0: never. */
+/* Returns when to resend this node's unapplied commands or, if the session has not begun, its
+ * INCARNATION. Returns 0 if there is nothing to resend. */
 static uint64_t resend_due_ms(const struct session *session)
 {
     const struct own_session *own = &session->own;

@@ -98,12 +98,13 @@ void session_apply_confirmations(struct session *session);
  * when it is checked. */
 void session_note_held(struct session *session, uint32_t ttl_ms);
 void session_note_ttl(struct session *session, uint32_t ttl_ms);
-/* session_review_claims_at() makes session_lease_is_due() true at `at_ms`. It is for claims with a
- * deadline of their own, such as the end of a grace period. session_review_claims() moves any such
- * deadline forward to the next step. */
+/* session_review_claims_at() schedules a check of the claims: session_lease_is_due() becomes true
+ * at `at_ms`. It is for claims with a deadline of their own, such as the end of a grace period. If
+ * such a check is scheduled, session_review_claims() makes it due in the next step. */
 void session_review_claims_at(struct session *session, uint64_t at_ms);
 void session_review_claims(struct session *session);
-/* These discard the reported TTLs so that they can be recomputed. The caller must then report all
+/* These discard the TTLs recorded by session_note_held() and, for session_forget_ttls(), also by
+ * session_note_ttl(), so that the shortest TTL can be recomputed. The caller must then report all
  * held claims again and, after session_forget_ttls(), the waiters too. */
 void session_forget_held(struct session *session);
 void session_forget_ttls(struct session *session);
@@ -189,7 +190,8 @@ bool session_leads(const struct session *session);
 bool session_take_role_change(struct session *session);
 /* Returns whether a new leader or term has become known since the last call, and records it. */
 bool session_take_leader_change(struct session *session);
-/* Call this when the leader or the connection to it is new. Resends what may have been lost. */
+/* Renews the lease and resends all unapplied commands, or begins a session if there is none. Call
+ * this when the leader or the connection to it is new, because messages may have been lost. */
 void session_leader_found(struct session *session);
 /* Call session_note_stall() when a request times out. Other requests then fail at once, until
  * session_note_response() reports that the cluster responds again. */
@@ -283,28 +285,31 @@ void session_take_digest(struct session *session, uint64_t index, uint64_t value
 bool session_state_is_wrong(const struct session *session);
 /* The number of mismatches between the members' lock tables that this node has seen. */
 uint64_t session_differences(const struct session *session);
-/* The number of terms whose leader this node has known. */
+/* Counts leader changes: returns the number of Raft terms in which this node has known a leader. */
 uint64_t session_leader_changes(const struct session *session);
 /* Whether this leader needs a snapshot, so that a node can join. */
 bool session_wants_snapshot(const struct session *session);
-/* Call this while a drain waits for releases to be logged. Returns false when no leader is known
- * and none can be expected soon; the claims then end with the lease. Otherwise returns true. It
- * arms a timer while no leader is known. */
+/* Whether a graceful shutdown should keep waiting for its releases to be logged. Returns false if
+ * no leader is known and none can be expected soon; the claims then end with the lease. Arms a
+ * timer while no leader is known. */
 bool session_wait_for_log(struct session *session);
 
 /* Results and effects of applied commands */
 
-/* Passes in the result of an applied command. `own` is NULL unless the command is the next one of
- * this session. In that case it is the command itself or, for a REFUSED, the command that was
- * refused. */
+/* Updates the session and the leader's state from the result of an applied command. `own` is NULL
+ * unless the command is the next in sequence of this session. In that case `own` is the command
+ * itself or, for a REFUSED, the command that was refused. */
 void session_take_result(struct session *session, const struct command *command,
                          const struct command *own, const struct command_result *result);
 void session_take_effect(struct session *session, const struct effect *effect);
-/* Call both after applying entries. session_advance_leader() returns true if this node now starts
- * to serve as leader. */
+/* session_advance_leader() makes a newly elected leader start serving once the first entry of its
+ * term is applied, and returns true at that moment. session_advanced() sends the queued commands
+ * that may now be sent. Call both after applying entries. */
 bool session_advance_leader(struct session *session);
 void session_advanced(struct session *session);
-/* Call both at the end of each step. They send what is due, and arm the timer. */
+/* session_tick() sends or resends this node's commands when they are due. session_leader_tick()
+ * does a leader's periodic work, such as expiries and membership changes. Both arm the timer. Call
+ * them at the end of each step. */
 void session_tick(struct session *session);
 void session_leader_tick(struct session *session);
 
@@ -321,8 +326,8 @@ void session_checkpoint(struct session *session, struct checkpoint *checkpoint);
 /* Resumes the session that was just loaded from the checkpoint. Set `renewed` if no leader can have
  * been counting the TTL during the restart; the lease then counts from now. */
 void session_take_over(struct session *session, bool renewed);
-/* Whether this node has renewed so recently, in this or an earlier session, that no leader can
- * consider it down for `period_ms`. */
+/* Whether this node has renewed its lease so recently, in this or an earlier session, that no
+ * leader can yet have counted `period_ms` without hearing from it. */
 bool session_was_heard_within(const struct session *session, uint32_t period_ms);
 /* The earliest time from which a leader may count this node as down: when the last confirmed
  * renewal was sent, less any pause of the clock. Returns 0 if no renewal was confirmed yet. */
@@ -351,8 +356,9 @@ enum date_verdict {
  * Call this at the start of each step. */
 int64_t session_judge_date(struct session *session);
 enum date_verdict session_date_verdict(const struct session *session);
-/* If a member's date is wrong, returns how many seconds it is ahead of the cluster's; otherwise 0.
- * While the voters are tied, the reference is the side that is closer to this node. */
+/* If a member's date is wrong, returns how many seconds it is ahead of the cluster's date;
+ * otherwise 0. If the voters' clocks are split into two equal groups, the group that is closer to
+ * this node's clock sets the cluster's date. */
 int64_t session_date_error_s(const struct session *session, uint64_t id);
 /* Whether this node may start a run of a job. A periodic job requires that the node's date agrees
  * with the cluster's, and that the run is not due too far in the future. */

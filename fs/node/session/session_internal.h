@@ -60,8 +60,9 @@ enum {
     GRANTS_KEPT = 16,
     /* The maximum number of one session's claims that are expired in one check. */
     EXPIRIES_AT_A_TIME = 256,
-    /* When a request begins to wait, the leader sends its commit index to the nodes of this many
-     * blocking claims. With more claims it sends it to all nodes. */
+    /* When a request begins to wait for a lock, the leader sends its commit index to the nodes that
+     * hold the conflicting claims. If there are more than this many such claims, all nodes get the
+     * commit index. */
     HOLDERS_NOTIFIED = 16,
     /* While the log is being extended, the leader checks this often whether that is done. */
     ROOM_PAUSE_MS = 5,
@@ -96,8 +97,9 @@ struct own_session {
     uint64_t leader;      /* the leader to which the commands were sent */
     uint64_t leader_term;
     /* The lease. */
-    uint64_t lease_from_ms;          /* send time of the latest confirmed renewal, or 0 */
-    uint64_t earlier_from_ms;        /* the last `lease_from_ms` of earlier sessions */
+    uint64_t lease_from_ms; /* send time of the latest confirmed renewal, or 0 */
+    /* Send time of the last renewal that was confirmed in an earlier session. */
+    uint64_t earlier_from_ms;
     uint64_t paused_ms;              /* time that the clock has missed; it shortens the lease */
     uint32_t lease_ttl_ms;           /* the cluster's TTL at the latest confirmed renewal */
     uint64_t renewal;                /* number of the last renewal that was sent */
@@ -117,8 +119,8 @@ struct own_session {
     uint64_t reported_before; /* the value of `reported` in the previous session */
     bool sent_has_room;       /* the last renewal reported enough disk space to lead */
     bool lease_grew;          /* renewed since the last session_take_renewed() */
-    /* One more than lock_table_member_changes() when this node last checked that its member record
-     * is up to date; 0 forces a check. */
+    /* Avoids rechecking this node's member record while no member has changed. It is
+     * lock_table_member_changes() + 1 as of the last check; 0 forces a check. */
     uint64_t described;
 };
 
@@ -227,10 +229,11 @@ enum { LESSEE_HINTS = 2 * LIMIT_MEMBERS };
 /* Measures elapsed time for manual claims, which `lockfs lock` takes and which no session holds.
  * The leader logs that time in COUNT_TIME entries (rule C27). */
 struct manual_timer {
-    /* All entries measure from one origin, so that their rounding errors do not add up. */
+    /* When the measurement began. All COUNT_TIME entries are computed from this time, so that their
+     * rounding errors do not add up. */
     uint64_t from_ms;
     uint64_t logged_ms; /* the total time in the entries logged so far */
-    /* The time in the next entry applies to manual claims with ids below this one. */
+    /* The next COUNT_TIME entry applies to the manual claims whose ids are below this value. */
     uint64_t before_id;
     /* Manual claims that were created after the measurement began. Their time starts to count after
      * the first entry that brings `logged_ms` up to `at_ms`. */
@@ -258,8 +261,9 @@ struct leader {
     /* Caches the position of each node's record in `lessees`, indexed by node id. This avoids
      * nearly all searches. */
     uint16_t lessee_hints[LESSEE_HINTS];
-    uint64_t read;           /* id of the last read started in Raft */
-    uint64_t reads_answered; /* the last confirmed read when replies were last sent */
+    uint64_t read; /* id of the last read started in Raft */
+    /* Id of the last confirmed Raft read that session_answer_sessions() has handled. */
+    uint64_t reads_answered;
     uint64_t noop;           /* log index of the term's first entry */
     uint64_t leads_ms;       /* when `noop` was applied */
     uint64_t awake_ms;       /* when the leader last resumed after being stalled */
@@ -268,7 +272,7 @@ struct leader {
     uint64_t check_ms;       /* when leases are checked next */
     uint64_t shared_read_ms; /* when the postponed reads start; 0 if there are none */
     bool has_skipped_tokens; /* the term began by skipping the tokens of lost entries */
-    bool may_have_answers;   /* session_answer_sessions() may have work */
+    bool may_have_answers;   /* replies to lease renewals or reads may be ready to send */
     bool awaits_room;        /* commands were dropped while the log was being extended */
     struct codec_storage taken_storage; /* for decoding a received command */
 
@@ -286,7 +290,7 @@ struct leader {
     uint64_t quarantine_end_ms; /* when a cluster restored from a backup may grant locks again */
     uint64_t quarantine_due_ms; /* when the remaining quarantine is logged next */
     struct manual_timer manual;
-    uint64_t timers_ms; /* earliest deadline in leader_timers.c, or 0 */
+    uint64_t timers_ms; /* when delays, the quarantine and manual claims are next checked, or 0 */
     /* The members are checked next at members_ms, once the log is applied up to members_index.
      * members_ms is 0 if nothing needs to change. */
     uint64_t members_ms;
@@ -298,7 +302,7 @@ struct leader {
      * ephemeral_index. */
     uint64_t ephemeral_ms;
     uint64_t ephemeral_index;
-    uint64_t compare_ms; /* when the members are to compare their states; 0: never */
+    uint64_t compare_ms; /* when the members next compare their lock tables; 0: never */
 };
 
 /* The lock table digests that the members have reported for the latest COMPARE entry. */
@@ -352,7 +356,7 @@ struct session {
     uint32_t claims_reported; /* claims that callers have received and still hold */
     uint32_t acquires;        /* requests that may become a claim, plus job runs in progress */
     struct {
-        uint64_t last; /* the last command of the batch that was sent last */
+        uint64_t last; /* the last command in the most recently sent batch */
         bool has_next; /* more commands wait for that batch to be applied */
     } batch;
     struct {
@@ -369,16 +373,18 @@ struct session {
         uint64_t until_ms;  /* when the list of stuck members expires */
     } stuck;
 
-    bool reported_full;   /* the operator was last notified that the log is full */
+    /* The latest notice about disk space told the operator that the log is full. */
+    bool reported_full;
     uint64_t full_leader; /* the leader that has reported a full disk, or 0 */
     bool leader_refuses;  /* `full_leader` also refuses all new work */
     uint64_t transferee;  /* target of the last leadership transfer, or 0 */
     uint64_t next_offer_ms;
     uint64_t stop_ms;       /* when this voter or spare began to stop, or 0 */
     uint64_t leaderless_ms; /* since when this stopping node has known no leader, or 0 */
-    uint64_t drain_end_ms;  /* when a stopping leader gives up on a transfer, or 0 */
+    uint64_t drain_end_ms;  /* when a stopping leader gives up transferring leadership, or 0 */
     uint64_t leave_end_ms;  /* when a stopping ephemeral node gives up on leaving, or 0 */
-    uint64_t room_end_ms;   /* when a leader with a full disk gives up on a transfer, or 0 */
+    /* When a leader with a full disk gives up transferring leadership, or 0. */
+    uint64_t room_end_ms;
 };
 
 static inline uint64_t latest(uint64_t a, uint64_t b)
@@ -415,7 +421,8 @@ void session__expire_members(struct session *session);
 /* members.c */
 /* Call this when the record of a member may have changed. It schedules a check of the members. */
 void session__members_changed(struct session *session);
-/* Notes that a member is down or has just started, so that no vote moves back to it soon. */
+/* Records that a member is down or has just started, so that the leader avoids making it a voter
+ * again for LIMIT_STABLE_MS. */
 void session__note_unstable(struct session *session, uint64_t id);
 /* Suspends changes of members for one election timeout. Otherwise a member that has just died could
  * be counted towards the quorum that must remain. */
@@ -428,7 +435,9 @@ void session__describe(struct session *session);
 /* state_comparison.c */
 void session__comparison_begin(struct session *session);
 void session__comparison_tick(struct session *session);
-/* Handles an applied COMPARE or DIGEST command. */
+/* Advances the check that all members have the same lock table. An applied COMPARE makes this node
+ * compute the digest of its table. An applied DIGEST reports a member's digest, which is compared
+ * with the others. */
 void session__compare(struct session *session, const struct command *command);
 
 /* outbox.c */
@@ -441,9 +450,9 @@ void session__outbox_clear(struct session *session);
 /* leader_reads.c */
 /* Starts one Raft read that confirms all postponed (READ_NOT_BEGUN) renewals. */
 void session__begin_shared_read(struct session *session);
-/* Call this when a session sends a read or a command. If the confirmation of one of its renewals
- * was postponed to the next heartbeat, this starts the confirmation now, because the process that
- * made the request may need the lease. */
+/* Marks a session as active because it has sent a read or a command. If the confirmation of one of
+ * its renewals was postponed to the next heartbeat, this starts the confirmation now, because the
+ * process that made the request may need the lease. */
 void session__note_caller(struct session *session, struct lessee *lessee);
 /* Handles a lease renewal from a session. */
 void session__take_renewal(struct session *session, const struct session_message *message,
@@ -453,16 +462,19 @@ void session__take_read(struct session *session, const struct session_message *m
                         struct lessee *lessee);
 
 /* leader_expiry.c */
-/* Call this when the cluster's TTL changes, because nodes may then renew less often. */
+/* Raises the TTL that the leader assumes for each session to at least the cluster's TTL. Call this
+ * when that setting changes, because nodes may then renew less often. */
 void session__leader_ttl_changed(struct session *session);
 void session__expiry_begin(struct session *session);
 void session__expiry_tick(struct session *session);
 /* Logs the final expiry of the claims that conflict with `command` and are past their TTL but still
  * resumable (rule C3). */
 void session__expire_wanted(struct session *session, const struct command *command);
-/* Call this when a session's INCARNATION is applied. The session's TTL counts from then. */
+/* On the leader, starts counting a new session's TTL from now. Call this when the session's
+ * INCARNATION is applied. */
 void session__note_start(struct session *session, uint64_t id, uint64_t incarnation);
-/* Call this when a grant is applied. The claim's TTL counts from then. */
+/* On the leader, starts counting a new claim's TTL from now. Call this when the grant is
+ * applied. */
 void session__note_grant(struct session *session, uint64_t id, uint64_t incarnation,
                          uint64_t token);
 
@@ -481,10 +493,11 @@ uint64_t session__time_left_ms(const struct session *session, const struct lesse
  * the current period. */
 uint64_t session__time_over_ms(const struct session *session, const struct lessee *lessee,
                                uint64_t counted_ms);
-/* Continues from the heartbeat age that earlier leaders have logged. Call this for each session at
- * the start of a term. */
+/* Initializes a session's heartbeat age (the time since it was last heard from) from `silent_ms`,
+ * the value that earlier leaders have logged. Call this for each session at the start of a term. */
 void session__inherit_age(struct session *session, struct lessee *lessee, uint32_t silent_ms);
-/* Schedules the session's heartbeat age to be logged now, if that would show `claim` as expired. */
+/* If the session has been silent for the TTL of `claim`, but the lock table does not show the claim
+ * as expired yet, schedules the session's heartbeat age to be logged now. */
 void session__log_age_soon(struct session *session, struct lessee *lessee,
                            const struct claim_view *claim);
 /* Logs the session's heartbeat age if nothing was heard from it for `after_ms`. Returns when to
@@ -502,7 +515,8 @@ bool session__is_age_reset(const struct session *session, const struct lessee *l
 void session__time_delay(struct session *session, uint64_t id);
 void session__leader_layout(struct leader *leader, struct arena *arena,
                             const struct node_limits *limits);
-/* Call this when a leader has applied a command that changes the time of manual claims. */
+/* Makes the leader recheck the time limits of the manual claims at once. Call this when a leader
+ * has applied a command that changes their remaining time. */
 void session__manual_times_changed(struct session *session);
 void session__timers_begin(struct session *session);
 void session__timers_tick(struct session *session);
@@ -515,13 +529,15 @@ bool session__log(struct session *session, struct command *command);
 /* Like session__log(), for a command that names a session and perhaps one of its tokens. */
 bool session__log_about(struct session *session, enum command_type type,
                         const struct lessee *lessee, uint64_t token);
-/* Whether a timer may log another entry. The number is limited because all of its entries may be
- * applied in one step. */
+/* Whether one of the leader's timers may log another entry now. Each timer may have only a limited
+ * number of unapplied entries, because they may all be applied in one step. */
 bool session__batch_has_room(const struct session *session, const struct timer_batch *batch);
-/* Counts the entry that was just logged as `weight` entries. */
+/* Counts the entry that a timer has just logged towards the limit that session__batch_has_room()
+ * checks. It counts as `weight` entries. */
 void session__add_to_batch(const struct session *session, struct timer_batch *batch,
                            uint32_t weight);
-/* When a timer checks again whether its entries are applied. */
+/* Returns the time at which one of the leader's timers should next check whether the entries that
+ * it has logged have been applied. */
 uint64_t session__poll_ms(const struct session *session);
 /* Sends the commit index to node `by` (0: to all). With `last`, that node may commit the log's last
  * entry before the leader does, if its own disk completes the quorum. */
@@ -535,8 +551,8 @@ void session__answer(struct session *session, const struct lessee *lessee,
                      enum session_message_type type, uint64_t number, uint64_t index);
 
 /* quiet_learners.c */
-/* Call this when a session sends a read or a command. Its node then does not count as idle for a
- * while. */
+/* Keeps a session's node from being treated as idle for one election timeout. Call this when the
+ * session sends a read or a command. */
 void session__note_active(struct session *session, struct lessee *lessee);
 /* Decides whether a learner is idle ("quiet"), so that it needs fewer messages. Call this for each
  * learner once per election timeout. Set `is_needed` if a membership change may be waiting for it
@@ -544,8 +560,9 @@ void session__note_active(struct session *session, struct lessee *lessee);
 void session__decide_quiet(struct session *session, uint64_t id, bool is_needed);
 
 /* clock_rates.c */
-/* Call this for each renewal of another node. `their_ms` is that node's clock when it sent the
- * renewal. */
+/* Measures how fast another node's clock runs compared with this node's clock, and reports it if
+ * the rates differ too much. Call this for each renewal from that node. `their_ms` is that node's
+ * clock reading when it sent the renewal. */
 void session__compare_clocks(struct session *session, struct lessee *lessee, uint64_t their_ms);
 
 /* leader_sessions.c */
@@ -559,11 +576,12 @@ uint32_t session__known_format(const struct session *session, const struct sessi
 /* Whether a learner may not have received its LEAVE entry yet. Its removal must wait, because a
  * removed member gets no more entries. */
 bool session__is_learning_of_leave(const struct session *session, uint64_t id);
-/* The record of the session that the lock table has for a node; NULL if there is none. */
+/* Returns the leader's record of the session that the lock table lists as current for node `id`, or
+ * NULL if there is none. */
 struct lessee *session__lessee_of(const struct session *session, uint64_t id);
 /* Finds or creates the record of a session. Returns NULL if there are too many. */
 struct lessee *session__get_lessee(struct session *session, uint64_t id, uint64_t incarnation);
-/* Whether the record is that of its node's latest session, and that session has not ended. */
+/* Whether `lessee` describes the latest session of its node, and that session has not ended. */
 bool session__is_current(const struct session *session, const struct lessee *lessee,
                          struct session_view *ret_session);
 /* Whether the voters that are connected and report free disk space are too few for a quorum. */
@@ -576,13 +594,14 @@ void session__find_stuck(struct session *session);
 bool session__is_down(const struct session *session, uint64_t id);
 
 /* trust.c */
-/* Returns the leader's record of a session of node `id` that is not in the lock table, or NULL. A
- * learner is limited to one such record, because it could invent any number of incarnations. */
+/* Finds a session of node `id` for which the leader has a record, but which the lock table does not
+ * know. Returns that record, or NULL. A learner is limited to one such record, because it could
+ * invent any number of incarnations. */
 struct lessee *session__unproven_lessee(struct session *session, uint64_t id);
 /* Whether the learner has few enough commands in flight for this one to be logged. */
 bool session__is_in_window(const struct session *session, const struct session_message *message);
-/* Whether the log still has the room that is reserved for other nodes after an entry of `len` bytes
- * from this learner (rule C10). */
+/* Whether an entry of `len` bytes from the learner `id` fits into the log without using the space
+ * that is reserved for other nodes (rule C10). */
 bool session__spares_reserve(const struct session *session, uint64_t id, size_t len);
 
 /* member_status.c */
@@ -598,7 +617,8 @@ bool session__is_cut_off(const struct session *session);
 /* lease.c */
 /* The TTL that this node assumes for its own session. */
 uint32_t session__own_ttl_ms(const struct session *session);
-/* When the lease is to be checked next; 0: never. */
+/* Returns when this node must next check whether its own lease has expired, or 0 if no check is
+ * needed. */
 uint64_t session__loss_due_ms(const struct session *session);
 
 /* room_to_release.c */
@@ -606,8 +626,8 @@ uint64_t session__loss_due_ms(const struct session *session);
  * disk has become full or has room again. Only an entry that `is_release` may use the reserve.
  * Returns 0, -ENOLCK, -ENOSPC, or -EAGAIN while the log is being extended. */
 int session__request_room(struct session *session, size_t len, uint64_t growth, bool is_release);
-/* Whether log and snapshot have `bytes` free for new work. A log that is being extended counts as
- * having them. */
+/* Whether the log and the snapshot each have `bytes` of free space for new work. The log is assumed
+ * to have enough while it is being extended. */
 bool session__has_room(const struct session *session, uint64_t bytes);
 /* Whether this node has enough free disk space to take over leadership from a leader whose disk is
  * filling up. */

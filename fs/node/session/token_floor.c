@@ -5,8 +5,9 @@
  */
 #include "session_internal.h"
 
-/* Returns an upper bound on the tokens granted so far, or 0 if nothing was lost. Each lost grant
- * went either to the request in a lost entry or to a request that is still waiting. */
+/* Returns an upper bound on the tokens granted so far, including those granted by lost log entries,
+ * or 0 if no entries were lost. The lost entries can have granted at most one token for each entry,
+ * plus one for each request that is still waiting in the table. */
 static uint64_t floor_by_lost_tail(const struct raft *raft, const struct lock_table_counts *counts)
 {
     const uint64_t lost = raft_count_lost_entries(raft);

@@ -21,7 +21,8 @@ bool lock_table__keeps_former_name(const struct inode *inode)
            (inode->type == FILE_PLAIN || inode->inherited_lock);
 }
 
-/* The inode whose former name is the `name` of the command; 0: there is none. */
+/* Returns the unlinked inode that used to have the command's `name` in `directory` and still
+ * remembers it, or 0. */
 static uint32_t removed_file(const struct applying *applying, uint32_t directory)
 {
     const struct lock_table *table = applying->table;
@@ -45,9 +46,9 @@ void lock_table__pass_lock(struct lock_table *table, uint32_t slot, uint32_t rec
                                 role == ROLE_UNLINKED ? ROLE_FLOCK_FILE : role);
 }
 
-/* Whether a file with a different lock may take the name of an unlinked file that is still locked.
- * This is allowed if the unlinked file had content, because programs must be able to replace data
- * files. A learner may never do it. */
+/* Whether the name of `removed`, an unlinked file that is still locked, may be given to a file with
+ * a different lock. This is allowed if `removed` had content, because programs must be able to
+ * replace data files. It is never allowed for a command from a learner. */
 static bool may_divert(const struct applying *applying, const struct inode *removed)
 {
     return removed->content_len && !applying->learner;

@@ -42,7 +42,7 @@
 
 struct inode_view {
     uint64_t id;
-    uint64_t lock;        /* id of its top directory, which holds the claims on it */
+    uint64_t lock;        /* id of the top directory, whose lock stores the claims on this inode */
     uint64_t lock_number; /* the number under which it is locked; for inode_lock_name() */
     uint64_t parent;      /* the directory of its first name; 0 if it has no name */
     uint64_t creator;     /* the node that created it; 0 if it was restored from a backup */
@@ -95,8 +95,8 @@ uint64_t lock_table_content_hash(const struct lock_table *table, uint64_t id);
 /* Copies up to `size` bytes of a file's content, starting at `offset`, and returns how many. */
 size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64_t offset,
                              char *buffer, size_t size);
-/* Returns the value that the table's id counter had when the oldest orphan was last used, or 0 if
- * there are no orphans. */
+/* Returns when the least recently used orphan was last used, or 0 if there are no orphans. The
+ * result is not a time, but the value that the table's id counter had then. */
 uint64_t lock_table_oldest_orphan(const struct lock_table *table);
 
 struct lockfile_view {
@@ -134,8 +134,8 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
 bool lock_table_get_lockfile_creator(const struct lock_table *table, uint64_t id, uint64_t node,
                                      struct pid_namespace *ret_namespace);
 bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
-/* Whether an inode is an empty flock file that has been locked, and so is used only for locking.
- */
+/* Whether an inode appears to be used only for locking: it is an empty flock file that has one name
+ * and has been locked at least once. */
 bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id);
 /* An incremental scan that finds, for each session, how long after its last heartbeat the first of
  * its lockfiles expires. */

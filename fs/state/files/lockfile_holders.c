@@ -161,8 +161,9 @@ int lock_table__make_room_for_holder(struct applying *applying)
     return error;
 }
 
-/* Deletes the records of this process's earlier losses of the same path. A process that has taken a
- * lockfile again knows that it had lost it. */
+/* Deletes the records which say that the process of `holder` has earlier lost a lockfile at the
+ * same path. They are no longer needed, because a process that creates the lockfile again knows
+ * about the loss. */
 static void forget_losses(struct lock_table *table, const struct holder *holder)
 {
     const struct process_id *process = &holder->processes[0];
@@ -314,8 +315,8 @@ uint64_t lock_table_next_holder(const struct lock_table *table, uint64_t after)
 
 /* Protecting the next holder's file from a holder that has lost the lockfile */
 
-/* Returns the node on which the holder of a name may still be running, or 0. A name without such a
- * holder is stale, so even a process that has lost it earlier may remove it. */
+/* Returns the node on which the holder of a lockfile may still be running, or 0. If there is no
+ * such node, the lockfile is stale, and even a process that has lost it earlier may remove it. */
 static uint64_t node_at_work(const struct lock_table *table, const struct dentry *dentry)
 {
     const struct holder *holder = holder_at(table, dentry->holder);

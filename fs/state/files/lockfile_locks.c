@@ -12,8 +12,9 @@
  */
 #include "fs/state/lock_table_internal.h"
 
-/* Whether the process that has locked or opened the file is the lockfile's holder. If the holder is
- * unknown, any process on its node counts. */
+/* Whether the lockfile's holder is `locker`, the process on `node` that has locked the file, or
+ * `opener`, the process that has opened it. If the holder is unknown, any process on the lockfile's
+ * node counts. */
 static bool is_holder(const struct lock_table *table, uint32_t slot, uint64_t node,
                       struct process locker, struct process opener)
 {

@@ -32,7 +32,7 @@ static bool is_at_or_below(const struct lock_table *table, uint32_t directory, u
     return directory != 0;
 }
 
-/* Gives an inode the `name` of the command. */
+/* Adds an entry for `inode` to `directory`, under the name given in the command. */
 static void add_name(struct applying *applying, uint32_t directory, uint32_t inode)
 {
     const struct command *command = applying->command;
@@ -81,8 +81,9 @@ static bool is_for_manual_claim(const struct inode *inode)
 }
 
 /* Whether a claim taken through the unlinked inode `opened` may become a manual claim (`lockfs
- * lock`) on the inode `current`. This is refused for a lockfile, because its holder could then not
- * remove it, and for a symlink, because no path leads to a symlink's own lock. */
+ * lock`) on the inode `current`. This is refused if `current` is a lockfile, because the lockfile's
+ * holder could then not remove it. It is also refused for a symlink, because opening the path would
+ * reach the target's lock and never the symlink's own. */
 static bool may_keep_current(const struct applying *applying, uint32_t opened,
                              const struct inode *current)
 {
@@ -169,8 +170,8 @@ static int find_directory(const struct applying *applying, uint64_t id, uint32_t
     return directory->links ? 0 : -ENOENT;
 }
 
-/* Whether the caller may open the file whatever its supplementary groups are, since those are not
- * known here. */
+/* Whether the caller is certain to have permission to open the file. The caller's supplementary
+ * groups are not known here, so the permission must not depend on them. */
 static bool may_surely_open(const struct inode *inode, const struct command *command)
 {
     const uint32_t wanted = command->file.writes ? 6 : 4;
@@ -193,7 +194,8 @@ static int open_existing(struct applying *applying, uint32_t slot)
     return command->file.truncates ? lock_table__truncate(applying, slot, 0) : 0;
 }
 
-/* Sets the attributes that the command gives to a new file. */
+/* Initializes the type, mode, owner and other attributes of a new inode from the command and the
+ * parent directory. */
 static void describe_inode(struct applying *applying, struct inode *inode,
                            const struct inode *directory)
 {

@@ -82,9 +82,10 @@ void lock_table__end_change(struct lock_table *table, uint32_t slot)
         lock_table__end_inode(table, oldest_orphan(table));
 }
 
-/* Deletes orphans early, by counting LIMIT_ORPHAN_EXTRA_BYTES more for each one beyond the first
- * LIMIT_BATCH. Otherwise a single growing file could have to delete one tiny orphan for each of its
- * bytes, which is too much work for one command (rule C28). */
+/* Deletes orphans before their space is needed. To decide when, each orphan beyond the first
+ * LIMIT_BATCH is treated as LIMIT_ORPHAN_EXTRA_BYTES larger than it is. Otherwise a single growing
+ * file could have to delete one tiny orphan for each byte that it gains, which is too much work for
+ * one command (rule C28). */
 void lock_table__thin_orphans(struct lock_table *table)
 {
     const struct inode_list *orphans = &table->inode_lists[INODES_ORPHANED];
@@ -115,8 +116,9 @@ void lock_table__relist(struct lock_table *table, uint32_t slot)
     lock_table__end_change(table, slot);
 }
 
-/* Call this after a struct file with this name was created or deleted. The inode that it locks may
- * have become an orphan, or may no longer be one. */
+/* Updates the accounting of the inode whose claims are stored under `name`. The inode may have
+ * become an orphan, or may have stopped being one. Call this after the struct file with that name
+ * was created or deleted. */
 static void locks_changed(struct lock_table *table, struct span name)
 {
     const uint32_t slot = lock_table__current_inode(table, inode_of_lock_name(name));

@@ -22,8 +22,9 @@ enum {
 
 /* Pauses */
 
-/* Whether a manual claim on a lock with this owner pauses the job. Anybody can recreate a name that
- * was removed, and must not be able to suppress the job's alarm that way. */
+/* Whether a manual claim may pause the job if the claimed lock or file belongs to the user
+ * `lock_owner`. The owner matters because anybody can recreate a name that was removed, and could
+ * otherwise keep the job from being reported as overdue. */
 static bool can_pause(const struct job *job, uint32_t lock_owner)
 {
     return !lock_owner || lock_owner == job->uid || job->is_shared;
@@ -124,8 +125,9 @@ static const struct job_tally *last_done(const struct job *job, int64_t now_s)
     return last;
 }
 
-/* Returns the first period that has attempts but no success after the successful period `done`,
- * which may be NULL. */
+/* Returns the earliest period in which the job was attempted but has not succeeded, or NULL. If
+ * `done` is not NULL, only periods with an attempt due after the success in `done` are
+ * considered. */
 static const struct job_tally *first_open(const struct job *job, const struct job_tally *done,
                                           int64_t now_s)
 {
@@ -146,9 +148,9 @@ static int64_t deadline_of_start(const struct job *job, const struct job_tally *
     int64_t usual_s = 0;
     if (job->longest_gap_s)
         return done->end_s + leeway_s(length_s);
-    /* Allow the whole period for the start if a person has presumably only tried the job out, since
-     * the time at which cron will start it is then unknown. The signs are that the job has run in
-     * only one period, and that its first attempt was not due just after a full minute. */
+    /* If the job was presumably only tried out by hand, the time at which cron will start it is
+     * unknown, so let it start at any time in the period. This is assumed if the job has run in
+     * only one period, and its first attempt was not due just after a full minute. */
     if (job->tallies_count == 1 && done->first_due_s % 60 >= CRON_DELAY_S)
         usual_s = length_s;
     for (ptrdiff_t i = 0; i < RECENT_PERIODS && i <= done - job->tallies; i++) {
@@ -171,8 +173,8 @@ static int64_t longest_run_s(const struct lock_table *table, const struct job *j
     return longest_s < 0 ? length_s : least(length_s, most(length_s / 2, 2 * longest_s));
 }
 
-/* For a period that has had an attempt: returns the time by which it must have succeeded or been
- * retried. */
+/* Returns the time by which the job must have succeeded or been retried in a period in which it has
+ * already been attempted. */
 static int64_t deadline_of_attempts(const struct lock_table *table, const struct job *job,
                                     int64_t begin_s, int64_t end_s)
 {

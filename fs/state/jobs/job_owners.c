@@ -37,7 +37,8 @@ uint32_t lock_table__job_of_run(const struct lock_table *table, const struct com
                                command->begin.flags & RUN_ANY_OWNER);
 }
 
-/* Returns the other job with the same path: root's for a user's job, and the user's for root's. */
+/* Returns the other job with the same path, or 0. A path can have two jobs, one owned by root and
+ * one by an ordinary user. */
 static uint32_t namesake_of(const struct lock_table *table, const struct job *job)
 {
     return lock_table__job(table, (struct span){job->path, job->path_len}, job->uid != 0);

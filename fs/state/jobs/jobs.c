@@ -175,8 +175,9 @@ static void remove_tally(struct job *job, struct job_tally *tally)
     memmove(tally, tally + 1, (size_t)(job->tallies + job->tallies_count - tally) * sizeof *tally);
 }
 
-/* Returns the length of the gap between two tallies. Merging them would forbid runs in that gap.
- * Returns INT64_MAX if `due_s` is in the gap, since that period must stay open. */
+/* Returns the time between the attempts of two tallies, in which no run would be allowed if the
+ * tallies were merged. Returns INT64_MAX if `due_s` falls within that time, because the run due
+ * then must remain possible. */
 static int64_t gap_between(const struct job_tally *a, const struct job_tally *b, int64_t due_s)
 {
     const int64_t from_s = least(a->last_due_s, b->last_due_s);
@@ -184,9 +185,10 @@ static int64_t gap_between(const struct job_tally *a, const struct job_tally *b,
     return from_s < due_s && due_s < to_s ? INT64_MAX : to_s - from_s;
 }
 
-/* Frees a tally by merging the two closest ones in the older half. Dropping a tally instead would
- * let its period run again. The closest are chosen because merging blocks all time in between,
- * which could be long if one tally comes from a wrong clock. */
+/* Makes room for a new tally by merging the two that are closest in time among the older half of
+ * the job's tallies. Dropping a tally instead would let the job run again in that period. The
+ * closest pair is chosen because merging forbids runs at any time between the two, which could be
+ * long if one tally comes from a wrong clock. */
 static void merge_tallies(struct job *job, int64_t due_s)
 {
     struct job_tally *const end = job->tallies + LIMIT_JOB_PERIODS / 2;
@@ -319,8 +321,9 @@ static void remove_run(struct lock_table *table, uint32_t slot)
     slab_give(&table->runs, slot);
 }
 
-/* Chooses the oldest ended run to drop. Only the run itself records that its period was broken, so
- * a broken run is kept, if possible, while that period has a tally. */
+/* Chooses the run to drop, normally the oldest that has ended. A run whose claim was revoked
+ * (`is_broken`) is kept, if possible, while its period has a tally, because the tally does not
+ * record the revocation. */
 static uint32_t run_to_drop(const struct lock_table *table, struct job *job)
 {
     uint32_t slot = job->ended_runs.head;
@@ -411,7 +414,8 @@ int lock_table__forget_job(struct applying *applying)
         return -ENOENT;
     if (command->uid && command->uid != job_at(table, slot)->uid)
         return -EPERM;
-    /* If root's job is only a trial run of a user's job, delete the user's job too. */
+    /* If root's job has the same path as a user's job and has run in only one period, root was
+     * presumably just testing that job. Delete both. */
     const uint32_t tried = lock_table_job_is_trial(table, job_at(table, slot)) ? users : 0;
     if (!is_idle(table, job_at(table, slot)) || !is_idle(table, job_at(table, tried)))
         return -EBUSY;

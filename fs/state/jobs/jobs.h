@@ -26,8 +26,8 @@ struct job_tally {
     uint32_t attempts;     /* a count, or TALLY_MERGED if several old periods were merged */
     bool is_done;
     bool by_others; /* a user other than root and the job's owner made an attempt */
-    /* The period was recorded under a wrong clock: after its last attempt, the cluster's time was
-     * seen to be before its beginning. */
+    /* The period was recorded while the clock was wrong: at some point after the last attempt, the
+     * cluster's time showed that the period had not begun yet. */
     bool is_early;
 };
 
@@ -35,12 +35,14 @@ struct job_tally {
 
 struct job {
     uint64_t id; /* increases in the order in which jobs were created */
-    /* The lock of the last run, whose permissions decide who sees the job. It may be gone. */
+    /* The id of the lock under which the job last ran. Its permissions decide who may see the job.
+     * The lock may since have been removed. */
     uint64_t lock;
     uint64_t learner; /* the only node that has run the job, if that is a learner; else 0 */
     uint32_t uid;
     struct charged_user charged_user;
-    bool is_shared; /* the owner's latest run accepted other users (RUN_ANY_OWNER) */
+    /* Other users may run the job, because the owner's latest run had RUN_ANY_OWNER. */
+    bool is_shared;
     int64_t first_ms;
     int64_t last_success_ms; /* when the last successful run ended; 0: there was none */
     uint64_t runs;           /* runs and failures are counted since `first_ms` */
@@ -126,11 +128,12 @@ const struct run *lock_table_previous_run(const struct lock_table *table, const 
 bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job);
 /* Whether the job's latest run was under a lock that a group shares, and that lock still exists. */
 bool lock_table_job_is_of_group(const struct lock_table *table, const struct job *job);
-/* Whether this is a user's job, and root has a job with the same path for which
- * lock_table_job_is_trial() is false. */
+/* Whether this is an ordinary user's job, and root has a job of its own with the same path. A mere
+ * trial run by root does not count (see lock_table_job_is_trial()). */
 bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct job *job);
 
-/* These describe the period of the job's latest attempt. */
+/* These return, for the period of the job's latest attempt, whether a run has succeeded, whether a
+ * user other than root and the job's owner has made an attempt, and the number of attempts. */
 bool job_is_done(const struct job *job);
 bool job_is_by_others(const struct job *job);
 uint64_t job_attempts(const struct job *job);

@@ -7,7 +7,7 @@
 
 #include "fs/state/lock_table_internal.h"
 
-/* Whether a handle holds or waits for anything on another file. */
+/* Whether a handle has a claim or a waiter on a file other than `file`. */
 static bool is_elsewhere(const struct lock_table *table, uint32_t session, uint64_t handle,
                          uint32_t file)
 {
@@ -117,7 +117,8 @@ static int report_claim(struct applying *applying, const struct claim *claim)
     return 0;
 }
 
-/* Completes a request that its owner's existing claim `held` already covers. */
+/* Completes a request for a lock that the requester already holds through the claim `held`. The
+ * result has that claim's token. */
 static int find_held(struct applying *applying, uint32_t held, const struct claim *request)
 {
     struct lock_table *table = applying->table;
@@ -211,9 +212,9 @@ bool lock_table_would_refuse(const struct lock_table *table, const struct comman
         .end = by_fcntl ? acquire->claim.range_end : UINT64_MAX};
     if (!has_bytes(lock_at(table, lock)->limit) && !is_whole(request.start, request.end))
         return false;
-    /* Predict no refusal if the fcntl request is already held, or if the handle of a flock request
-     * already has a flock claim. In the second case the command must be applied, because even a
-     * refused upgrade ends the shared claim. */
+    /* Return false if an fcntl owner already holds what it requests, or if the handle of a flock
+     * request already has a flock claim. In the second case the command must be applied, because
+     * even a refused upgrade ends the shared claim. */
     if (by_fcntl ? lock_table__held_already(table, &request, request.file)
                  : lock_table__flock_of(table, request.session, request.handle))
         return false;

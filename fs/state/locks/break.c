@@ -51,9 +51,10 @@ int lock_table__force(struct applying *applying)
     return 0;
 }
 
-/* The claim must have been revoked first, so that a node that is alive after all reports the loss
- * to its holder as usual. The session's waiters are dropped so that the lock does not pass to the
- * same dead machine again. */
+/* Ends a claim without waiting for its node, which has been declared dead. The claim must have been
+ * revoked first, so that the node reports the loss to the holder as usual if it is alive after all.
+ * The session's waiters are dropped so that the lock does not pass to the same dead machine
+ * again. */
 int lock_table__declare_dead(struct applying *applying)
 {
     const uint32_t slot = lock_table__claim(applying->table, applying->command->token);

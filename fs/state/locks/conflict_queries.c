@@ -91,8 +91,8 @@ static void view_conflict(const struct lock_table *table, uint32_t slot,
     ret_view->range_end = view.end;
 }
 
-/* Builds `ret_request`, and returns its queue if existing claims would block it. Otherwise returns
- * NULL. */
+/* Converts `by` to a claim in `ret_request`. If existing claims would block the request, returns
+ * the queue in which it would wait; otherwise NULL. */
 static const struct queue *queue_in_the_way(const struct lock_table *table, uint64_t lock,
                                             struct span name, const struct fcntl_request *by,
                                             struct claim *ret_request)
@@ -182,8 +182,9 @@ static bool is_marked(const struct lock_table *table, uint32_t slot)
     return table->marks[slot / 64] >> slot % 64 & 1;
 }
 
-/* The strongest mode among the claims of one owner that `counts` accepts. All claims of the owner
- * are marked, so that each owner is visited once. */
+/* Returns the strongest mode held by the owner of the claim `of_slot`, ignoring the claims that the
+ * filter `counts` rejects. Marks all claims of that owner, so that the caller visits each owner
+ * only once. */
 static uint8_t accepted_mode(const struct lock_table *table, const struct queue *queue,
                              uint32_t of_slot, claim_filter *counts, const void *context)
 {

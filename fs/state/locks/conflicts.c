@@ -11,7 +11,8 @@
 
 #include "fs/state/lock_table_internal.h"
 
-/* Whether flock and fcntl ignore each other on a file, as they do on a disk. */
+/* Whether flock and fcntl locks on this file never conflict with each other, as on a local disk.
+ * This is so for ordinary files outside the root. */
 static bool separates_kinds(const struct lock_table *table, const struct file *file)
 {
     return file->locks_inode && lock_at(table, file->lock)->parent;
@@ -228,7 +229,8 @@ uint32_t lock_table__places_taken(const struct queue *queue)
     return queue->exclusive_owners + (queue->shared_owners != 0);
 }
 
-/* Whether a claim is the request's own, by its handle or by its owner. */
+/* Whether a claim belongs to the requester: it has the same owner as the request, or the same
+ * handle. The same handle is not enough if both are fcntl locks. */
 static bool is_own(const struct claim *claim, const struct claim *request)
 {
     bool both_fcntl = claim->kind == CLAIM_FCNTL && request->kind == CLAIM_FCNTL;
@@ -242,7 +244,8 @@ bool lock_table__is_obstacle(const struct claim *claim, const struct claim *requ
            (request->mode == CLAIM_EXCLUSIVE || claim->mode == CLAIM_EXCLUSIVE);
 }
 
-/* Whether everything that an fcntl owner has on a resource came through one handle. */
+/* Whether the owner of the fcntl claim `who` has taken all its claims on a resource through the
+ * same handle. */
 static bool is_of_handle_only(const struct lock_table *table, const struct claim *who,
                               const struct queue *queue)
 {
@@ -264,8 +267,9 @@ bool lock_table__is_other(const struct lock_table *table, const struct queue *qu
            !is_of_handle_only(table, claim, queue);
 }
 
-/* Subtracts from `count` the owners that cannot conflict with a request: its own owner, and the
- * owners of its handle's other claims. Returns whether there are any. */
+/* Subtracts from `count` the owners that cannot conflict with a request: the requesting owner, and
+ * the owners of other claims taken through the request's handle. Returns whether the requester
+ * holds any such claim. */
 static bool leave_out_own(const struct lock_table *table, const struct queue *queue,
                           const struct claim *request, struct queue *count)
 {
@@ -332,7 +336,7 @@ bool lock_table__owns_within(const struct lock_table *table, const struct queue 
         end);
 }
 
-/* Whether the requested bytes overlap no conflicting range of another owner. */
+/* Whether no other owner holds any of the requested bytes in a conflicting mode. */
 static bool are_bytes_free(const struct lock_table *table, const struct queue *queue,
                            const struct claim *request)
 {

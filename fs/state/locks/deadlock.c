@@ -82,8 +82,8 @@ static bool is_within_budget(const struct deadlock_search *search)
     return search->steps <= search->steps_max;
 }
 
-/* Counts steps. Returns false if there have been too many; the search then ends without a
- * result. */
+/* Adds `steps` to the work done by the search. Returns false if that exceeds its budget; the search
+ * then ends without a result. */
 static bool spend_steps(struct deadlock_search *search, uint64_t steps)
 {
     search->steps += steps;
@@ -122,8 +122,9 @@ static bool conflicts(const struct lock_table *table, const struct claim *claim,
     return false;
 }
 
-/* Whether a request in a semaphore, in which it holds nothing, would exceed the limit even if only
- * the stuck claims remained. */
+/* Whether granting a request would exceed a semaphore's limit even if only the stuck claims
+ * remained. `stuck` has the counts of their owners. The requester must hold nothing in the
+ * semaphore. */
 static bool has_no_place(const struct queue *stuck, uint32_t limit, const struct claim *request)
 {
     bool exclusive = request->mode == CLAIM_EXCLUSIVE;
@@ -204,8 +205,8 @@ static bool add_actor(struct deadlock_search *search, const struct claim *actor)
     return true;
 }
 
-/* Returns the outer claim of a claim or request, or NULL. Tokens decrease along this chain, so it
- * cannot loop. */
+/* Returns the claim of the enclosing `lockfs run` (the outer claim) for a claim or request, or
+ * NULL. An outer claim always has a lower token, so following these links cannot loop. */
 static const struct claim *outer_of(const struct lock_table *table, const struct claim *inner)
 {
     const uint32_t slot = inner->outer_token ? lock_table__claim(table, inner->outer_token) : 0;
@@ -246,8 +247,8 @@ static void mark_waiters_behind(struct deadlock_search *search, const struct cla
         queue->search = search->number;
         queue->stuck_from = UINT64_MAX;
     }
-    /* In a plain FIFO, stop at `stuck_from`: an earlier call has already marked the waiters after
-     * it. */
+    /* If byte ranges play no part in this queue, stop at `stuck_from`: an earlier call has already
+     * marked the waiters after that position. */
     uint64_t end = in_line ? queue->stuck_from : UINT64_MAX;
     const struct file *file = file_at(table, stuck->file);
     if (!in_line && !spend_steps(search, limit ? lock_at(table, file->lock)->waiters_count
@@ -314,9 +315,10 @@ static bool exclude_wrong_assumptions(struct deadlock_search *search)
     return any;
 }
 
-/* Returns the steps to charge for a stuck waiter. Checking an assumption costs one step for each
- * claim of the lock. Which waiters were assumed depends on the order of the search, which may
- * differ between nodes, so all waiters are charged that cost. */
+/* Returns how many steps of the search's budget a stuck waiter uses. If a waiter in a semaphore was
+ * only assumed to be stuck, verifying that costs one step for each claim of the lock. Which waiters
+ * are assumed to be stuck depends on the order of the search, which may differ between nodes, so
+ * all waiters in semaphores are charged that cost. */
 static uint64_t steps_of(const struct deadlock_search *search, uint32_t slot)
 {
     const struct lock_table *table = search->table;
@@ -426,7 +428,7 @@ uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t no
         for (size_t i = 0; i < count && !is_own; i++) {
             if (is_process(&processes[i], pid, start)) {
                 token = claim->order;
-                count = i; /* from now on, consider only nearer processes */
+                count = i; /* from now on, consider only earlier entries of `processes` */
             }
         }
         slot = claim->in_session.prev;

@@ -62,7 +62,8 @@ struct queue *lock_table__remove_delay(struct lock_table *table, uint32_t slot)
     return queue;
 }
 
-/* Delays a file of a lock, or the whole lock if `file` is 0. Completes and reports `effect`. */
+/* Blocks grants on `file`, or on the whole lock if `file` is 0, for `delay_ms`. Fills in the type,
+ * delay id and lock id of `effect`, and reports it. */
 static void add_delay(struct applying *applying, uint32_t lock, uint32_t file, uint32_t delay_ms,
                       struct effect effect)
 {

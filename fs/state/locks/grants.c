@@ -35,8 +35,8 @@ void lock_table__bypass(struct applying *applying, uint32_t slot)
     waiter_at(applying->table, slot)->bypasses_queue = true;
 }
 
-/* Lets a waiter bypass `queue`, because its owner now holds something there. Returns false if it
- * waits in another queue. */
+/* Lets a waiter bypass `queue`, because the waiter's owner now holds a claim on that resource.
+ * Returns false, and leaves the waiter unchanged, if it is in another queue. */
 static bool mark_holder(struct applying *applying, struct claim *waiter, const struct queue *queue)
 {
     applying->grant_steps += SEARCH_STEPS / 4;
@@ -46,8 +46,8 @@ static bool mark_holder(struct applying *applying, struct claim *waiter, const s
     return true;
 }
 
-/* Calls mark_holder() for the waiters of a new claim's handle and owner. Returns whether any was
- * marked. */
+/* Lets the waiters with the same handle or owner as the new `claim` bypass that claim's queue.
+ * Returns whether the queue has any such waiter. */
 static bool allow_bypasses(struct applying *applying, const struct claim *claim)
 {
     struct lock_table *table = applying->table;
@@ -117,8 +117,9 @@ bool lock_table__has_active_waiters(const struct lock_table *table, const struct
     return slot != 0;
 }
 
-/* Calls lock_table__check_grant(), and charges steps for the waiter's own byte ranges, which that
- * check has to skip. */
+/* Checks whether a waiter conflicts with existing claims, and adds the cost of the check to
+ * `grant_steps`. The cost grows with the byte ranges that the waiter's owner already holds, because
+ * the check has to skip them. */
 static struct grant_check check_waiter(struct applying *applying, const struct queue *queue,
                                        const struct claim *waiter)
 {
@@ -260,7 +261,7 @@ static bool grant_waiter(struct applying *applying, uint32_t slot)
     request.stamp_ms = applying->command->stamp_ms;
     const uint32_t claims = table->claims.used + 1;
     struct granted granted = lock_table__grant(applying, &request);
-    /* Also charge for each claim that the grant has replaced. */
+    /* Count the steps of a grant again for each claim that this grant has replaced. */
     applying->grant_steps += steps * (claims - table->claims.used);
     emit_granted(applying, claim_at(table, granted.slot), queued_ms, granted.converted);
     return granted.may_unblock || replaces_flock;
@@ -381,8 +382,9 @@ void lock_table__end_delay(struct applying *applying, uint64_t id)
     }
 }
 
-/* Whether a lock or file has so many ranges or waiters that commands on it are expensive. A plain
- * FIFO is cheap however long it is, because only its head is examined. */
+/* Whether a lock or file has so many byte ranges or waiters that commands on it are expensive. If
+ * only whole files are locked and no waiter may bypass the queue, the queue is cheap however long
+ * it is, because only its head is examined. */
 static bool is_crowded(const struct lock_table *table, uint32_t lock, uint32_t file)
 {
     const struct lock *of = lock_at(table, lock);

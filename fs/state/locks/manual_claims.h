@@ -31,7 +31,7 @@ struct manual_view {
     char reason[LIMIT_REASON_BYTES + 1];
 };
 
-/* Returns the manual claim that a KEEP or GIVE_BACK would change, or NULL. */
+/* Returns the manual claim that a KEEP would renew or a GIVE_BACK would release, or NULL. */
 const struct manual_view *lock_table_manual_for(const struct lock_table *table,
                                                 const struct command *command);
 

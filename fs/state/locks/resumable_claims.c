@@ -6,7 +6,8 @@
 
 #include "fs/state/lock_table_internal.h"
 
-/* Whether a claim blocks another session's request for its file. Holes in its range are ignored. */
+/* Whether a claim blocks another session's request for the same file. The claim is treated as
+ * holding everything from its first byte to its last, even if there are gaps. */
 static bool blocks(const struct lock_table *table, const struct claim *claim,
                    const struct claim *request)
 {

@@ -96,7 +96,8 @@ static void add_record(struct text *line, enum snapshot_part part, const struct 
     add_columns(line, saved_fields_of(part), (const char *)saved, text_mark(part));
 }
 
-/* Begins a line with a word and the path of a lock, or of a name in that lock. */
+/* Begins a line with the keyword `word`, followed by the path of `lock` or, if `dentry` is not 0,
+ * the path of that dentry. */
 static void add_path(const struct lock_table *table, const char *word, uint32_t lock,
                      uint32_t dentry, struct text *line)
 {
@@ -131,10 +132,11 @@ static bool would_expire(const struct lock_table *table, uint32_t slot)
     return !inode->is_data;
 }
 
-/* Whether a name belongs in a backup. Lockfiles and the files in them are left out, because no node
- * of the old cluster would ever remove them. A lockfile that its holder has also locked is saved,
- * since programs that rely on that lock are not blocked by the file. The file of a manual claim is
- * always saved. */
+/* Whether a name belongs in a backup. Lockfiles are left out, and so are the contents of
+ * directories that serve as lockfiles, because no node of the old cluster would ever remove them.
+ * However, a lockfile is saved if its holder also has a flock or fcntl lock on it, since programs
+ * that rely on such a lock are not blocked by the file's mere existence. The file of a manual claim
+ * is always saved. */
 static bool is_saved(const struct lock_table *table, uint32_t slot)
 {
     return !dentry_at(table, slot)->is_former && !would_expire(table, name_above(table, slot)) &&
@@ -142,7 +144,9 @@ static bool is_saved(const struct lock_table *table, uint32_t slot)
             lock_table__has_manual_claim(table, inode_of_dentry(table, slot)));
 }
 
-/* The next or the previous name of the same inode that belongs in a backup; 0: there is none. */
+/* Steps through the hard links of an inode, skipping those that backups leave out. Returns the
+ * dentry after `slot` if `is_next` is true, and otherwise the dentry before it. Returns 0 if there
+ * is none. */
 static uint32_t saved_name_beside(const struct lock_table *table, uint32_t slot, bool is_next)
 {
     do {
@@ -432,9 +436,10 @@ static bool take_record(struct words *words, enum snapshot_part part, struct sav
     return is_finished(words);
 }
 
-/* Counts a line that could not be restored, and returns true so that the restore continues. Release
- * 0.9.0 let the table change during a backup, so its lines may contradict each other or not all
- * fit. Real damage is detected by the checksum. */
+/* Counts the current line as left out unless `is_restored` is true. Always returns true, so that
+ * the restore continues. Release 0.9.0 let the table change during a backup, so the lines of such a
+ * backup may contradict each other, or may not all fit into the table. Real damage is detected by
+ * the checksum. */
 static bool count_line(struct backup_restoring *restoring, bool is_restored)
 {
     if (!is_restored) {
@@ -469,9 +474,9 @@ static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t
         struct applying applying = {.table = table, .command = &command};
         if (!fits(command.name) || is_hidden_name(command.name))
             return 0;
-        /* In an old backup, a directory for lockfiles may contain locks, which a directory for
-         * files no longer can. Turn such a parent back into a lock, unless it is the root or
-         * already contains files. */
+        /* In an old backup, a directory for ordinary files may contain lock directories, which is
+         * no longer allowed. Turn such a parent back into a lock directory, unless it is the root
+         * or already contains files. */
         const uint32_t top = lock_table__inode(table, lock_at(table, lock)->id);
         if (top && lock_at(table, lock)->parent && !inode_at(table, top)->dentries.head) {
             lock_table__end_inode(table, top);
@@ -502,8 +507,9 @@ static bool put_lock(struct lock_table *table, int64_t time_ms, struct span path
         saved->lock.release =
             table->settings.default_directory_created ? RELEASE_NEVER : RELEASE_CLOSE;
     if (lock->release == RELEASE_NEVER) {
-        /* An earlier line has made this path a directory for files, so keep it one. The path
-         * appears twice if the lock was removed and recreated while the backup was being taken. */
+        /* An earlier line has made this path a directory for ordinary files, so do not turn it back
+         * into a lock. A path appears twice if it was removed and recreated while the backup was
+         * being taken. */
         saved->lock.release = RELEASE_NEVER;
         saved->lock.limit = 0;
     } else if (saved->lock.release == RELEASE_NEVER &&
@@ -542,9 +548,10 @@ static struct command_result make_name(struct lock_table *table, const struct co
     return (struct command_result){.error = error, .inode = applying.result.inode};
 }
 
-/* Applies the FILE_CREATE or FILE_LINK `last` at `path`, and creates missing parent directories,
- * whose own lines may follow. `ret_inode` receives 0 if the path contradicts earlier lines. Returns
- * false if the path is invalid or there is no room. */
+/* Creates a file or hard link at `path` by applying `last`, which is a FILE_CREATE or FILE_LINK
+ * command. Missing parent directories are created too, since their own lines may come later in the
+ * backup. `ret_inode` receives the id of the inode, or 0 if the path contradicts earlier lines.
+ * Returns false if the path is invalid or there is no room. */
 static bool make_path(struct lock_table *table, struct span path, struct command last,
                       uint64_t *ret_inode)
 {
@@ -696,7 +703,8 @@ static bool restore_manual(struct lock_table *table, struct backup_restoring *re
     return count_line(restoring, put_manual_claim(table, lock, name, &saved));
 }
 
-/* Returns the id of the lock at `path`, or of the deepest lock on the way to it. */
+/* Returns the id of the lock at `path` or, if there is none, of the deepest lock among the path's
+ * parent directories. */
 static uint64_t lock_on(const struct lock_table *table, struct span path)
 {
     uint64_t lock = LOCK_TABLE_ROOT;
@@ -756,8 +764,9 @@ static bool is_checksum(struct span field, uint64_t sum)
     return field.len == sizeof buffer && memcmp(field.data, buffer, sizeof buffer) == 0;
 }
 
-/* Whether the line begins with `word`, and the cursor is in a section from `first` to `last`. If
- * so, this moves on to the section `next`. */
+/* Whether the line begins with the keyword `word` and is allowed at this point, meaning that the
+ * current section is between `first` and `last` inclusive. If so, consumes the keyword and makes
+ * `next` the current section. */
 static bool begins(struct backup_cursor *cursor, struct words *words, const char *word,
                    enum section first, enum section last, enum section next)
 {
@@ -768,7 +777,8 @@ static bool begins(struct backup_cursor *cursor, struct words *words, const char
     return true;
 }
 
-/* `sum` is the checksum of the lines before this one. */
+/* Parses one line of a backup and restores its contents into the table. Returns false if the line
+ * is invalid. `sum` is the checksum of all preceding lines. */
 static bool restore_line(struct lock_table *table, struct backup_restoring *restoring,
                          struct words *words, uint64_t sum)
 {
@@ -827,11 +837,12 @@ int64_t backup_earliest_ms(const struct lock_table *table)
     return (int64_t)((table->token + LIMIT_TOKEN_GAP + 999) / 1000);
 }
 
-/* Returns the token counter for a restored cluster. No cluster grants a claim every microsecond, so
- * tokens that start at the clock's value in microseconds never overtake the clock. A cluster that
- * is restored later therefore starts above them, whichever backup it uses. If the clock is ignored,
- * adding the backup's age at least skips the tokens granted after an earlier restore of the same
- * backup. */
+/* Returns the initial token counter of a restored cluster, which is at least the wall-clock time in
+ * microseconds. No cluster grants a claim every microsecond, so a counter that starts at that time
+ * never overtakes the clock. A cluster that is restored later therefore starts above all earlier
+ * tokens, whichever backup it uses. With `ignores_clock`, the backup's age in microseconds is added
+ * to the backup's own counter, which at least skips the tokens granted after an earlier restore of
+ * the same backup. */
 static uint64_t token_floor(uint64_t token, int64_t backup_ms, int64_t wall_ms, bool ignores_clock)
 {
     const uint64_t age_us = wall_ms > backup_ms ? (uint64_t)(wall_ms - backup_ms) * 1000 : 0;

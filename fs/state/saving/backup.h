@@ -44,13 +44,15 @@
 /* The position in a backup that is being written or read. Zero it before the first line. */
 struct backup_cursor {
     uint32_t part;
-    uint32_t lock; /* the table slots of the last `lock`, `file`, `link` and `manual` written */
+    /* This member and the next three hold the table slot of the record that was last written as a
+     * `lock`, `file`, `link` or `manual` line, respectively. */
+    uint32_t lock;
     uint32_t file;
     uint32_t link;
     uint32_t manual;
     uint32_t offset; /* position in the content of the current file */
     uint64_t sum;    /* checksum of the lines so far */
-    uint64_t job;    /* the ids of the last job, and of the last of its runs */
+    uint64_t job;    /* `job` and `run` are the ids of the last job and run processed */
     uint64_t run;
 };
 
@@ -79,7 +81,7 @@ struct backup_restoring {
     int64_t time_ms;   /* when the backup was taken */
     uint64_t inode;    /* inode of the last `file` line; 0 if that line was skipped */
     uint64_t left_out; /* number of lines skipped because they contradict earlier ones */
-    bool is_whole;     /* the last line was read */
+    bool is_whole;     /* the backup's final line has been read, and is valid */
 };
 
 /* Restores the next line, including its newline, into a table that was empty before the first line.
@@ -98,7 +100,7 @@ void backup_begin_cluster(struct lock_table *table, const struct backup_restorin
                           int64_t wall_ms, bool ignores_clock, uint32_t ttl_max_ms);
 /* Raises the token counter to `token`, which the old cluster granted after the backup was taken. */
 void backup_note_token(struct lock_table *table, uint64_t token);
-/* Overrides the setting `fence`, which the new cluster otherwise keeps. */
+/* Sets the fencing mode of the new cluster, overriding the mode that was stored in the backup. */
 void backup_set_fence(struct lock_table *table, enum fence_mode fence);
 
 #endif

@@ -62,7 +62,9 @@ static const struct saved_field RANGE_ROWS[] = {RANGE_FIELDS(ROW)};
 static const struct saved_field TALLY_ROWS[] = {TALLY_FIELDS(ROW)};
 
 static const struct {
-    uint32_t number; /* the part's protobuf field number; 8 is taken by SnapshotRecord */
+    /* The protobuf field number for records of this part. Number 8 is not available, because
+     * SnapshotRecord (fs/wire/lockfs.proto) uses it for Raft's configuration. */
+    uint32_t number;
     const struct saved_field *rows;
     size_t rows_count;
     size_t used_bytes; /* how much of struct saved this part uses */

@@ -473,16 +473,18 @@ struct saved_fields saved_fields_of(enum snapshot_part part);
 uint32_t saved_count_of(const struct saved_field *field, const char *base);
 /* Sets all fields that a record of this part uses to 0. */
 void saved_clear(enum snapshot_part part, struct saved *ret_saved);
-/* Copies the described fields, or only those that backups keep, into a record of the table. Its
- * other fields, such as links, stay as they are. */
+/* Copies the members that are listed above for `part` from `saved` into `record`, a record of the
+ * lock table. With `only_kept`, only the members that backups include are copied. The record's
+ * other members, such as list links, are not changed. */
 void saved_copy(enum snapshot_part part, const struct saved *saved, bool only_kept, void *record);
 
 /* Encodes a record into `buffer`, which has LIMIT_SNAPSHOT_RECORD_BYTES. Returns its length. */
 size_t saved_encode(const struct lock_table *table, enum snapshot_part part,
                     const struct saved *saved, char *buffer);
-/* Decodes a record of the part `*part` or of a later one, and sets `*part`. Returns false if it is
- * no such record, if a field is out of its range, or if a reference has no target. The spans of the
- * result point into `bytes`. */
+/* Decodes one snapshot record, which must belong to the part `*part` or a later part, and stores
+ * the record's part in `*part`. Returns false if the bytes are not such a record, if a field is out
+ * of range, or if a field refers to a record that does not exist. The spans of the result point
+ * into `bytes`. */
 bool saved_decode(const struct lock_table *table, struct span bytes, uint32_t *part,
                   struct saved *ret_saved);
 

@@ -17,8 +17,9 @@ struct lock_table_cursor {
     uint32_t offset; /* position in the content of the ordinary file being saved */
     uint64_t seq;
     uint64_t records; /* number of records written so far */
-    /* The next item in each list that is being merged: the manual claims at index 0, and then one
-     * list for each session. */
+    /* Claims and waiters are saved in sorted order by merging several lists. This array holds the
+     * slot of the next item of each list: index 0 is for the manual claims, and every other index
+     * is for the session in that slot. */
     uint32_t heads[1 + LIMIT_SESSIONS];
 };
 
@@ -36,7 +37,9 @@ uint64_t lock_table_snapshot_growth(const struct command *command);
 /* The progress of lock_table_restore(). Zero it before the first call. */
 struct lock_table_restoring {
     uint32_t part;
-    uint64_t last;    /* the last id or token in this part, or a count of its records */
+    /* The id or token of the previous record of the current kind. While locks are being loaded,
+     * this is instead the number of locks read so far. */
+    uint64_t last;
     uint64_t records; /* number of records read so far */
     uint32_t offset;  /* bytes read of the last ordinary file's content; 0 if it is complete */
     bool is_complete; /* the last record was read, and the table is valid */

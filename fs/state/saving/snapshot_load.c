@@ -11,7 +11,8 @@
 /* The largest errno. */
 enum { ERROR_MAX = 4095 };
 
-/* Checks that the ids or tokens of a part increase. */
+/* Whether `number`, the id or token of a record, is larger than the number of the previous record
+ * of the same kind. Remembers `number` for the next call. */
 static bool is_next_number(struct lock_table_restoring *restoring, uint64_t number)
 {
     bool is_larger = number > restoring->last;
@@ -399,7 +400,7 @@ static bool are_inodes_complete(const struct lock_table *table)
         uint32_t links = inode->id == inode->lock;
         for (uint32_t name = inode->names.head; name; name = dentry_at(table, name)->in_inode.next)
             links++;
-        /* The check of the depth also refuses directories that contain each other. */
+        /* Checking the depth also rejects a cycle of directories that contain each other. */
         if (links != inode->links ||
             (inode->role == ROLE_UNLINKED &&
              (inode->former_name || !inode->claims_count == (inode->list == INODES_IN_USE))) ||
@@ -416,7 +417,8 @@ static bool are_inodes_complete(const struct lock_table *table)
     return true;
 }
 
-/* A file must have a claim, a waiter or a delay. Only a file with a claim may have a content. */
+/* Whether a loaded file record is in use, as it must be: the file has a claim, a waiter or a delay.
+ * A file without a claim must also be empty. */
 static bool is_wanted(const struct file *file)
 {
     return file->claims_count || ((file->waiters_count || file->queue.delay) && !file->content_len);
