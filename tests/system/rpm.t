@@ -31,7 +31,7 @@ def build():
     s.must("make", "-C", t.REPOSITORY, "rpm", "QUICK=1", "WERROR=1",
            "ARGS=--nodeps --define 'optflags -O1 -g1'")
     package, = glob.glob(t.REPOSITORY + "/build/lockfs-[0-9]*.rpm")
-    said = t.run(["rpmlint", package, t.REPOSITORY + "/rpm/lockfs.spec"], 300).stdout
+    said = t.run(["rpmlint", package, t.REPOSITORY + "/packaging/rpm/lockfs.spec"], 300).stdout
     findings = [line for line in re.findall(r"^.*: [EW]: .*", said, re.M) if not set(line.split()) & set(EXPECTED)]
     t.same(("1 packages and 1 specfiles checked" in said, findings), (True, []), "rpmlint finds nothing new")
     return package

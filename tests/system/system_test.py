@@ -171,7 +171,7 @@ def archive(architecture, folder):
 
 def unpack(suite, architecture, root, *packages):
     """Unpacks packages of any Debian below `root`, without those that they depend on."""
-    apt = [t.REPOSITORY + "/release/apt", suite, architecture]
+    apt = [t.REPOSITORY + "/packaging/release/apt", suite, architecture]
     os.makedirs(root)
     must(*apt, "update")
     must(*apt, "download", *packages, cwd=root)
