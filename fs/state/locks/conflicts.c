@@ -244,27 +244,27 @@ bool lock_table__is_obstacle(const struct claim *claim, const struct claim *requ
            (request->mode == CLAIM_EXCLUSIVE || claim->mode == CLAIM_EXCLUSIVE);
 }
 
-/* Whether the owner of the fcntl claim `who` has taken all its claims on a resource through the
- * same handle. */
-static bool is_of_handle_only(const struct lock_table *table, const struct claim *who,
-                              const struct queue *queue)
+/* Whether the owner of the fcntl claim `who` has taken all its claims on the file through the
+ * same handle. Local queries cache the answer too, so it must depend on nothing but the table, or
+ * nodes would apply later commands differently. */
+static bool is_of_handle_only(const struct lock_table *table, const struct claim *who)
 {
     struct range_set *range_set = range_set_at(table, who->range_set);
     for (uint32_t slot = 0; range_set->handles == HANDLES_UNKNOWN;) {
-        slot = lock_table__next_of_owner(table, who, queue, slot);
+        slot = fcntl_of(table, who->session, who->owner, who->file, slot);
         if (!slot || claim_at(table, slot)->handle != who->handle)
             range_set->handles = slot ? HANDLES_SEVERAL : HANDLES_ONE;
     }
     return range_set->handles == HANDLES_ONE;
 }
 
-bool lock_table__is_other(const struct lock_table *table, const struct queue *queue,
-                          const struct claim *claim, const struct claim *request)
+bool lock_table__is_other(const struct lock_table *table, const struct claim *claim,
+                          const struct claim *request)
 {
     if (!is_own(claim, request))
         return true;
     return claim->kind == CLAIM_FCNTL && !is_same_owner(claim, request) &&
-           !is_of_handle_only(table, claim, queue);
+           !is_of_handle_only(table, claim);
 }
 
 /* Subtracts from `count` the owners that cannot conflict with a request: the requesting owner, and
@@ -289,7 +289,7 @@ static bool leave_out_own(const struct lock_table *table, const struct queue *qu
          * handle's O_EXCL and flock claims share an owner. */
         handle_counted = handle_counted || claim->kind != CLAIM_FCNTL;
         any = true;
-        if (claim->kind != CLAIM_FCNTL || is_of_handle_only(table, claim, queue))
+        if (claim->kind != CLAIM_FCNTL || is_of_handle_only(table, claim))
             lock_table__count_owner(count, owner_mode(table, claim, queue), 0);
     }
     return any;
@@ -343,8 +343,7 @@ static bool are_bytes_free(const struct lock_table *table, const struct queue *q
     uint32_t slot = 0;
     while ((slot = ranges_next(&table->ranges, RANGE_OF_QUEUE, queue->ranges, slot, request->start,
                                request->end, request->mode == CLAIM_SHARED)))
-        if (lock_table__is_other(table, queue, claim_at(table, range_at(table, slot)->claim),
-                                 request))
+        if (lock_table__is_other(table, claim_at(table, range_at(table, slot)->claim), request))
             return false;
     return true;
 }

@@ -175,9 +175,9 @@ static void mark_blocked_waiters(struct deadlock_search *search, const struct cl
         const struct claim *waiter = waiter_at(table, slot);
         if (waiter->search == search->number)
             continue;
-        if (has_bytes(limit) ? conflicts(table, claim, waiter) &&
-                                   lock_table__is_other(table, queue, claim, waiter)
-                             : decide_semaphore_waiter(search, queue, &stuck, limit, slot))
+        if (has_bytes(limit)
+                ? conflicts(table, claim, waiter) && lock_table__is_other(table, claim, waiter)
+                : decide_semaphore_waiter(search, queue, &stuck, limit, slot))
             add_waiter(search, slot);
     }
 }
@@ -280,7 +280,7 @@ static bool decide_request(struct deadlock_search *search, const struct queue *q
            (slot = ranges_next(&table->ranges, RANGE_OF_QUEUE, queue->ranges, slot, request->start,
                                request->end, request->mode == CLAIM_SHARED))) {
         const struct claim *claim = claim_at(table, range_at(table, slot)->claim);
-        if (claim->search == search->number && lock_table__is_other(table, queue, claim, request))
+        if (claim->search == search->number && lock_table__is_other(table, claim, request))
             return true;
     }
     if (!has_bytes(limit)) {

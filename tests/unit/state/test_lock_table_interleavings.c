@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/state/locks/conflict_queries.h"
 #include "fs/state/sessions.h"
 #include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
@@ -385,6 +386,33 @@ static void row_44_expired_session_is_replaced(void)
     table_fixture_close(fixture);
 }
 
+/* A query runs on one node only, so it must not change how that node applies later commands. */
+static void test_query_changes_no_decision(void)
+{
+    uint64_t lock;
+    struct table_fixture *fixture = begin(&lock);
+    const uint64_t pool = table_fixture_mkdir(fixture, "pool");
+    const struct command set_limit = {
+        .type = COMMAND_SET_LOCK, .lock = pool, .set.attributes = ATTRIBUTE_LIMIT, .set.limit = 2};
+    table_fixture_submit(fixture, 1, set_limit);
+    /* One owner locks one byte through each of two handles. */
+    for (uint64_t handle = 1; handle <= 2; handle++) {
+        struct command byte = table_fixture_fcntl(
+            lock, "f", handle, 11, handle == 1 ? CLAIM_EXCLUSIVE : CLAIM_SHARED, false);
+        byte.claim.range_start = byte.claim.range_end = handle;
+        table_fixture_submit(fixture, 1, byte);
+    }
+    struct command flock = table_fixture_acquire(pool, "f", 1, CLAIM_FLOCK, CLAIM_SHARED, false);
+    flock.node = 1;
+    flock.incarnation = fixture->incarnations[1];
+    tap_ok(!lock_table_would_refuse(fixture->table, &flock), "an empty pool has room");
+    flock.lock = lock;
+    tap_equal(
+        table_fixture_submit(fixture, 1, flock).error, -EWOULDBLOCK,
+        "a flock conflicts with an owner of two handles, also after a query about another lock");
+    table_fixture_close(fixture);
+}
+
 int main(void)
 {
     row_04_cancelled_upgrade();
@@ -399,5 +427,6 @@ int main(void)
     row_39_unreported_grant_ends_clean();
     row_40_expiry_of_session_with_claim();
     row_44_expired_session_is_replaced();
+    test_query_changes_no_decision();
     return tap_done();
 }
