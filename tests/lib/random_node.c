@@ -15,15 +15,10 @@
 #include "fs/node/requests/requests_internal.h"
 #include "fs/node/session/session_internal.h"
 #include "node_inspect.h"
+#include "run_length.h"
 #include "tap.h"
 
 enum { USERS = 4 };
-
-static uint64_t from_environment(const char *name, uint64_t otherwise)
-{
-    const char *text = getenv(name);
-    return text && *text ? strtoull(text, NULL, 10) : otherwise;
-}
 
 void random_node_begin(struct random_node *run, uint64_t steps_max)
 {

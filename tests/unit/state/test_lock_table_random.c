@@ -17,6 +17,7 @@
 #include "tests/lib/naive_model.h"
 #include "tests/lib/random_commands.h"
 #include "tests/lib/random_stats.h"
+#include "tests/lib/run_length.h"
 #include "tests/lib/tap.h"
 #include "tests/lib/write_set_check.h"
 
@@ -552,12 +553,6 @@ static void run_profile(struct run *run, const struct profile *profile)
         end_run(run);
     }
     tap_ok(!run->failed, "%s: %" PRIu64 " commands", profile->name, run->step);
-}
-
-static uint64_t from_environment(const char *name, uint64_t otherwise)
-{
-    const char *value = getenv(name);
-    return value && *value ? strtoull(value, NULL, 0) : otherwise;
 }
 
 /* So many that each count is some dozens. */

@@ -522,12 +522,6 @@ static void test_most_holes(void)
     table_fixture_close(fixture);
 }
 
-static uint64_t from_environment(const char *name, uint64_t otherwise)
-{
-    const char *value = getenv(name);
-    return value && *value ? strtoull(value, NULL, 0) : otherwise;
-}
-
 int main(void)
 {
     struct timespec now;
