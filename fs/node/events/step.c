@@ -4,6 +4,8 @@
  */
 #include "step.h"
 
+#include "fs/base/no_cluster.h"
+
 static void fail(struct step *step, const char *reason, bool fenced)
 {
     if (step->failed)
@@ -26,6 +28,13 @@ void step_fail_outdated(struct step *step)
          "the log has commands from this node that it never sent: its machine was rolled back, or "
          "has a clone",
          false);
+}
+
+void step_fail_diverged(struct step *step)
+{
+    step_fail(step,
+              "the voters have lost entries that this node has applied: a disk was rolled back, or "
+              "is faulty. If this node fails like this at its next start, stop it, " REJOIN_ADVICE);
 }
 
 void step_fence(struct step *step)

@@ -64,6 +64,9 @@ void step_fence(struct step *step);
 /* Stops the node permanently, because the log has commands from this node's session that the node
  * never sent. That means that this machine was rolled back or cloned. */
 void step_fail_outdated(struct step *step);
+/* Stops the node, because the voters have lost entries that it has applied. The daemon's next start
+ * replaces them with the leader's. */
+void step_fail_diverged(struct step *step);
 
 /* Returns what the I/O layer knows about the node `id`, or NULL if it knows nothing. */
 const struct node_io_peer *step_io_peer(const struct step *step, uint64_t id);

@@ -4,7 +4,6 @@
  */
 #include <assert.h>
 
-#include "fs/base/no_cluster.h"
 #include "replica_internal.h"
 
 static void send_message(struct replica *replica, const struct raft_action *action)
@@ -109,10 +108,7 @@ static void on_role(struct replica *replica, enum raft_role role)
                   "copy, or its disk loses writes. This node must not vote again");
     }
     if (raft_has_diverged(replica->raft))
-        step_fail(replica->step,
-                  "the voters have lost entries that this node has applied: a disk was rolled "
-                  "back, or is faulty. If "
-                  "this node fails like this at its next start, stop it, " REJOIN_ADVICE);
+        step_fail_diverged(replica->step);
     if (role == RAFT_FAILED)
         step_fail(replica->step, "a write to the log failed");
 }

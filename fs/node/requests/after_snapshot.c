@@ -350,11 +350,20 @@ bool requests_reconcile(struct requests *requests)
         return !session.ended;
     }
     if (!same) {
-        step_fail(requests->step, "another daemon runs under the identity of this one");
+        step_fail(
+            requests->step,
+            "another daemon runs under the identity of this one, or the voters have lost entries");
         return true;
     }
     if (session.seq > session_seq(requests->session)) {
         step_fail_outdated(requests->step);
+        return true;
+    }
+    /* Raft cannot compare a snapshot with the entries that it replaces, so check here that the
+     * voters still have this node's applied commands. If they do not, the leader would wait for
+     * those commands forever, and the table could have claims for files that are closed. */
+    if (session.seq < session_applied_seq(requests->session)) {
+        step_fail_diverged(requests->step);
         return true;
     }
     if (session.ended) {

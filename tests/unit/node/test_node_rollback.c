@@ -148,6 +148,57 @@ static void test_no_recorded_position(void)
     nodes_close(nodes);
 }
 
+enum lost_entries { LOST_GRANT, LOST_RELEASE, LOST_BREAK, LOST_HANDOFF };
+
+/* Node 1 applies entries that the voters then lose. It catches up through a snapshot, which has no
+ * entries that Raft could compare with its own. */
+static void test_snapshot_after_loss(enum lost_entries lost, const char *what)
+{
+    struct nodes_file held;
+    struct nodes_file other;
+    uint64_t token = 0;
+    begin(3);
+    nodes_mkdir(nodes, 1, "other");
+    nodes_open_file(nodes, 1, "other", "file", PID, &held);
+    nodes_open_file(nodes, 2, "other", "file", PID, &other);
+    if (lost == LOST_HANDOFF)
+        nodes_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, false, PID);
+    if (lost != LOST_GRANT)
+        nodes_ask_flock(nodes, &held, NODE_FLOCK_EXCLUSIVE, true, PID);
+    nodes_run(nodes, 200);
+    nodes_clone(nodes, 2, OLD_DISK);
+    nodes_cut(nodes, 3);
+
+    if (lost == LOST_GRANT)
+        nodes_flock(nodes, &held, NODE_FLOCK_EXCLUSIVE, false, PID);
+    if (lost == LOST_HANDOFF)
+        nodes_flock(nodes, &other, NODE_FLOCK_UNLOCK, false, PID);
+    nodes_run(nodes, 1000);
+    tap_equal(nodes_token(nodes, &held, &token), 0, "the node holds the lock (%s)", what);
+    if (lost == LOST_BREAK || lost == LOST_HANDOFF)
+        nodes_wait(nodes, 2, nodes_ask_force(nodes, &other, token), 2 * NODES_TTL_MS);
+    if (lost != LOST_GRANT)
+        nodes_release(nodes, &held);
+    nodes_run(nodes, 200);
+
+    nodes_cut(nodes, 1);
+    roll_back(2);
+    nodes_heal(nodes, 3);
+    nodes_elect(nodes, 1);
+    grant_some(3);
+    nodes_make_snapshot(nodes, nodes_leader(nodes));
+    nodes_heal(nodes, 1);
+    nodes_run(nodes, 3000);
+    const char *failed = nodes_at(nodes, 1)->failed;
+    tap_ok(failed && strstr(failed, "have lost entries"), "a snapshot that lacks %s stops the node",
+           what);
+    nodes_crash(nodes, 1, false);
+    nodes_start(nodes, 1);
+    nodes_run(nodes, 3000);
+    tap_ok(next_token(1), "the node serves after its restart (%s)", what);
+    nodes_close(nodes);
+}
+
 /* Both followers reboot while the leader has a request in flight. */
 static void test_reboots(const int64_t ahead_ms[3], const char *clocks)
 {
@@ -226,6 +277,10 @@ int main(void)
 {
     test_recorded_position();
     test_no_recorded_position();
+    test_snapshot_after_loss(LOST_GRANT, "a grant");
+    test_snapshot_after_loss(LOST_RELEASE, "a release");
+    test_snapshot_after_loss(LOST_BREAK, "the end of a broken claim");
+    test_snapshot_after_loss(LOST_HANDOFF, "the end of a wait");
     test_reboots((int64_t[]){0, 0, 0}, "right clocks");
     test_reboots((int64_t[]){-DECADES_MS, -DECADES_MS, -DECADES_MS}, "all clocks decades behind");
     test_reboots((int64_t[]){DECADES_MS, -DECADES_MS, 0}, "clocks decades apart");
