@@ -740,6 +740,7 @@ static void take_message(struct host *host, uint64_t from, struct span bytes)
         return;
     }
     host->run.observed.heard_ms[from] = host_now_ms(host);
+    host->run.observed.pinged |= bit(from);
     oracle_progress_received(host, from, ping.progress);
     membership_ping(host->run.membership, from, &ping);
 }
