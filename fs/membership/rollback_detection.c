@@ -43,9 +43,11 @@ void membership__record_position(const struct membership *membership, struct mem
 void membership__store_progress(struct membership *membership, uint64_t now_ms, bool is_last_chance)
 {
     bool is_due = false;
+    /* `up` is refreshed only when the node runs, so check the heartbeat's age here too. */
     for (struct member *member = membership->members; member < members_end(membership); member++)
         is_due |= member->progress_is_unstored &&
-                  (is_last_chance || !member->peer->up || now_ms >= membership->progress_due_ms);
+                  (is_last_chance || !member->peer->up || !is_alive(member, now_ms) ||
+                   now_ms >= membership->progress_due_ms);
     if (!is_due || membership->writer.has_failed)
         return;
     for (struct member *member = membership->members; member < members_end(membership); member++)
