@@ -40,6 +40,9 @@ static void reset_log(struct replica *replica, const struct raft_action *action)
 static void begin_restore(struct replica *replica, const struct raft_action *action)
 {
     struct node_action out = {.type = NODE_ACTION_RESTORED};
+    const uint64_t applied_term = replica->terms.items[0].term;
+    replica->terms = replica->restored_terms;
+    replica_check_applied(replica, replica->applied, applied_term);
     replica->restoring = true;
     replica->applied = action->restore.index;
     if (replica->commit < replica->applied)

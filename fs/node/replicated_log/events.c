@@ -23,6 +23,7 @@ static void recovered_snapshot(struct replica *replica, const struct node_event 
                                                            replica->members,
                                                            replica->members_count}};
     replica->applied = replica->commit = index;
+    replica->terms = replica->restored_terms;
     replica->status.started_last = replica->on_disk_last = replica->pending_last = index;
     replica->pending_first = index + 1;
     replica_step(replica, &raft_event);

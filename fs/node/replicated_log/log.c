@@ -204,12 +204,33 @@ static bool next_entry(struct replica *replica, struct committed_entry *ret_entr
     return false;
 }
 
+/* Records the entry if it is the first of its term, and drops the oldest term if necessary. */
+static void note_term(struct replica *replica, uint64_t index)
+{
+    struct log_position *starts = replica->terms.items;
+    const uint64_t term = raft_get_term_at(replica->raft, index);
+    if (term == starts[0].term)
+        return;
+    memmove(starts + 1, starts, (TERMS_KEPT - 1) * sizeof *starts);
+    starts[0] = (struct log_position){index, term};
+}
+
+void replica_check_applied(struct replica *replica, uint64_t index, uint64_t term)
+{
+    const struct log_position *starts = replica->terms.items;
+    size_t i = 0;
+    while (i < TERMS_KEPT && starts[i].index > index)
+        i++;
+    if (term && i < TERMS_KEPT && starts[i].term && starts[i].term != term)
+        step_fail_diverged(replica->step);
+}
+
 bool replica_next_command(struct replica *replica, struct command *ret_command)
 {
     struct committed_entry entry;
     replica_forget_entries(replica);
     while (next_entry(replica, &entry)) {
-        replica->applied++;
+        note_term(replica, ++replica->applied);
         replica->status.applied_ms = replica->step->now_ms;
         if (entry.type == RAFT_ENTRY_COMMAND) {
             if (codec_decode_command(entry.data, &replica->storage, ret_command) &&

@@ -25,6 +25,13 @@ struct proposal {
     bool ends_message;
 };
 
+enum { TERMS_KEPT = 32 };
+
+/* The first entry of each of the latest terms, newest first. Unused items are zero. */
+struct term_starts {
+    struct log_position items[TERMS_KEPT];
+};
+
 struct replica {
     struct step *step;
     struct lock_table *table;
@@ -45,6 +52,9 @@ struct replica {
     uint64_t replay_last; /* last index of the entries being read back from disk, or 0 */
     const struct node_event *replayed; /* the next entry, as read back from disk */
     uint64_t deferred_ms; /* when deferred entries must be written; 0 if there are none */
+
+    struct term_starts terms;          /* of the applied entries */
+    struct term_starts restored_terms; /* of the snapshot that is being restored */
 
     struct raft_member *members; /* the recovered snapshot's members; RAFT_MEMBERS_MAX slots */
     size_t members_count;

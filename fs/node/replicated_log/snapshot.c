@@ -1,6 +1,6 @@
 /*
  * Saves and restores a node's snapshot, which consists of the lock table's records
- * (fs/state/saving/snapshot.c) followed by the Raft configuration.
+ * (fs/state/saving/snapshot.c) followed by the Raft configuration and the latest terms.
  */
 #include <assert.h>
 
@@ -11,6 +11,7 @@
 #include "replica_internal.h"
 
 enum { MEMBERS_PER_RECORD = sizeof((lockfs_SnapshotNode *)0)->members / sizeof(lockfs_Member) };
+static_assert(pb_arraysize(lockfs_SnapshotNode, terms) == TERMS_KEPT, "see lockfs.options");
 
 enum part {
     PART_TABLE = 0, /* all records of the lock table */
@@ -35,7 +36,11 @@ static size_t save_node(const struct replica *replica, struct node_cursor *curso
     record.which_record = PART_NODE;
     struct raft_member members[RAFT_MEMBERS_MAX];
     const size_t count = raft_get_members_at(replica->raft, replica->applied, members);
-    message->members_count = 0;
+    const struct log_position *starts = replica->terms.items;
+    message->members_count = message->terms_count = 0;
+    for (size_t i = 0; i < TERMS_KEPT && starts[i].term; i++)
+        message->terms[message->terms_count++] =
+            (lockfs_TermStart){starts[i].index, starts[i].term};
     while (cursor->members < count && message->members_count < MEMBERS_PER_RECORD) {
         const struct raft_member *member = &members[cursor->members++];
         message->members[message->members_count++] = (lockfs_Member){member->id, member->voter};
@@ -93,6 +98,10 @@ static bool restore_node(struct replica *replica, struct node_restoring *restori
     if (restoring->has_node || members_before + message->members_count > RAFT_MEMBERS_MAX)
         return false;
     restoring->has_node = message->members_count < MEMBERS_PER_RECORD;
+    replica->restored_terms = (struct term_starts){0};
+    for (pb_size_t i = 0; i < message->terms_count; i++)
+        replica->restored_terms.items[i] =
+            (struct log_position){message->terms[i].index, message->terms[i].term};
     restoring->members += message->members_count;
     if (replica->step->started)
         return true;

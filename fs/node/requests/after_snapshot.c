@@ -359,7 +359,7 @@ bool requests_reconcile(struct requests *requests)
         step_fail_outdated(requests->step);
         return true;
     }
-    /* Raft cannot compare a snapshot with the entries that it replaces, so check here that the
+    /* replica_check_applied() covers only the latest terms, so also check that the
      * voters still have this node's applied commands. If they do not, the leader would wait for
      * those commands forever, and the table could have claims for files that are closed. */
     if (session.seq < session_applied_seq(requests->session)) {

@@ -9,6 +9,7 @@
 #include "tests/lib/tap.h"
 
 enum { OLD_DISK = 4, PID = 100, GRANTS = 20 };
+enum { MANY_TERMS = 40 }; /* more than a snapshot lists */
 
 #define DECADES_MS INT64_C(1500000000000)
 
@@ -148,10 +149,47 @@ static void test_no_recorded_position(void)
     nodes_close(nodes);
 }
 
+/* Nodes 2 and 3 elect a leader that lacks the entries since node 2 was cloned. */
+static void elect_without_entries(void)
+{
+    nodes_cut(nodes, 1);
+    roll_back(2);
+    nodes_heal(nodes, 3);
+    nodes_elect(nodes, 1);
+}
+
+static void change_leader(int times)
+{
+    for (int i = 0; i < times; i++) {
+        nodes_transfer(nodes, nodes_leader(nodes) == 2 ? 3 : 2);
+        nodes_run(nodes, 50);
+    }
+}
+
+static void send_snapshot(void)
+{
+    grant_some(3);
+    nodes_make_snapshot(nodes, nodes_leader(nodes));
+    nodes_heal(nodes, 1);
+    nodes_run(nodes, 3000);
+}
+
+static void expect_stop(const char *what)
+{
+    const char *failed = nodes_at(nodes, 1)->failed;
+    tap_ok(failed && strstr(failed, "have lost entries"), "a snapshot that lacks %s stops the node",
+           what);
+    nodes_crash(nodes, 1, false);
+    nodes_start(nodes, 1);
+    nodes_run(nodes, 3000);
+    tap_ok(next_token(1), "the node serves after its restart (%s)", what);
+    nodes_close(nodes);
+}
+
 enum lost_entries { LOST_GRANT, LOST_RELEASE, LOST_BREAK, LOST_HANDOFF };
 
-/* Node 1 applies entries that the voters then lose. It catches up through a snapshot, which has no
- * entries that Raft could compare with its own. */
+/* Node 1 applies entries that the voters then lose. It catches up through a snapshot, whose list of
+ * terms does not reach back to them. */
 static void test_snapshot_after_loss(enum lost_entries lost, const char *what)
 {
     struct nodes_file held;
@@ -181,21 +219,93 @@ static void test_snapshot_after_loss(enum lost_entries lost, const char *what)
         nodes_release(nodes, &held);
     nodes_run(nodes, 200);
 
-    nodes_cut(nodes, 1);
-    roll_back(2);
-    nodes_heal(nodes, 3);
-    nodes_elect(nodes, 1);
-    grant_some(3);
-    nodes_make_snapshot(nodes, nodes_leader(nodes));
-    nodes_heal(nodes, 1);
-    nodes_run(nodes, 3000);
-    const char *failed = nodes_at(nodes, 1)->failed;
-    tap_ok(failed && strstr(failed, "have lost entries"), "a snapshot that lacks %s stops the node",
-           what);
+    elect_without_entries();
+    change_leader(MANY_TERMS);
+    send_snapshot();
+    expect_stop(what);
+}
+
+static bool holds(const struct nodes_file *file)
+{
+    uint64_t token;
+    return !nodes_at(nodes, file->at)->failed && nodes_token(nodes, file, &token) == 0;
+}
+
+/* The lost entry is a release by node 2, which has granted the lock to a waiter of node 1. In the
+ * snapshot, the token of that grant belongs to a claim on another lock. */
+static void test_reused_token(void)
+{
+    struct nodes_file files[3];
+    begin(3);
+    nodes_mkdir(nodes, 1, "other");
+    nodes_mkdir(nodes, 1, "unrelated");
+    for (uint32_t at = 1; at <= 2; at++)
+        nodes_open_file(nodes, at, "other", "file", PID, &files[at]);
+    nodes_flock(nodes, &files[2], NODE_FLOCK_EXCLUSIVE, false, PID);
+    nodes_ask_flock(nodes, &files[1], NODE_FLOCK_EXCLUSIVE, true, PID);
+    nodes_run(nodes, 200);
+    nodes_clone(nodes, 2, OLD_DISK);
+    nodes_cut(nodes, 3);
+    nodes_flock(nodes, &files[2], NODE_FLOCK_UNLOCK, false, PID);
+    nodes_run(nodes, 1000);
+    tap_ok(holds(&files[1]), "the waiter gets the lock");
+
+    elect_without_entries();
+    nodes_claim(nodes, 3, "unrelated", "claim", PID, &files[0]);
+    send_snapshot();
+    tap_ok(holds(&files[0]) && !holds(&files[1]),
+           "only the new owner of a reused token holds a lock");
+    expect_stop("a grant to a waiter");
+}
+
+/* The lost entry is a mkdir by node 2. Node 1 has a file open in that lock, whose id belongs to
+ * another lock in the snapshot. */
+static void test_reused_lock_id(bool restarts_live)
+{
+    struct nodes_file stale;
+    struct nodes_file held;
+    begin(3);
     nodes_crash(nodes, 1, false);
+    nodes_at(nodes, 1)->is_checkpointed = true;
     nodes_start(nodes, 1);
-    nodes_run(nodes, 3000);
-    tap_ok(next_token(1), "the node serves after its restart (%s)", what);
+    nodes_lead(nodes, 1);
+    nodes_run(nodes, 200);
+    nodes_clone(nodes, 2, OLD_DISK);
+    nodes_cut(nodes, 3);
+    nodes_mkdir(nodes, 2, "other");
+    nodes_open_file(nodes, 1, "other", "file", PID, &stale);
+
+    elect_without_entries();
+    nodes_mkdir(nodes, 3, "unrelated");
+    nodes_mkdir(nodes, 3, "other");
+    nodes_open_file(nodes, 3, "other", "file", PID, &held);
+    nodes_flock(nodes, &held, NODE_FLOCK_EXCLUSIVE, false, PID);
+    struct nodes_server *server = nodes_at(nodes, 1);
+    server->holds_snapshots = restarts_live;
+    send_snapshot();
+    if (restarts_live) {
+        /* The worker dies after it has stored the snapshot, but before it has installed it. */
+        server->snapshot = server->received;
+        server->received = (struct nodes_snapshot){0};
+        nodes_take_over(nodes, 1, 0);
+        nodes_run(nodes, 1000);
+    }
+    if (!server->failed)
+        nodes_flock(nodes, &stale, NODE_FLOCK_EXCLUSIVE, false, PID);
+    tap_ok(holds(&held) && !holds(&stale), "a reused lock id admits no second holder%s",
+           restarts_live ? " after a live restart" : "");
+    expect_stop(restarts_live ? "a mkdir before a live restart" : "a mkdir");
+}
+
+static void test_snapshot_without_loss(int terms)
+{
+    begin(3);
+    nodes_cut(nodes, 1);
+    nodes_elect(nodes, 1);
+    change_leader(terms - 1);
+    send_snapshot();
+    tap_ok(nodes_at(nodes, 1)->snapshot.index && next_token(1),
+           "a node that has only missed %d terms continues from a snapshot", terms);
     nodes_close(nodes);
 }
 
@@ -281,6 +391,11 @@ int main(void)
     test_snapshot_after_loss(LOST_RELEASE, "a release");
     test_snapshot_after_loss(LOST_BREAK, "the end of a broken claim");
     test_snapshot_after_loss(LOST_HANDOFF, "the end of a wait");
+    test_reused_token();
+    test_reused_lock_id(false);
+    test_reused_lock_id(true);
+    test_snapshot_without_loss(2);
+    test_snapshot_without_loss(MANY_TERMS);
     test_reboots((int64_t[]){0, 0, 0}, "right clocks");
     test_reboots((int64_t[]){-DECADES_MS, -DECADES_MS, -DECADES_MS}, "all clocks decades behind");
     test_reboots((int64_t[]){DECADES_MS, -DECADES_MS, 0}, "clocks decades apart");

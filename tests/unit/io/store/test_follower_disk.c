@@ -16,7 +16,8 @@
 #include "fs/io/store/snapshot_file.h"
 #include "fs/io/store/snapshot_file_internal.h"
 #include "fs/io/store/wal.h"
-#include "fs/node/node.h"
+#include "fs/node/node_internal.h"
+#include "fs/node/replicated_log/replica_internal.h"
 #include "fs/wire/peer_codec.h"
 #include "tests/lib/node_fixture.h"
 #include "tests/lib/powerless_disk.h"
@@ -433,12 +434,23 @@ static void send_append(struct follower *follower)
     deliver(follower, bytes, len);
 }
 
+/* Returns where the leader's latest terms up to `index` begin, as a snapshot lists them. */
+static struct term_starts terms_until(const struct leader *leader, uint64_t index)
+{
+    struct term_starts starts = {0};
+    for (size_t count = 0; index > 0 && count < TERMS_KEPT; index--)
+        if (leader->terms[index] != leader->terms[index - 1])
+            starts.items[count++] = (struct log_position){index, leader->terms[index]};
+    return starts;
+}
+
 /* The state is always the same one: here it is the log that counts. */
 static void make_snapshot(struct follower *follower, uint64_t index)
 {
     static struct snapshot_file__output output;
     struct powerless_disk *disk = powerless_disk_new(1);
     struct snapshot_file__path path = snapshot_file__path("/leader", index, "");
+    fixture->node->replica->terms = terms_until(&follower->leader, index);
     int error = snapshot_file__write(&output, powerless_disk_calls(disk), path.text, fixture->node,
                                      index, follower->leader.terms[index]);
     follower->sending_len = (size_t)powerless_disk_used(disk);
