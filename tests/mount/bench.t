@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""The benchmark runs, and refuses a data directory that is not on a real disk. Its results are not checked."""
+"""The benchmark runs, and refuses a data directory that is not on a real disk. Its results are not checked.
+Without FULL=1, only the benchmarks of one node and of everyday workloads run."""
 
 import os
 
@@ -40,7 +41,7 @@ def smoke(part):
 
 
 def test():
-    for part in TABLES:
+    for part in TABLES if os.environ.get("FULL") else ("node", "workloads"):
         t.note(part)
         smoke(part)
 
