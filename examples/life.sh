@@ -61,8 +61,8 @@ join()
     member=$1 newcomer=$2
     shift 2
     echo "$(name "$member")# lockfs member $*"
-    invitation=$(lockfs member --mount "$dir/$member" --print-only "$@") || fail "no join token"
-    start "$newcomer" --join "$invitation"
+    join_token=$(lockfs member --mount "$dir/$member" --print-only "$@") || fail "no join token"
+    start "$newcomer" --join "$join_token"
 }
 
 # These machines are gone, and so are their disks.

@@ -71,7 +71,7 @@ start()
     address=$(cat "$dir/address") || exit 1
     for node in 1 2 3; do
         stopped $node || continue
-        # Node 1 begins the cluster, and invites the others. Later starts know all from their data.
+        # Node 1 creates the cluster, and the others join it. Later starts know all from their data.
         join=
         if [ "$new" ] && [ $node != 1 ]; then
             until_true started $((node - 1))
@@ -93,10 +93,10 @@ start()
             return 1
         fi
     done
-    invite
+    print_suggestions
 }
 
-invite()
+print_suggestions()
 {
     cat <<END
 Three nodes serve locks: $dir/1, $dir/2, $dir/3. Try, in several terminals:

@@ -90,7 +90,7 @@ struct words display_end(const struct fields *run)
     static const char *const plain_ends[][2] = {{"running", "running"},
                                                 {"expired", "expired"},
                                                 {"lock_lost", "lock lost"},
-                                                {"machine_lost", "node lost"},
+                                                {"node_lost", "node lost"},
                                                 {"killed", "killed"}};
     struct words words = {"unknown"};
     uint64_t code = 0;

@@ -8,7 +8,7 @@
 /* The process names of the two helpers of `lockfs run`. The keeper holds the lock, and the signal
  * probe detects signals that were sent to the whole process group. */
 #define KEEPER_NAME "lockfs-keeper"
-#define PROBE_NAME  "lockfs-witness"
+#define PROBE_NAME  "lockfs-probe"
 
 /* Like fork(2), but the child gets the signal `number` when its parent ends. */
 pid_t child_fork_tied(int number);

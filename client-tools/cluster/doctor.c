@@ -95,7 +95,7 @@ static bool examine(const char *path, struct verdicts *ret_verdicts)
     doctor_judge(facts, ret_verdicts);
     if (!ret_verdicts->may_be_transient)
         return true;
-    print_message("a node may be starting, or an election under way; checking again in %d s",
+    print_message("a node may be starting, or an election in progress; checking again in %d s",
                   SETTLE_S);
     sleep(SETTLE_S);
     facts = doctor_gather(path);

@@ -301,7 +301,7 @@ static void judge_blocker(struct judge *judge)
     if (mount->blocker == BLOCKER_HANGS)
         add(judge, SEVERITY_WARNING,
             "opening a directory hangs, because the flock blocker does not answer\n"
-            "ps -o pid,stat,cmd $(pgrep lockfs-gate); in state T: kill -CONT PID");
+            "ps -o pid,stat,cmd $(pgrep lockfs-block); in state T: kill -CONT PID");
     if (mount->directory_waiter[0] != '\0')
         add(judge, SEVERITY_WARNING,
             "%s waits for flock of a directory, which lockfs never grants, because it would not "

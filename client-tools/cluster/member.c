@@ -75,7 +75,7 @@ static const struct action {
     {"add", 0, "--learner --ephemeral --only --uses --valid --address --print-only",
      print_join_token},
     {"replace", 1, "--valid --address --print-only", print_join_token},
-    {"invitations", 0, "--json", print_join_tokens},
+    {"join-tokens", 0, "--json", print_join_tokens},
     {"revoke", ANY, "--all", print_revoked},
     {"remove", SEVERAL, "--force", await_removal},
     {"leave", 0, "--force", await_removal},
@@ -127,7 +127,7 @@ static const struct option_row action_rows[] = {
     {"list", .help = "list the nodes (the default)"},
     {"add", .help = "print a join token for a new node"},
     {"replace", 0, "NAME", .help = "print a join token for a node that replaces NAME"},
-    {"invitations", .help = "list the join tokens that are still valid"},
+    {"join-tokens", .help = "list the join tokens that are still valid"},
     {"revoke", 0, "ID...", .help = "revoke join tokens"},
     {"remove", 0, "NAME...", .help = "remove nodes once they hold no more locks"},
     {"leave", .help = "remove this node in the same way"},
@@ -294,7 +294,7 @@ static int parse(int argc, char *argv[], struct options *options)
     if (options->action != NULL && options->action->arguments == ANY &&
         options->all == (options->name != NULL))
         return refuse_usage(argv[0],
-                            "revoke needs either --all, or IDs from 'lockfs member invitations'");
+                            "revoke needs either --all, or IDs from 'lockfs member join-tokens'");
     return -1;
 }
 
@@ -310,8 +310,8 @@ static const struct member *find_member(const struct member_list *members, const
 
 static void describe_state(const struct member *row, char *text, size_t size)
 {
-    if (row->silent_s >= 2) {
-        snprintf(text, size, "down %s", display_seconds(row->silent_s).text);
+    if (row->down_s >= 2) {
+        snprintf(text, size, "down %s", display_seconds(row->down_s).text);
         return;
     }
     snprintf(text, size, "%s",
@@ -525,7 +525,7 @@ static int change(const struct options *options)
             LIMIT_JOIN_TOKENS);
     if (error == ENOENT && answer[0] && options->action->finish == print_revoked) {
         return print_fatal(exit_code_of(error),
-                           "there is no join token %s; 'lockfs member invitations' lists them",
+                           "there is no join token %s; 'lockfs member join-tokens' lists them",
                            options->name);
     }
     if (error == EACCES || error == EPERM)
@@ -692,7 +692,7 @@ static int revoke_each(struct options *options)
         uint64_t id = id_of(*word);
         if (id == 0 && (!parse_number(*word, &id) || id == 0)) {
             print_message(
-                "'%s' is not the ID of a join token; 'lockfs member invitations' lists them",
+                "'%s' is not the ID of a join token; 'lockfs member join-tokens' lists them",
                 *word);
             code = EXIT_USAGE;
             continue;

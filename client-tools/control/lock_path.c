@@ -425,7 +425,7 @@ struct presence lock_path_presence(const struct lock_path *lock_path)
 {
     struct presence presence = {.type = NULL};
     char path[PATH_MAX];
-    char attribute[sizeof "user.lockfs.maker." + NAME_MAX];
+    char attribute[sizeof "user.lockfs.creator." + NAME_MAX];
     struct stat status;
 
     if (lock_path->file[0] == '\0')
@@ -439,7 +439,7 @@ struct presence lock_path_presence(const struct lock_path *lock_path)
     /* Read the attribute from the parent directory, since the kernel allows no user attributes on
      * symbolic links. */
     char *slash = strrchr(path, '/');
-    snprintf(attribute, sizeof attribute, "user.lockfs.maker.%s", slash + 1);
+    snprintf(attribute, sizeof attribute, "user.lockfs.creator.%s", slash + 1);
     slash[1] = '\0';
     if (getxattr(path, attribute, presence.creator, sizeof presence.creator - 1) < 0)
         presence.creator[0] = '\0';

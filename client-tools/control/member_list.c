@@ -10,8 +10,8 @@
 #include "control_file.h"
 
 /* The keys of the columns in JSON. */
-static const char *const keys[] = {"name",   "role",   "leads",   "state",    "address",
-                                   "behind", "claims", "version", "silent_s", "clock_permille",
+static const char *const keys[] = {"name",   "role",   "leads",   "state",  "address",
+                                   "behind", "claims", "version", "down_s", "clock_permille",
                                    "zone",   "only",   "refusal"};
 static_assert(sizeof keys / sizeof *keys == MEMBER_COLUMNS, "each column has a key");
 
@@ -31,7 +31,7 @@ static void read_columns(struct member *member)
                                   "self up down stuck disk-full disk-hangs fast-clock slow-clock");
     member->address = columns[MEMBER_ADDRESS];
     member->claims = strtoull(columns[MEMBER_CLAIMS], NULL, 10);
-    member->silent_s = strtoull(columns[MEMBER_SILENT], NULL, 10);
+    member->down_s = strtoull(columns[MEMBER_DOWN_SECONDS], NULL, 10);
     member->clock_permille = strtoll(columns[MEMBER_CLOCK], NULL, 10);
     member->version = optional(columns[MEMBER_VERSION]);
     member->zone = optional(columns[MEMBER_ZONE]);
@@ -69,7 +69,7 @@ static void print_json_field(struct json *json, const struct member *row, int co
         json_literal(json, keys[column], "null");
     else if (column == MEMBER_LEADS)
         json_literal(json, keys[column], row->leads == LEADS_LEADER ? "true" : "false");
-    else if (column == MEMBER_BEHIND || column == MEMBER_CLAIMS || column == MEMBER_SILENT ||
+    else if (column == MEMBER_BEHIND || column == MEMBER_CLAIMS || column == MEMBER_DOWN_SECONDS ||
              column == MEMBER_CLOCK)
         json_literal(json, keys[column], field);
     else

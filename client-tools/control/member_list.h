@@ -14,7 +14,7 @@ enum member_column {
     MEMBER_BEHIND,
     MEMBER_CLAIMS,
     MEMBER_VERSION,
-    MEMBER_SILENT,
+    MEMBER_DOWN_SECONDS,
     MEMBER_CLOCK,
     MEMBER_ZONE,
     MEMBER_ONLY,
@@ -46,7 +46,7 @@ struct member {
     enum member_state state;
     const char *address;
     uint64_t claims;
-    uint64_t silent_s;
+    uint64_t down_s;
     int64_t clock_permille;
     /* Each of these is NULL if its column in the list is "-". */
     const char *version, *zone, *only, *refusal;

@@ -523,5 +523,5 @@ void presence_print_json(struct json *json, const struct presence *presence)
     if (presence->type != NULL)
         json_string(json, "exists", presence->type);
     if (presence->creator[0] != '\0')
-        json_number_or_string(json, "maker", presence->creator);
+        json_number_or_string(json, "creator", presence->creator);
 }

@@ -29,8 +29,8 @@ static const struct {
     {"no_fencer", "would stop nobody: lockfsd could not set it up; see its log"},
     {"on_loss", "would stop nobody: the holder asked for a signal instead"},
     {"invisible", "would stop nobody: the holder is outside the PID namespace of lockfsd"},
-    {"unsigned", "would stop nobody: the lockfile does not contain its holder's PID, and the "
-                 "setting fence is not 'all'"},
+    {"no_pid", "would stop nobody: the lockfile does not contain its holder's PID, and the "
+               "setting fence is not 'all'"},
     {"data", "would stop nobody: the lockfile looks like data, and contains no PID"},
     {"manual", "would stop nobody: a manual lock has no process"},
     {"ended", "would stop nobody: no process of the holder was found"},

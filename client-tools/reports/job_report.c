@@ -30,7 +30,7 @@ static const struct {
 static const struct {
     const char *key;
     const char *note; /* shown after the job in the table, unless NULL */
-} states[] = {[JOB_OK] = {"well", NULL},
+} states[] = {[JOB_OK] = {"ok", NULL},
               [JOB_PAUSED] = {"paused", "paused"},
               [JOB_OVERDUE] = {"overdue", "OVERDUE"},
               [JOB_FAILED] = {"failed", NULL}};

@@ -17,7 +17,7 @@ metadata: {name: voter, namespace: lockfs}
 rules:
   - apiGroups: [""]
     resources: [secrets]
-    resourceNames: [voter-invitation, learner-invitation]
+    resourceNames: [voter-join-token, learner-join-token]
     verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -98,10 +98,10 @@ spec:
             requests: {cpu: 100m, memory: 128Mi}
           volumeMounts:
             - {name: data, mountPath: /var/lib/lockfs}
-            - {name: invitation, mountPath: /run/secrets/lockfs, readOnly: true}
+            - {name: join-token, mountPath: /run/secrets/lockfs, readOnly: true}
       volumes:
-        - name: invitation
-          secret: {secretName: voter-invitation, optional: true, defaultMode: 0400}
+        - name: join-token
+          secret: {secretName: voter-join-token, optional: true, defaultMode: 0400}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -24,7 +24,7 @@ spec:
           args:
             - --data=/var/lib/lockfs/data
             - --name=$(NODE)
-            - --join-file=/run/secrets/lockfs/invitation
+            - --join-file=/run/secrets/lockfs/join-token
             - --metrics-listen=[::]:7102
           env:
             - name: NODE
@@ -38,12 +38,12 @@ spec:
           volumeMounts:
             - {name: lockfs, mountPath: /run/lockfs, mountPropagation: Bidirectional}
             - {name: data, mountPath: /var/lib/lockfs}
-            - {name: invitation, mountPath: /run/secrets/lockfs, readOnly: true}
+            - {name: join-token, mountPath: /run/secrets/lockfs, readOnly: true}
       volumes:
         - name: lockfs
           hostPath: {path: /run/lockfs, type: DirectoryOrCreate}
         - name: data
           emptyDir: {}
         # The voters make and renew this Secret. Until it is there, the daemon refuses every lock.
-        - name: invitation
-          secret: {secretName: learner-invitation, optional: true, defaultMode: 0400}
+        - name: join-token
+          secret: {secretName: learner-join-token, optional: true, defaultMode: 0400}

@@ -31,6 +31,6 @@ enum {
 #define RTC_PATH "/sys/class/rtc/rtc0/since_epoch"
 
 /* The environment variable in which a join token can be passed. */
-#define JOIN_TOKEN_VARIABLE "LOCKFS_INVITATION"
+#define JOIN_TOKEN_VARIABLE "LOCKFS_JOIN_TOKEN"
 
 #endif

@@ -332,7 +332,7 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
     if (!error)
         error = self.file ? runner_open(loop, save, on_saved, &self, &self.saver) : -ENOMEM;
     if (error) {
-        report_warning("programs of this machine are not fenced: %s",
+        report_warning("programs on this node are not fenced: %s",
                        error == -EFBIG ? "the file size limit is too low (ulimit -f)"
                                        : strerror(-error));
         free(self.file);
@@ -448,7 +448,7 @@ void fencer_link_note_mount(struct fencer_link *self, bool is_new)
     if (is_on_top && sys_statx(AT_FDCWD, table->mount_point, AT_STATX_DONT_SYNC, 0, &status) == 0)
         table->device = makedev(status.stx_dev_major, status.stx_dev_minor);
     else
-        report_warning("programs of this machine are not fenced: the mount is hidden");
+        report_warning("programs on this node are not fenced: the mount is hidden");
     table->ended = FENCE_NO_CAUSE;
     name_table(table);
 }

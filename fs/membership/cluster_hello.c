@@ -89,7 +89,7 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
      * copies that were made at the same moment agree with each other, however old they are. */
     if (cluster->is_clone && theirs->is_clone) {
         snprintf(message, size,
-                 "the data directories of nodes %s and %s are both copies, and may be out of date; "
+                 "the data directories of nodes %s and %s are both clones, and may be out of date; "
                  "see 'Move a node' in the lockfs guide",
                  own.text, its.text);
         return CLUSTER_REFUSED;

@@ -35,7 +35,7 @@ RUNS = [
     ("Sun 03:00", "web1", "Sun 05:30", "exit", 0),
     ("Mon 03:00", "web1", "Mon 03:05", "exit", 1),
     ("Mon 03:06", "web2", "Mon 03:10", "exit", 1),
-    ("Tue 03:00", "web1", "Tue 03:05", "machine_lost", None),
+    ("Tue 03:00", "web1", "Tue 03:05", "node_lost", None),
     ("Tue 03:06", "web2", "Tue 03:20", "exit", 0),
     ("Wed 03:00", "web1", "Wed 17:00", "lock_lost", None),
     ("Wed 17:00", "web2", "Wed 17:10", "exit", 0),

@@ -89,8 +89,8 @@ def stopped(node, other):
 
 
 def not_stopped(node, other):
-    f.Job(node, "files/unsigned.lock", "mkdir $F && $WORK")
-    t.same([forecast(asked, "files/unsigned.lock")["why"] for asked in (node, other)], ["unsigned"] * 2,
+    f.Job(node, "files/no_pid.lock", "mkdir $F && $WORK")
+    t.same([forecast(asked, "files/no_pid.lock")["why"] for asked in (node, other)], ["no_pid"] * 2,
            "each machine says that a lockfile without a PID stops nobody")
     f.Job(node, "ctdb", "%s/examples/ctdb-mutex-helper $F | { head -c 1; $WORK; }" % t.REPOSITORY)
     t.same(forecast(node, "ctdb").get("why"), "on_loss", "the helper of CTDB is not paused before it can tell CTDB")

@@ -108,7 +108,7 @@ def test():
     subprocess.run(["cp", "-a", lone.data, lone.data + ".copy"], check=True)
     said = lone.eye().shell("mkdir {1}.copy; {0} -f --unguarded --data {2}.copy {1}.copy".format(
         t.LOCKFSD, lone.mount, lone.data)).stderr
-    t.ok("is a copy" in said and job.state() == "runs", "a daemon on a copy of the data kills no holder of the original")
+    t.ok("is a clone" in said and job.state() == "runs", "a daemon on a copy of the data kills no holder of the original")
     lone.stop_clock()
     s.send(lone, lone.server(), signal.SIGSTOP)
 

@@ -119,8 +119,8 @@ def stays(one, two):
            "a file made by touch can be locked by flock")
     t.same(two.ls("files"), ["F"], "a file stays after its flock has ended")
     t.same(sh(one, "set -C; exec 9>G; flock -n G true").returncode, 0, "O_EXCL in a file directory acquires no lock")
-    t.same(inside(two).getxattr("F", "user.lockfs.maker"), one.name.encode(),
-           "user.lockfs.maker names the node that made a file")
+    t.same(inside(two).getxattr("F", "user.lockfs.creator"), one.name.encode(),
+           "user.lockfs.creator names the node that made a file")
     sh(one, "mkdir d && echo 1 >d/pid && echo 2 >d/new && mv d/new d/pid")
     t.same(two.cat("files", "d", "pid"), "2\n", "a pid file is replaced by rename")
 

@@ -26,7 +26,7 @@ MACHINES_OF_A_HOST = """
     for n in $(seq "$1" "$2"); do
         data=$DISKS/$n
         mkdir "$data"
-        "$LOCKFSD" -f --alone --data "$data" --name "vm$n" --join-file "$INVITATION" "$MOUNT" &
+        "$LOCKFSD" -f --alone --data "$data" --name "vm$n" --join-file "$JOIN_TOKEN" "$MOUNT" &
         until findmnt -t fuse.lockfs "$MOUNT" >/dev/null; do kill -0 $!; sleep 0.02; done
         %s "vm$n"
         if [ $((n %% 8)) = 0 ]; then kill -KILL $!; wait $! || true; else kill $!; wait $!; fi
@@ -52,7 +52,7 @@ class Fleet:
         self.lost = []
         self.machines = 0
         self.names, self.tokens, self.join_token = (t.base() + "/" + name
-                                                    for name in ("hosts", "tokens", "invitation"))
+                                                    for name in ("hosts", "tokens", "join-token"))
         c.touch(self.names)
         for node in self.cluster:
             node.init.run("mount", "--bind", self.names, "/etc/hosts")
@@ -88,7 +88,7 @@ class Fleet:
     def script(self, node, text, *arguments):
         return c.Process(node.init, ["sh", "-ec", text, "sh", *map(str, arguments)], node.log_path,
                          {"LOCKFS": LOCKFS, "LOCKFSD": t.LOCKFSD, "MOUNT": node.mount,
-                          "DISKS": t.base(), "TOKENS": self.tokens, "INVITATION": self.join_token})
+                          "DISKS": t.base(), "TOKENS": self.tokens, "JOIN_TOKEN": self.join_token})
 
     def season(self, count, what, event):
         """So many machines come and go while the event happens."""

@@ -189,7 +189,7 @@ def own_cluster(first, node):
     os.unlink(node.path("job.lock"))
     pid = t.status(node)["pid"]
     code, said = node.lockfs("join", "nonsense")
-    t.same((code, "not a complete join token" in said, t.status(node)["pid"], os.path.exists(node.data + "/invited")),
+    t.same((code, "not a complete join token" in said, t.status(node)["pid"], os.path.exists(node.data + "/joining")),
            (t.EXIT_REFUSED, True, pid, False), "a malformed join token leaves a cluster of one as it was")
     t.same(node.lockfs("join", mistyped(join_token))[0], t.EXIT_REFUSED,
            "a cluster of one cannot join with a mistyped join token")

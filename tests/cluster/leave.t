@@ -87,7 +87,8 @@ def rolled_back(cluster, voter, node, clone):
     os.unlink(clone.data + "/original")
     clone.begun = True
     code, said = clone.refused(timeout_s=60)
-    t.same((code, "is a clone" in said), (t.EXIT_REFUSED, True), "an old clone of a learner that runs is stopped")
+    t.same((code, "machines is a clone" in said), (t.EXIT_REFUSED, True),
+           "an old clone of a learner that runs is stopped")
     t.same(c.held(holder, fd), number, "a learner keeps its claim when its clone is refused")
     holder.close(fd)
     shutil.rmtree(clone.data)

@@ -50,7 +50,7 @@ def hangs(one, three):
          "lockfs member says how to replace a voter that is down")
     metrics = dict(line.rsplit(" ", 1) for line in one.cat(".lockfs", "metrics").splitlines())
     t.same((metrics["lockfs_failures_tolerated"],
-            float(metrics['lockfs_peer_silent_seconds{peer="node3"}']) >= 3,
+            float(metrics['lockfs_peer_down_seconds{peer="node3"}']) >= 3,
             'lockfs_peer_lag_entries{peer="node2"}' in metrics), ("0", True, True), "the metrics show a voter that is down")
     code, said = one.member("lead", "node3")
     t.same((code, "is down" in said), (t.EXIT_REFUSED, True), "lockfs member lead refuses a hung voter at once")

@@ -78,7 +78,7 @@ def dying_machine():
            "one machine takes over from the dead one, and cron has nothing to mail")
     t.same(start(other, line)(), (75, ""), "a machine that comes later has nothing to do")
     t.same(t.cat(t.base() + "/ran"), "\n\n", "the job was started twice")
-    t.same(re.findall(r'"end":"(\w+)', leader.cat(".lockfs", "jobs")), ["machine_lost", "exit"],
+    t.same(re.findall(r'"end":"(\w+)', leader.cat(".lockfs", "jobs")), ["node_lost", "exit"],
            "`jobs` records a lost machine and then an exit")
     t.ok(t.comes_true(lambda: "short.lock" not in leader.cat("holders")), "the claim with --ttl has expired")
     t.ok("long.lock" in leader.cat("holders"), "a claim without --ttl keeps the TTL that the cluster had at its grant")

@@ -114,7 +114,7 @@ def old_copies(cluster):
         node.stop()
         copy_data(node)
         cluster.start(node)
-    t.ok(all(node.says("is a copy") for node in cluster), "all nodes are moved, one at a time")
+    t.ok(all(node.says("is a clone") for node in cluster), "all nodes are moved, one at a time")
     for node in cluster:
         node.kill()
     for node in cluster:
@@ -126,7 +126,7 @@ def old_copies(cluster):
         put_back(node)
     for node in cluster:
         node.start()
-    t.ok(t.comes_true(lambda: all("both copies" in node.log() for node in cluster)),
+    t.ok(t.comes_true(lambda: all("both clones" in node.log() for node in cluster)),
          "old copies of all nodes refuse each other")
     t.same(c.tries(two.eye(), two.path("x")), "ETIMEDOUT", "old copies of all nodes grant nothing")
     for node in cluster:
@@ -142,7 +142,7 @@ def old_copies(cluster):
          "a recovery raises the tokens by the age of the data too, so that a second one repeats none")
     two.stop()
     copy_data(two)
-    is_refused(two, "is a copy", "the only voter does not start on a copy")
+    is_refused(two, "is a clone", "the only voter does not start on a copy")
     is_refused(two, "abandon-", "--recover offers to recover a copy of a node that a recovery has made",
                "--recover", "--ignore-clock")
     os.unlink(two.data + "/original")

@@ -20,7 +20,7 @@ MANNERS = {
     "dotlockfile that tries again": 'dotlockfile -r 1 -i 0 -l $F && { work; dotlockfile -u $F; }',
     "noclobber": '(set -C; echo $$ >$F) && { work; rm -f $F; }',
 }
-LOCKFILES = ("a.lock", "files/a.lock", "files/d.lock", "hard.lck", "files/soft.PID", "LCK..tty", "unsigned.lock",
+LOCKFILES = ("a.lock", "files/a.lock", "files/d.lock", "hard.lck", "files/soft.PID", "LCK..tty", "no_pid.lock",
              "LOCK", "files/pid", "probed.lock", "dotnet.lock", "unwanted.pid")
 
 
@@ -130,7 +130,7 @@ def with_its_machine(cluster, dying, living):
     t.same(made.stderr, "", "lockfiles are made in every way")
     holder = dying.agent()
     holder.put(dying.path("files", "a.lock"), "", t.CLAIM)
-    holder.put(dying.path("unsigned.lock"), "host\n", t.CLAIM)
+    holder.put(dying.path("no_pid.lock"), "host\n", t.CLAIM)
     ordinary = ["t", "flocked.lock", "kept.lock", "Cargo.lock", "touched.lock", "files/lock", "daemon.pid"]
     dying.kill()
     dying.start()
@@ -157,9 +157,9 @@ def with_its_machine(cluster, dying, living):
     aside = says(living, "grep -lx host .lost-*").strip()
     t.ok('"value":"%s"' % aside in living.cat(".lockfs", "events"), "the event names the file that is set aside")
     tool = t.BUILD + "/lockfs"
-    t.ok("set aside as %s\n" % aside in says(living, tool + " log ./unsigned.lock"),
+    t.ok("set aside as %s\n" % aside in says(living, tool + " log ./no_pid.lock"),
          "lockfs log names the file that is set aside")
-    t.ok(" unsigned.lock " in says(living, tool + " log ./" + aside), "lockfs log finds the former name of that file")
+    t.ok(" no_pid.lock " in says(living, tool + " log ./" + aside), "lockfs log finds the former name of that file")
     t.ok("set aside" in says(living, tool + " status ./" + aside), "lockfs status explains that file")
     t.ok("may contain data: 1 in total" in says(living, tool + " doctor ."), "doctor counts the files that are set aside")
 

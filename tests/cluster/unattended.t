@@ -73,8 +73,8 @@ def cluster_comes_late(first, join_token):
     t.fails("ENONET", "open on a machine whose cluster is away", t.plain, node.path("x"))
     code, said = t.code_and_output([LOCKFS, "init", "--mount", node.mount])
     t.same((code, "configured to join" in said), (t.EXIT_REFUSED, True), "lockfs init is refused on a machine that is to join")
-    by_hand = node.join(LOCKFS_INVITATION=join_token)
-    t.ok(t.comes_true(lambda: "LOCKFS_INVITATION=xxx" in t.cat("/proc/%d/environ" % by_hand.pid)),
+    by_hand = node.join(LOCKFS_JOIN_TOKEN=join_token)
+    t.ok(t.comes_true(lambda: "LOCKFS_JOIN_TOKEN=xxx" in t.cat("/proc/%d/environ" % by_hand.pid)),
          "lockfs join wipes the join token from its environment")
     first.start()
     t.same(by_hand.wait(), 0, "lockfs join succeeds beside the daemon's own attempts")
@@ -86,15 +86,15 @@ def cluster_comes_late(first, join_token):
 def join_token_comes_late(first, join_token):
     """All have the same host name."""
     by_line, by_file = Machine(), Machine()
-    by_file.configure("join-file %s/invitation" % by_file.etc)
+    by_file.configure("join-file %s/join-token" % by_file.etc)
     for node in (by_line, by_file):
         t.ok(node.start().says("belongs to no cluster"), "a machine without a join token waits")
     by_line.configure("join " + join_token)
-    write(by_file.etc + "/invitation", join_token + "\n")
+    write(by_file.etc + "/join-token", join_token + "\n")
     t.ok(grants(by_line), "a waiting machine joins when conf.d gets a join token")
     t.ok(grants(by_file), "a waiting machine joins when its --join-file appears")
-    t.same(by_file.join("--file", by_file.etc + "/invitation").wait(), 0, "lockfs join --file succeeds on a member")
-    os.unlink(by_file.etc + "/invitation")
+    t.same(by_file.join("--file", by_file.etc + "/join-token").wait(), 0, "lockfs join --file succeeds on a member")
+    os.unlink(by_file.etc + "/join-token")
     t.ok(grants(by_file.restart()), "a member starts without its --join-file")
     by_file.stop()
     return by_line
@@ -131,10 +131,10 @@ def cloned(node):
 def cut_off(first):
     """The join token comes from the environment, and outlasts a reload."""
     join_token = first.invite("add", "--ephemeral", "--uses", "2")
-    node = Machine("name brief", environment={"LOCKFS_INVITATION": join_token}).start()
-    t.ok(grants(node) and t.comes_true(lambda: "brief" in names(first)), "LOCKFS_INVITATION lets a machine join")
+    node = Machine("name brief", environment={"LOCKFS_JOIN_TOKEN": join_token}).start()
+    t.ok(grants(node) and t.comes_true(lambda: "brief" in names(first)), "LOCKFS_JOIN_TOKEN lets a machine join")
     t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0,
-           "a machine that has joined by LOCKFS_INVITATION can be reloaded")
+           "a machine that has joined by LOCKFS_JOIN_TOKEN can be reloaded")
     pids = [node.process.pid, node.worker_pid()]
     t.ok(not any(shows(pid, join_token) for pid in pids), "ps does not show the join token")
     for pid in pids:
@@ -163,7 +163,7 @@ def systemd_waits(join_token):
 
 
 def listed(first):
-    return [line.split() for line in first.member("invitations")[1].splitlines()[1:]]
+    return [line.split() for line in first.member("join-tokens")[1].splitlines()[1:]]
 
 
 def wrong_terms(first):
@@ -184,7 +184,7 @@ def revoked(first, lasting):
            [["learner", "unlimited", "unlimited", "-", "-"], ["learner", "3", "2d23h", "-", "/ci"]],
            "open join tokens are listed, and those that are used up or expired are not")
     t.same(listed(first)[1][0], number, "a join token is listed under the ID that lockfs member add has printed")
-    code, said = first.member("invitations", "--json")
+    code, said = first.member("join-tokens", "--json")
     rows = json.loads(said) if code == 0 else []
     t.same([(row["role"], row["uses"], row["valid_s"] and row["valid_s"] > 86400, row["only"]) for row in rows],
            [("learner", None, None, None), ("learner", 3, True, "/ci")],
@@ -193,7 +193,7 @@ def revoked(first, lasting):
          "the ID of a join token is a string in JSON, since a double cannot hold it")
     user = t.Agent(uid=65534)
     t.same([user.shell("%s member --mount %s %s" % (t.for_all_users(LOCKFS), first.mount, words)).returncode
-            for words in ("invitations", "revoke --all")], [77, 77], "an ordinary user neither lists nor revokes")
+            for words in ("join-tokens", "revoke --all")], [77, 77], "an ordinary user neither lists nor revokes")
     t.same([first.member("revoke", *words)[0] for words in ([], ["--all", number], ["0"], ["all"], ["2"])],
            [64, 64, 64, 64, 66], "wrong arguments of revoke are refused")
     t.same((first.member("revoke", "2", number)[0], len(listed(first))), (66, 1),

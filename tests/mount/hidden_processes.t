@@ -132,7 +132,7 @@ class Blind(t.Node):
 def end_flock_blockers(device):
     """Both are stopped first, since each would replace the other."""
     pids = [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and
-            t.outcome(t.cat, "/proc/%s/comm" % pid) == "lockfs-gate\n" and
+            t.outcome(t.cat, "/proc/%s/comm" % pid) == "lockfs-block\n" and
             "LOCKFSD_FLOCK_BLOCKER=%d %s" % (device, t.base()) in t.outcome(t.cat, "/proc/%s/environ" % pid)]
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in pids:

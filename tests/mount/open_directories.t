@@ -20,7 +20,7 @@ def keepers(node):
     """The flock blocker that works, and then its twin."""
     parents = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
-        if t.outcome(t.cat, "/proc/%s/cmdline" % name) == "lockfs-gate\0" and \
+        if t.outcome(t.cat, "/proc/%s/cmdline" % name) == "lockfs-block\0" and \
                 " %s\0" % node.mount in t.outcome(t.cat, "/proc/%s/environ" % name):
             parents[int(name)] = t.outcome(t.cat, "/proc/%s/stat" % name).split()[3:4]
     return sorted(parents, key=lambda pid: any(parents[pid] == [str(other)] for other in parents))

@@ -245,8 +245,8 @@ def backup(node):
     restored = t.Node().start("--restore", saved, "--others-stopped")
     t.same(dict(job_of(restored, "/db"), id=None, deadline=None), dict(before, id=None, deadline=None),
            "a restored cluster has the records")
-    t.same(ends(restored, "/cut.lock")[-1][0], "machine_lost",
-           "a restored cluster records a run that was in progress as machine_lost")
+    t.same(ends(restored, "/cut.lock")[-1][0], "node_lost",
+           "a restored cluster records a run that was in progress as node_lost")
     t.put(restored.path(".lockfs", "jobs"), "forget /removed\n")
     if os.geteuid() == 0:
         history = restored.path(".lockfs", "history")
@@ -314,7 +314,7 @@ def health(node):
         t.ok(line_of(node, name).endswith(" paused"), "the list shows the pause: " + name)
         lockfs("unlock", node.path(name))
         t.same(state(name), (1, "overdue"), "a pause does not excuse a failure before it: " + name)
-    for command, wanted in (("false", (1, "failed")), ("true", (0, "well"))):
+    for command, wanted in (("false", (1, "failed")), ("true", (0, "ok"))):
         lockfs("run", "--record", node.path("recorded"), "--", command)
         t.same(state("recorded"), wanted, "a job without a period is judged by its last run: " + command)
     lockfs("run", "--once-per", "0 0 29 2 *", "--time-zone", "UTC", node.path("leap"), "--", "true")

@@ -183,7 +183,7 @@ def failed_join():
     t.ok(host not in listens_on(7104), "a learner opens no port, even with --listen")
     t.same(len(t.cat(node.path(".lockfs", "members")).splitlines()), 3, "the clone is a member of its own")
     t.same([one.stop() for one in (clone, other, node)], [0, 0, 0], "all three daemons stop with 0")
-    empty(other.data, "identity", "invited", "reserve")
+    empty(other.data, "identity", "joining", "reserve")
     refused(other, "a join with the rest of a member's data", "'cluster' is missing", options=join)
 
 

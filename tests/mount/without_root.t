@@ -136,7 +136,7 @@ def try_flock(who, path):
 
 def flock_blockers(mount):
     return [int(pid) for pid in filter(str.isdigit, os.listdir("/proc"))
-            if t.outcome(t.cat, "/proc/%s/cmdline" % pid) == "lockfs-gate\0" and
+            if t.outcome(t.cat, "/proc/%s/cmdline" % pid) == "lockfs-block\0" and
             " %s\0" % mount in t.outcome(t.cat, "/proc/%s/environ" % pid)]
 
 

@@ -329,7 +329,8 @@ void oracle_holders_entry(struct sim *sim, const struct lock_table *table,
     for (unsigned i = 0; i < HOLDERS_NAMES; i++)
         follow_name(&applied, i);
     if (contents != world->contents && !is_change_by_program(command))
-        sim_fail(sim, SIM_SAFETY, "command %d destroys unsigned bytes, or keeps a signed lockfile",
+        sim_fail(sim, SIM_SAFETY,
+                 "command %d destroys bytes without a PID, or keeps a lockfile with one",
                  (int)command->type);
     world->contents = contents;
     note_records(&applied);

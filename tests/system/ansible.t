@@ -72,9 +72,9 @@ def creation(site):
         box.check(HAS_NO_CLUSTER, "the refused runs have created no cluster")
     t.ok(site.play("the playbook succeeds on all hosts", "-vvvv") > 0, "the first full run reports changes")
     site.has_roles("voter voter voter", "the three hosts vote in one cluster")
-    before = web1.output("cat /var/lib/lockfs/lock; lockfs member invitations")
+    before = web1.output("cat /var/lib/lockfs/lock; lockfs member join-tokens")
     t.same(site.play("a second run succeeds"), 0, "the second run reports no change")
-    t.same(web1.output("cat /var/lib/lockfs/lock; lockfs member invitations"), before,
+    t.same(web1.output("cat /var/lib/lockfs/lock; lockfs member join-tokens"), before,
            "the second run neither reloads the daemon nor issues a join token")
 
 

@@ -81,8 +81,8 @@ def test():
     tokens = [first.check(TOKEN, "a container that was there before the daemon gets a lock, as an ordinary user")]
     check_empty_image(first)
 
-    second.environment["LOCKFS_INVITATION"] = first.must("podman exec lockfsd lockfs member add --learner --print-only")
-    second.must(DAEMON % ("-e LOCKFS_INVITATION", "--drain-timeout 1"))
+    second.environment["LOCKFS_JOIN_TOKEN"] = first.must("podman exec lockfsd lockfs member add --learner --print-only")
+    second.must(DAEMON % ("-e LOCKFS_JOIN_TOKEN", "--drain-timeout 1"))
     tokens.append(second.soon(TOKEN, "a second machine joins by a join token in the environment"))
 
     second.check(DOCTOR % "'fence +ok +fencing is on'", "the doctor says that fencing works with --pid=host")

@@ -51,7 +51,7 @@ def survives(box, before, script, name=None):
 def restarts(box):
     before = hold(box)
     box.run("""systemd-run -u reader python3 -c 'import os, signal; os.open("/locks", os.O_DIRECTORY); signal.pause()'""")
-    box.soon("pgrep lockfs-gate", "an open directory keeps the flock blocker running")
+    box.soon("pgrep lockfs-block", "an open directory keeps the flock blocker running")
     for script in ("systemctl restart lockfsd", "systemctl try-restart lockfsd", "systemctl reload lockfsd",
                    "kill -9 " + SERVER, "kill -9 " + SUPERVISOR, "kill -9 %s %s" % (SUPERVISOR, SERVER),
                    "systemctl daemon-reexec; systemctl restart lockfsd"):

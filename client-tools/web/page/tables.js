@@ -27,7 +27,7 @@ function emptyNote(view, source, ifNone) {
 function nodeCard({ model }, member) {
   const facts = [member.role === "voter" ? "voter" : `${member.role}, no vote`, member.leads && "leader",
     member.zone && `zone ${member.zone}`, member.claims > 0 && counted(member.claims, "claim")];
-  const state = isDown(member) && member.silent_s ? `${member.state} ${duration(1000 * member.silent_s)}` : member.state;
+  const state = isDown(member) && member.down_s ? `${member.state} ${duration(1000 * member.down_s)}` : member.state;
   const title = [member.address, member.version && `version ${member.version}`, member.refusal].filter(Boolean).join(", ");
   return html("li", { "data-key": member.name, class: !isWell(member) && "unwell", title },
     html("div", {}, nodeName(model, member.name), " ",

@@ -389,7 +389,7 @@ static bool is_needed(struct blocker *self)
     /* Wait until a new worker is serving or the mount is gone, by sending a dummy FUSE request. The
      * previous worker may have left an OPENDIR reply for the next worker to send, and the search
      * below cannot see that open directory until then. */
-    fgetxattr(fd, "security.gate", NULL, 0);
+    fgetxattr(fd, "security.blocker", NULL, 0);
     if (self->last_found[0] && is_directory_of_mount(self, AT_FDCWD, self->last_found))
         return true;
     if (self->opaque && is_own_but_opaque(self->opaque))

@@ -32,7 +32,7 @@
 #define FLOCK_BLOCKER_VARIABLE "LOCKFSD_FLOCK_BLOCKER"
 /* The process name. It differs from the daemon's, so that `killall -9 lockfsd` does not release the
  * blocking flocks. */
-#define FLOCK_BLOCKER_NAME "lockfs-gate"
+#define FLOCK_BLOCKER_NAME "lockfs-block"
 /* The worker recognizes the blocker's own FUSE requests by UID 0 with this GID, which only root can
  * assume. */
 #define FLOCK_BLOCKER_GID UINT32_C(0xffff4c47)

@@ -463,7 +463,7 @@ static int check_is_new(const struct opening *opening, const char *missing)
 {
     static const char *const expected[] = {
         ".",        "..",      "lock",     "identity.new", "holders", "original", "lost+found",
-        "identity", "invited", "unserved", "tags",         "host",    NULL};
+        "identity", "joining", "unserved", "tags",         "host",    NULL};
     bool rest = false; /* the directory has files left over from a node */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;
@@ -672,10 +672,10 @@ int data_dir_resume_join(const struct data_dir *data_dir, struct join_attempt *a
 
     if (!data_dir->is_replacing)
         return 0;
-    if (disk_read_file(data_dir->directory, "invited", stored, sizeof stored) != sizeof *attempt ||
+    if (disk_read_file(data_dir->directory, "joining", stored, sizeof stored) != sizeof *attempt ||
         memcmp(stored, attempt, offsetof(struct join_attempt, secret)) != 0 ||
         data_dir->is_of_other_machine)
-        return disk_replace_file(data_dir->directory, "invited", "identity.new", attempt,
+        return disk_replace_file(data_dir->directory, "joining", "identity.new", attempt,
                                  sizeof *attempt);
     memcpy(attempt, stored, sizeof *attempt);
     return 0;
@@ -694,7 +694,7 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
         return error;
     if (data_dir->has_old_data) {
         error = data_dir->discards_old_data ? delete_files(data_dir->directory, path, is_of_member)
-                                            : set_aside(&opening, former, "invited");
+                                            : set_aside(&opening, former, "joining");
         if (error)
             return error;
         data_dir->has_old_data = data_dir->has_log = false;
@@ -755,12 +755,12 @@ int data_dir_set_unserved(const struct data_dir *data_dir, bool is_unserved)
 
 bool data_dir_is_invited(int directory)
 {
-    return has_file(directory, "invited");
+    return has_file(directory, "joining");
 }
 
 int data_dir_set_invited(int directory, bool is_invited)
 {
-    return set_mark(directory, "invited", is_invited);
+    return set_mark(directory, "joining", is_invited);
 }
 
 int data_dir_begin_replacing(const char *path, char *message, size_t size)

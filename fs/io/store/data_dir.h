@@ -9,7 +9,7 @@
  *                    which change if the files are copied, and the machine-id(5), which changes
  *                    if the whole disk is cloned. It may instead say "rolled back".
  *     tags           this machine's current and earlier tags (fs/base/machine_tags.h)
- *     invited        a join has started but not succeeded. The daemon must neither create a
+ *     joining        a join has started but not succeeded. The daemon must neither create a
  *                    cluster nor continue a cluster that consists of this node alone.
  *     replacing      `lockfs restore`, `recover` or `join --force` was confirmed but has not
  *                    finished. A starting daemon ignores the data and waits for that command.
@@ -37,7 +37,7 @@ struct data_dir {
     uint64_t identity; /* random number that identifies the node; not 0 */
     bool made;         /* the directory is new, so fencing tokens start at 1 */
     bool has_log;
-    bool is_invited; /* a join is unfinished: the file `invited` exists */
+    bool is_invited; /* a join is unfinished: the file `joining` exists */
     /* `lockfs restore`, `recover` or `join --force` is unfinished: the file `replacing` exists. */
     bool is_replacing;
     bool is_in_use;    /* locked by another process; set only by data_dir_peek() */
@@ -97,11 +97,11 @@ int data_dir_inherit(const char *path, int lock_file, char *message, size_t size
                      struct data_dir *ret_data_dir);
 
 /*
- * Creates the file `invited`. Call this before each attempt to join a cluster, and then set a new
+ * Creates the file `joining`. Call this before each attempt to join a cluster, and then set a new
  * identity, because the machine may have been cloned since an earlier attempt. Nothing else is
  * modified, so a failed join loses no data.
  *
- * Refuses a directory that is not writable, or that has data but neither `invited` nor `replacing`.
+ * Refuses a directory that is not writable, or that has data but neither `joining` nor `replacing`.
  * Returns 0, or a negative errno with an explanation in `message`.
  */
 int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *message, size_t size);
@@ -111,7 +111,7 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
  * retry with the same identity, because the cluster may already have admitted that node and used up
  * the join token.
  *
- * data_dir_resume_join() overwrites `attempt` with the attempt stored in the file `invited`,
+ * data_dir_resume_join() overwrites `attempt` with the attempt stored in the file `joining`,
  * provided that both have the same join token and the directory is not another machine's. Otherwise
  * it stores `attempt` in that file. It does nothing for a join that is not forced. Returns 0 or a
  * negative errno.
@@ -142,7 +142,7 @@ void data_dir_discard(const struct data_dir *data_dir, const char *path);
  * new. Returns 0 or a negative errno. */
 int data_dir_set_unserved(const struct data_dir *data_dir, bool is_unserved);
 
-/* The file `invited` marks an unfinished join. data_dir_is_invited() tests whether it exists.
+/* The file `joining` marks an unfinished join. data_dir_is_invited() tests whether it exists.
  * data_dir_set_invited() creates or removes it, and returns 0 or a negative errno. The directory
  * need not be locked. */
 bool data_dir_is_invited(int directory);

@@ -61,7 +61,7 @@ void control__add_fence_metrics(const struct requests *requests, struct text *te
                         "The setting fence; 0: off, 1: on, 2: all.", NULL,
                         session_settings(requests->session).fence);
     control__add_sample(text, "gauge", "lockfs_fence_paused",
-                        "Holders that are paused on this machine.", NULL, local.paused);
+                        "Holders that are paused on this node.", NULL, local.paused);
     control__add_sample(text, "counter", "lockfs_fence_resumes_total",
                         "Holders that resumed after a pause, in the whole cluster.", NULL,
                         counts->resumes);

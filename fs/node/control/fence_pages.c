@@ -96,7 +96,7 @@ static bool add_next_lockfile(struct page *page)
               : mode == FENCE_OFF                             ? "off"
               : is_here && !requests->step->config.has_fencer ? "no_fencer"
               : !lockfile.process.pid                         ? "invisible"
-              : mode != FENCE_ALL && !lockfile.has_pid        ? "unsigned"
+              : mode != FENCE_ALL && !lockfile.has_pid        ? "no_pid"
               : key && !lockfile.has_pid                      ? "data"
                                                               : "earlier");
     control__end_json(&json, page->text);

@@ -158,7 +158,7 @@ enum verb {
     VERB_LEAD,
     VERB_MOVE,
     VERB_REKEY,
-    VERB_INVITATIONS,
+    VERB_JOIN_TOKENS,
     VERB_REVOKE,
     VERBS
 };
@@ -285,7 +285,7 @@ static bool parse_option(struct span *line, struct order *order)
 static bool parse_order(struct span line, struct order *order)
 {
     static const char *const verbs[VERBS] = {"add",  "replace", "remove",      "leave", "lead",
-                                             "move", "rekey",   "invitations", "revoke"};
+                                             "move", "rekey",   "join-tokens", "revoke"};
     *order = (struct order){.address = {"", 0},
                             .uses = 1,
                             .valid_ms = VALID_MS_DEFAULT,
@@ -562,7 +562,7 @@ int control__write_members(struct requests *requests, const struct node_request 
         set_answer(requests, reader, false, "");
         return inflight__submit(requests, request, &command, 0, false);
     }
-    if (order.verb == VERB_INVITATIONS)
+    if (order.verb == VERB_JOIN_TOKENS)
         list_join_tokens(requests, reader);
     else
         give_task(requests, &(struct node_member_task){

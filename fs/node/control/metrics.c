@@ -185,7 +185,7 @@ static void add_peers(const struct requests *requests, struct text *text)
 {
     add_for_voters(requests, text, VOTER_ROUND_TRIP, "lockfs_peer_round_trip_seconds",
                    "Round trip time to another voter, as recently measured by the kernel.");
-    add_for_voters(requests, text, VOTER_HEARTBEAT_AGE, "lockfs_peer_silent_seconds",
+    add_for_voters(requests, text, VOTER_HEARTBEAT_AGE, "lockfs_peer_down_seconds",
                    "Time since another voter that is down was last heard; 0 while it is up.");
     add_for_voters(
         requests, text, VOTER_LAG, "lockfs_peer_lag_entries",

@@ -65,10 +65,10 @@ static int described_claim(const struct requests *requests, const struct node_re
 
 /* Returns the node that created the file, or 0 if the request is for another attribute or the node
  * is unknown. The kernel does not pass on such requests for a symbolic link, so a directory also
- * has an attribute "maker.NAME" for each name in it. */
+ * has an attribute "creator.NAME" for each name in it. */
 static uint64_t asked_creator(const struct requests *requests, const struct node_request *request)
 {
-    static const char prefix[] = NAMES_XATTR_PREFIX "maker.";
+    static const char prefix[] = NAMES_XATTR_PREFIX "creator.";
     const size_t len = sizeof prefix - 1;
     const struct span name = request->name;
     uint64_t id = local__ordinary_inode(requests, request->inode);
@@ -76,7 +76,7 @@ static uint64_t asked_creator(const struct requests *requests, const struct node
     if (name.len > len && memcmp(name.data, prefix, len) == 0)
         id =
             lock_table_look_up(requests->table, id, (struct span){name.data + len, name.len - len});
-    else if (!text_equals(name, NAMES_XATTR_PREFIX "maker") || !(request->inode & TREE_ORDINARY))
+    else if (!text_equals(name, NAMES_XATTR_PREFIX "creator") || !(request->inode & TREE_ORDINARY))
         return 0;
     return lock_table_get_inode(requests->table, id, &file) ? file.creator : 0;
 }

@@ -749,7 +749,7 @@ void lock_table__end_run(struct applying *applying)
 static enum run_end end_by(const struct command *command, enum effect_cause cause)
 {
     if (command->type == COMMAND_DECLARE_DEAD || cause == CAUSE_EXPIRED)
-        return RUN_MACHINE_LOST;
+        return RUN_NODE_LOST;
     return cause == CAUSE_FORCED || cause == CAUSE_LOST || cause == CAUSE_STOPPED ||
                    cause == CAUSE_INCARNATION
                ? RUN_LOCK_LOST
@@ -798,7 +798,7 @@ void lock_table__break_run(struct lock_table *table, uint64_t token)
 static void correct_end(struct applying *applying, uint32_t slot)
 {
     struct run *run = run_at(applying->table, slot);
-    if (run->node != applying->command->node || run->end != RUN_MACHINE_LOST)
+    if (run->node != applying->command->node || run->end != RUN_NODE_LOST)
         return;
     run->end = RUN_LOCK_LOST;
     applying->sink(applying->context, &(struct effect){.type = EFFECT_RUN_ENDED,

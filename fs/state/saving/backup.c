@@ -740,7 +740,7 @@ static bool restore_run(struct lock_table *table, struct backup_restoring *resto
     run->id = table->next_id++;
     run->job = lock_table__job_by_id(table, restoring->cursor.job);
     if (run->job && run->end == RUN_IN_PROGRESS) {
-        run->end = RUN_MACHINE_LOST;
+        run->end = RUN_NODE_LOST;
         run->stop_ms = restoring->time_ms > run->start_ms ? restoring->time_ms : run->start_ms;
         job_at(table, run->job)->failures++;
     }

@@ -77,7 +77,7 @@ static bool write_join_token(void *context, struct join_token *join_token,
     struct host *host = context;
 
     mix_secret(key->bytes, join_token->number, join_token->secret);
-    strcpy(ret_text, "invitation");
+    strcpy(ret_text, "join-token");
     host->run.made_join_token = *join_token;
     oracle_invited(host, join_token->number);
     return true;

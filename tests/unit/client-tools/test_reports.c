@@ -118,7 +118,7 @@ static void a_week(void)
 {
     begin_job("path=/n period=day", 7, 6);
     add_run(0, "end=exit code=0");
-    add_run(1, "end=machine_lost");
+    add_run(1, "end=node_lost");
     add_run(1, "end=exit code=0");
     add_run(2, "end=exit code=3");
     add_run(2, "end=signal code=9");

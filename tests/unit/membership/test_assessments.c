@@ -123,7 +123,7 @@ static void test_learner(void)
     machine_start(learner);
     membership_refused(learner->run.membership, 1, PEER_REFUSED_CLONE, "still runs");
     machine_finish_writes(learner);
-    tap_ok(learner->file.outdated && machine_said(learner, "is a clone"),
+    tap_ok(learner->file.outdated && machine_said(learner, "machines is a clone"),
            "a rolled-back learner whose original runs stops for good, and calls itself a clone");
     learner->file.outdated = false;
     machine_start(learner);

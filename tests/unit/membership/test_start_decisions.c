@@ -299,7 +299,7 @@ static void test_first_starts(void)
            "a node that has joined counts its first start");
     site_close(machine->site);
     machine = machine_with(LEARNER | ROLLED_BACK);
-    tap_ok(machine_start(machine) == 0 && !machine_said(machine, "is a copy"),
+    tap_ok(machine_start(machine) == 0 && !machine_said(machine, "is a clone"),
            "a learner that is rolled back is not reported as a clone");
     site_close(machine->site);
     struct site *site = site_open(1, 0, 0);

@@ -366,7 +366,7 @@ static void test_ended_for_good(bool is_asked_for)
         nodes_run(nodes, NODE_AWAY_MS_DEFAULT * 5 / 8);
     }
     const char *when = is_asked_for ? "after F_GETLK" : "at `away`, despite a new leader";
-    tap_ok(!claims(nodes) && shows(nodes, ".lockfs", "jobs", "\"end\":\"machine_lost\""),
+    tap_ok(!claims(nodes) && shows(nodes, ".lockfs", "jobs", "\"end\":\"node_lost\""),
            "the claim and its run have ended %s", when);
     nodes_heal(nodes, N);
     nodes_run(nodes, 3000);

@@ -70,9 +70,8 @@ static void test_success_while_cut_off(uint64_t away_ms, const char *when)
     tap_equal(succeed(nodes, &file), 0, "a node that is cut off %s takes the end at once", when);
     nodes_release(nodes, &file);
     nodes_run(nodes, away_ms);
-    tap_ok(
-        shows(nodes, away_ms > NODES_TTL_MS ? "\"end\":\"machine_lost\"" : "\"end\":\"running\""),
-        "the other nodes do not see the success of a node cut off %s", when);
+    tap_ok(shows(nodes, away_ms > NODES_TTL_MS ? "\"end\":\"node_lost\"" : "\"end\":\"running\""),
+           "the other nodes do not see the success of a node cut off %s", when);
     heal(nodes);
     tap_ok(shows(nodes, "\"done\":1") && shows(nodes, "\"failures\":0"),
            "the success counts after the node was away %s", when);

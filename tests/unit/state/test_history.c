@@ -299,7 +299,8 @@ static void test_renamed_lockfiles(void)
 static void test_changes(void)
 {
     begin();
-    tap_ok(has("member one joined\nmember invited one 0 9 asker\nmember 10.0.0.9 admitted one\n"
+    tap_ok(has("member one joined\nmember join_token_created one 0 9 asker\n"
+               "member 10.0.0.9 admitted one\n"
                "member two joined\n"),
            "a join token and a join are recorded");
     const uint64_t lock = make_lock(LOCK_TABLE_ROOT, "a");

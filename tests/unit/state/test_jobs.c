@@ -236,7 +236,7 @@ static void test_ends(void)
     int64_t token = hold("a");
     begin_run(token, on_day(TODAY));
     expire(1, token);
-    tap_equal(last_end("a"), RUN_MACHINE_LOST, "a claim that expires ends its run: machine_lost");
+    tap_equal(last_end("a"), RUN_NODE_LOST, "a claim that expires ends its run: node_lost");
     say_of(COMMAND_LOSE, token);
     tap_equal(last_end("a"), RUN_LOCK_LOST,
               "the end becomes lock_lost when the node reports the loss");
@@ -253,7 +253,7 @@ static void test_ends(void)
     begin_run(token = hold("dead"), on_day(TODAY));
     revoke_claim(token);
     say_of(COMMAND_DECLARE_DEAD, token);
-    tap_equal(last_end("dead"), RUN_MACHINE_LOST, "a machine that is declared dead is lost");
+    tap_equal(last_end("dead"), RUN_NODE_LOST, "a machine that is declared dead is lost");
     run("b", TODAY, 1);
     revoke_claim(token = hold("b"));
     tap_equal(begin_run(token, on_day(TODAY)), -ESTALE, "no run begins under a revoked claim");
@@ -475,7 +475,7 @@ static void test_backups(void)
                job_of("a b")->last_success_ms == success_ms && job_of("a b")->uid == ALICE &&
                job_of("a b")->lock == LOCK_TABLE_ROOT,
            "a backup keeps a job's runs, owner and lock");
-    tap_ok(last_end("c") == RUN_MACHINE_LOST && job_of("c")->failures == 1 &&
+    tap_ok(last_end("c") == RUN_NODE_LOST && job_of("c")->failures == 1 &&
                job_attempts(job_of("c")) == 1,
            "a run that was in progress is an attempt whose machine was lost");
 }

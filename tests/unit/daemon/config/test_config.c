@@ -580,9 +580,9 @@ static void test_sources_of_join_tokens(void)
     parse_file(in_file, strlen(in_file), "--config");
     tap_ok(is_invited_to(1) && !config_handover(&config),
            "a join token is read from the configuration");
-    setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
+    setenv("LOCKFS_JOIN_TOKEN", "a:2/q" CODE, 1);
     parse_file(in_file, strlen(in_file), "--config");
-    tap_ok(is_invited_to(2) && !getenv("LOCKFS_INVITATION"),
+    tap_ok(is_invited_to(2) && !getenv("LOCKFS_JOIN_TOKEN"),
            "a join token in the environment wins, and is removed from the environment");
     const struct join_token whole = config.join_token;
     putenv(config_handover(&config));
@@ -596,7 +596,7 @@ static void test_sources_of_join_tokens(void)
     accepted(line);
     tap_ok(config.joins && !config.join_token.number, "a missing --join-file begins no cluster");
     put_in_base("join-token", "a:3/q" CODE "\n");
-    setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
+    setenv("LOCKFS_JOIN_TOKEN", "a:2/q" CODE, 1);
     accepted(line);
     tap_ok(is_invited_to(3), "--join-file counts before the environment");
     put_in_base("join-token", "a:3/q");
