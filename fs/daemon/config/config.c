@@ -710,6 +710,10 @@ static bool find_join_token(struct option_parser *parser)
     struct config *config = &parser->config;
     const struct problem *problem = &parser->problem;
 
+    /* If the name that 0.10.0 used were ignored, a new node would start a cluster of its own, and
+     * grant the same locks as the cluster that it was meant to join. */
+    if (getenv("LOCKFS_INVITATION"))
+        return complain(problem, "LOCKFS_INVITATION has been renamed to " JOIN_TOKEN_VARIABLE);
     return take_variable(JOIN_TOKEN_VARIABLE, !parser->joins_by_argument, config, problem) &&
            take_variable(HANDOVER, true, config, problem) &&
            (!config->join_file[0] || read_join_file(config, problem));

@@ -603,6 +603,9 @@ static void test_sources_of_join_tokens(void)
     refused(line, "join-token: this is not a complete join token");
     in_base("join-token", line);
     remove(line);
+    setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
+    refused("--data /nowhere/d /m", "renamed to LOCKFS_JOIN_TOKEN");
+    unsetenv("LOCKFS_INVITATION");
 }
 
 static void test_help(void)
