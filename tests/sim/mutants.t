@@ -1,12 +1,11 @@
 #!/usr/bin/python3 -B
-"""The simulator must detect each mutant (a deliberate bug in the Raft core, the node or the daemon).
-With FULL=1, each run is repeated without the mutant and must then pass.
+"""The simulator must detect each mutant (a deliberate bug in the Raft core, the node or the daemon), in a run that
+passes without the mutant.
 
 The search begins at the seed in known_seeds. After a change of the node or the simulator a seed stands
 for another run, and the search then takes longer, until search_mutants --write has renewed that file."""
 
 import functools
-import os
 import re
 
 from sim_test import done, ok, run, SIM, TESTS
@@ -41,8 +40,6 @@ def test_mutant(name, seed, *options):
             seed = search.stdout.split()[-1]
             result = run(MUTANTS, "--mutant", name, "--seed", seed, *options)
     ok(is_found(result, options), " ".join(["--seed", seed, *options, "finds", name]), result.stdout)
-    if not os.environ.get("FULL"):
-        return
     without = run_without_mutant(seed, *options)
     ok(without.returncode == 0, "the seed that finds a mutant passes without it", without.stdout)
 
