@@ -13,6 +13,17 @@ COUNTERS = ("machines_joined", "machines_removed", "machines_moved", "keys_chang
             "clones_accepted", "clones_refused", "learners_started_over", "stores_failed", "stores_lost", "lies",
             "recoveries")
 
+# Seeds on which a soak run has failed, and the behaviour that each one checks.
+SOAK_SEEDS = {
+    "1798663754000593": "a daemon may stop while it stores the switch to a new key",
+    "1798667231001197": "`member move` reunites voters whose addresses have all changed",
+    "1798742583002875": "a spare that has met a failed clone of the leader grants locks again",
+    "1798755337000356": "a learner notices that a snapshot lacks its commands",
+    "1798755337001502": "a learner stays with the clone that has replaced the only voter",
+    "1798755337001552": "a voter keeps offered keys while a member has sent a hello but no ping",
+    "1798760906001452": "an idle voter stores the log position of a peer that stops responding",
+}
+
 
 def simulate(*options):
     return run(SIM, "--kind", "daemon", *options)
@@ -33,18 +44,7 @@ ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) 
    "daemons meet copies, liars and overlapping changes of the key, and recover", result.stdout)
 result = simulate("--seed", "318")
 ok(result.returncode == 0, "a daemon that stops accepts no copy while it hears the original", result.stdout)
-result = simulate("--seed", "1798663754000593", "--all-profiles")
-ok(result.returncode == 0, "a daemon may stop while it stores the switch to a new key", result.stdout)
-result = simulate("--seed", "1798667231001197", "--all-profiles")
-ok(result.returncode == 0, "`member move` reunites voters whose addresses have all changed", result.stdout)
-result = simulate("--seed", "1798742583002875", "--all-profiles")
-ok(result.returncode == 0, "a spare that has met a failed clone of the leader grants locks again", result.stdout)
-result = simulate("--seed", "1798755337000356", "--all-profiles")
-ok(result.returncode == 0, "a learner notices that a snapshot lacks its commands", result.stdout)
-result = simulate("--seed", "1798755337001502", "--all-profiles")
-ok(result.returncode == 0, "a learner stays with the clone that has replaced the only voter", result.stdout)
-result = simulate("--seed", "1798755337001552", "--all-profiles")
-ok(result.returncode == 0, "a voter keeps offered keys while a member has sent a hello but no ping", result.stdout)
-result = simulate("--seed", "1798760906001452", "--all-profiles")
-ok(result.returncode == 0, "an idle voter stores the log position of a peer that stops responding", result.stdout)
+for seed, behaviour in SOAK_SEEDS.items():
+    result = simulate("--seed", seed, "--all-profiles")
+    ok(result.returncode == 0, behaviour, result.stdout)
 done()
