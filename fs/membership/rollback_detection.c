@@ -43,7 +43,8 @@ void membership__record_position(const struct membership *membership, struct mem
 void membership__store_progress(struct membership *membership, uint64_t now_ms, bool is_last_chance)
 {
     bool is_due = false;
-    /* `up` is refreshed only when the node runs, so check the heartbeat's age here too. */
+    /* `up` is refreshed only when this node handles an event, which a node that is cut off seldom
+     * does. So also check how long ago the member was last heard from. */
     for (struct member *member = membership->members; member < members_end(membership); member++)
         is_due |= member->progress_is_unstored &&
                   (is_last_chance || !member->peer->up || !is_alive(member, now_ms) ||
