@@ -9,7 +9,7 @@
 #include "tests/lib/tap.h"
 
 enum { OLD_DISK = 4, PID = 100, GRANTS = 20 };
-enum { MANY_TERMS = 40 }; /* more than a snapshot lists */
+enum { LISTED_TERMS = 32, MANY_TERMS = 40 }; /* as many as a snapshot lists, and more */
 
 #define DECADES_MS INT64_C(1500000000000)
 
@@ -297,6 +297,38 @@ static void test_reused_lock_id(bool restarts_live)
     expect_stop(restarts_live ? "a mkdir before a live restart" : "a mkdir");
 }
 
+/* Node 1 applies a command of node 2 that the voters then lose. Only the terms can show that. */
+static void lose_mkdir(void)
+{
+    begin(3);
+    nodes_clone(nodes, 2, OLD_DISK);
+    nodes_cut(nodes, 3);
+    nodes_mkdir(nodes, 2, "other");
+    elect_without_entries();
+}
+
+static void test_oldest_listed_term(void)
+{
+    lose_mkdir();
+    change_leader(LISTED_TERMS - 1);
+    send_snapshot();
+    expect_stop("an entry at the start of its oldest term");
+}
+
+/* The leader has restarted, so it knows the earlier terms only from its own snapshot. */
+static void test_terms_survive_restart(void)
+{
+    lose_mkdir();
+    grant_some(3);
+    for (uint32_t at = 2; at <= 3; at++) {
+        nodes_make_snapshot(nodes, at);
+        boot(at);
+    }
+    nodes_elect(nodes, 1);
+    send_snapshot();
+    expect_stop("an entry from before the leader's restart");
+}
+
 static void test_snapshot_without_loss(int terms)
 {
     begin(3);
@@ -394,7 +426,11 @@ int main(void)
     test_reused_token();
     test_reused_lock_id(false);
     test_reused_lock_id(true);
+    test_oldest_listed_term();
+    test_terms_survive_restart();
     test_snapshot_without_loss(2);
+    test_snapshot_without_loss(LISTED_TERMS - 1);
+    test_snapshot_without_loss(LISTED_TERMS);
     test_snapshot_without_loss(MANY_TERMS);
     test_reboots((int64_t[]){0, 0, 0}, "right clocks");
     test_reboots((int64_t[]){-DECADES_MS, -DECADES_MS, -DECADES_MS}, "all clocks decades behind");
