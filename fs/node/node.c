@@ -293,8 +293,8 @@ static void take_over_if_caught_up(struct node *node, bool by_snapshot)
     session_take_over(node->session, renewed);
     requests_take_over(node->requests);
     check_leases(node);
+    replica_check_applied(node->replica, node->checkpointed.index, node->checkpointed.term);
     if (by_snapshot) {
-        replica_check_applied(node->replica, node->checkpointed.index, node->checkpointed.term);
         replica_set_restoring(node->replica);
         reconcile(node);
     }

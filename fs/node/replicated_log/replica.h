@@ -101,8 +101,8 @@ void replica_restored(struct replica *replica);
 /* Makes replica_is_restoring() return true, for a snapshot that the previous worker process
  * restored before a live restart. */
 void replica_set_restoring(struct replica *replica);
-/* Stops the node if a snapshot has replaced this applied entry with one of another term (rule C33).
- * Does nothing if `term` is 0, or if the entry is older than the terms that the snapshot lists. */
+/* Stops the node if this applied entry has been replaced with one of another term (rule C33).
+ * Does nothing if `term` is 0, or if the entry is older than the terms that a snapshot lists. */
 void replica_check_applied(struct replica *replica, uint64_t index, uint64_t term);
 
 /* Copies an entry into `buffer`, which has LIMIT_COMMAND_BYTES. Returns false if the entry is not

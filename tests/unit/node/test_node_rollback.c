@@ -8,7 +8,7 @@
 #include "tests/lib/node_cluster.h"
 #include "tests/lib/tap.h"
 
-enum { OLD_DISK = 4, PID = 100, GRANTS = 20 };
+enum { LEARNER = 4, OLD_DISK = 5, PID = 100, GRANTS = 20 };
 enum { LISTED_TERMS = 32, MANY_TERMS = 40 }; /* as many as a snapshot lists, and more */
 
 #define DECADES_MS INT64_C(1500000000000)
@@ -297,6 +297,43 @@ static void test_reused_lock_id(bool restarts_live)
     expect_stop(restarts_live ? "a mkdir before a live restart" : "a mkdir");
 }
 
+/* A learner applies a mkdir that the voters then lose, and its worker dies before it has written
+ * that entry. The next worker gets other entries from the leader, without a snapshot. */
+static void test_live_restart_without_entry(void)
+{
+    struct nodes_file stale;
+    struct nodes_file held;
+    nodes = nodes_open(3, 1, NODES_TTL_MS);
+    struct nodes_server *learner = nodes_at(nodes, LEARNER);
+    nodes_crash(nodes, LEARNER, false);
+    learner->is_checkpointed = true;
+    nodes_start(nodes, LEARNER);
+    nodes_lead(nodes, 1);
+    nodes_run(nodes, 1000);
+    nodes_clone(nodes, 2, OLD_DISK);
+    nodes_cut(nodes, 3);
+    learner->holds_writes = learner->dies_before_writing = true;
+    nodes_mkdir(nodes, 2, "other");
+    tap_equal(nodes_open_file(nodes, LEARNER, "other", "file", PID, &stale), 0,
+              "a learner opens a file in a lock that is not on its disk yet");
+    nodes_cut(nodes, LEARNER);
+
+    elect_without_entries();
+    nodes_mkdir(nodes, 3, "unrelated");
+    nodes_mkdir(nodes, 3, "other");
+    nodes_open_file(nodes, 3, "other", "file", PID, &held);
+    nodes_flock(nodes, &held, NODE_FLOCK_EXCLUSIVE, false, PID);
+    learner->cut = learner->holds_writes = false;
+    nodes_take_over(nodes, LEARNER, 0);
+    if (!learner->failed)
+        nodes_flock(nodes, &stale, NODE_FLOCK_EXCLUSIVE, false, PID);
+    tap_ok(holds(&held) && !holds(&stale),
+           "a reused lock id admits no second holder after a live restart from the leader's log");
+    tap_ok(learner->failed && strstr(learner->failed, "have lost entries"),
+           "a worker stops if the leader's log lacks what the previous worker has applied");
+    nodes_close(nodes);
+}
+
 /* Node 1 applies a command of node 2 that the voters then lose. Only the terms can show that. */
 static void lose_mkdir(void)
 {
@@ -426,6 +463,7 @@ int main(void)
     test_reused_token();
     test_reused_lock_id(false);
     test_reused_lock_id(true);
+    test_live_restart_without_entry();
     test_oldest_listed_term();
     test_terms_survive_restart();
     test_snapshot_without_loss(2);
