@@ -10,7 +10,6 @@
 #include <string.h>
 
 #include "client-tools/control/record_lines.h"
-#include "client-tools/control/settings.h"
 
 /* The exit of a killed process can free the lock before its node has logged the kill, so we wait
  * for the event. The wait must be short, because there is no event for a holder that is not fenced
@@ -43,8 +42,7 @@ void break_report_begin(const char *name, const struct lock_path *lock_path,
     char path[PATH_MAX];
 
     *ret_report = (struct break_report){.name = NULL};
-    if (!setting_may_fence(lock_path) ||
-        !lock_path_join(lock_path, lock_path->file, path, sizeof path) ||
+    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path) ||
         mount_path_find(NULL, path, &ret_report->where, &failure) != 0)
         return;
     char *text = read_events(ret_report);

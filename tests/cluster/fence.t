@@ -103,6 +103,10 @@ def not_stopped(node, other):
                                     "echo fence on >$F/../.lockfs/settings; $WORK")):
         shown = forecast(node, f.Job(node, why, script).name)
         t.same((shown["count"], shown["why"]), (0, why), "status gives the reason '%s' for stopping nobody" % why)
+    job = f.Job(node, "was-fenced", "exec 9>$F; flock 9; echo fence off >${F%/*}/.lockfs/settings; exec $WORK")
+    t.ok("[%d]" % job.pid in tool(other, "break", other.path(job.name)),
+         "lockfs break names a killed holder although fencing was turned off after the grant")
+    node.eye().shell("echo fence on >" + node.path(".lockfs/settings"))
     t.ok("would stop nobody; it spares flock" in tool(node, "status", node.path("rights")),
          "status names the holder that is spared")
     t.ok(re.search(r"rights: spared flock\[\d+\] on .*may not signal", tool(other, "break", other.path("rights"))),
