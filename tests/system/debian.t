@@ -34,7 +34,9 @@ def test():
         # The root reaches Debian's archive as this machine does.
         t.put(root + "/etc/apt/apt.conf.d/host", s.must("apt-config", "dump", "Acquire::http", "Acquire::Check-Date",
                                                         "Acquire::Check-Valid-Until"), t.PLAIN | os.O_TRUNC)
-        s.must("rsync", "-a", "--delete", "--exclude=/build", "--exclude=/.git", t.REPOSITORY + "/", root + "/src")
+        # The root keeps its last build. Changed files get the current time, because their own may be older than that.
+        s.must("rsync", "-a", "--checksum", "--no-times", "--delete", "--exclude=/build", "--exclude=/.git",
+               t.REPOSITORY + "/", root + "/src")
         for script in RELEASES[release]:
             result = t.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$0" && ' + ENTER, root,
                             "cd /src; exec 2>&1; " + script], 1500, env=s.ENVIRONMENT)
