@@ -100,15 +100,5 @@ enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct c
         snprintf(message, size, "node %s is still running, so its clone is refused", its.text);
         return CLUSTER_REFUSED_CLONE;
     }
-    /* A learner refuses a clone that announces a new generation (the number by which a clone
-     * supersedes its original). The clone needs only the voters' consent, and may still fail to get
-     * it. A learner that had stored the generation would then refuse the original forever, even if
-     * the original is the leader. A learner's refusal does not make a leader step down. */
-    const struct cluster_member *known = cluster_member(cluster, from);
-    if (theirs->is_clone && self->learner && known && other->generation != known->generation) {
-        snprintf(message, size, "node %s is a clone that has not replaced its original yet",
-                 its.text);
-        return CLUSTER_REFUSED;
-    }
     return CLUSTER_FINE;
 }

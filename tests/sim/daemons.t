@@ -22,6 +22,7 @@ SOAK_SEEDS = {
     "1798755337001502": "a learner stays with the clone that has replaced the only voter",
     "1798755337001552": "a voter keeps offered keys while a member has sent a hello but no ping",
     "1798760906001452": "an idle voter stores the log position of a peer that stops responding",
+    "1798777159001735": "a promoted spare accepts a learner whose clone the voters have refused",
 }
 
 

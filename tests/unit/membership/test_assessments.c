@@ -183,6 +183,86 @@ static void test_clone_of_learner(void)
     site_close(site);
 }
 
+/* Returns whether the member `hearer` stores the new generation that the member `speaker`
+ * announces. The members 1 to 3 are voters, 4 is a spare, and 5 is a learner. */
+static bool stores_generation(uint64_t hearer, uint64_t speaker, bool is_clone)
+{
+    struct site *site = site_open(3, 1, 1);
+    struct machine **m = site->machines;
+    machine_start(m[hearer]);
+    m[speaker]->file.is_clone = is_clone;
+    machine_stored(m[speaker], speaker)->generation = 7;
+    machine_hear(m[hearer], &m[speaker]->file, of_nonvoter);
+    machine_finish_writes(m[hearer]);
+    const bool stores = machine_stored(m[hearer], speaker)->generation == 7;
+    site_close(site);
+    return stores;
+}
+
+static void test_who_stores_generations(void)
+{
+    tap_ok(stores_generation(1, 5, true), "a voter stores the generation of a learner's clone");
+    tap_ok(stores_generation(1, 2, true), "a voter stores the generation of a voter's clone");
+    tap_ok(!stores_generation(4, 5, true), "a spare stores no generation of a learner's clone");
+    tap_ok(stores_generation(4, 2, true), "a spare stores the generation of a voter's clone");
+    tap_ok(!stores_generation(5, 2, true), "a learner stores no generation of a voter's clone");
+    tap_ok(stores_generation(4, 5, false) && stores_generation(5, 2, false),
+           "a spare and a learner store the generation once the clone has become the original");
+}
+
+/* The log of the moved node 3 lists the voters 1 to 3. Now only node 1 votes, and 2 is a spare. */
+static void test_former_voter_is_spare(void)
+{
+    struct site *earlier = site_open(3, 0, 0);
+    struct site *site = site_open(1, 2, 0);
+    struct machine **m = site->machines;
+    struct machine *copy = site_clone(earlier->machines[3]);
+    machine_start(m[1]);
+    machine_start(m[2]);
+    machine_start(copy);
+    machine_dial(copy, m[1]);
+    machine_dial(copy, m[2]);
+    tap_equal(state_of(copy), PARTICIPATION_CLONE_ACCEPTED, "the only voter accepts a moved node");
+    machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY);
+    for (int i = 0; i < 10; i++) {
+        machine_dial(copy, m[1]);
+        machine_dial(copy, m[2]);
+        machine_dial(m[1], copy);
+        machine_dial(m[2], copy);
+    }
+    tap_ok(machine_stored(m[1], 3)->generation, "the only voter stores the new generation");
+    tap_equal(state_of(copy), PARTICIPATION_CLONE_CATCHES_UP,
+              "a clone does not wait for a spare that its log lists as a voter");
+    site_close(site);
+    site_close(earlier);
+}
+
+/* The original comes back after the voters have stored its clone's generation. */
+static void test_original_returns_to_spare(void)
+{
+    struct site *site = site_open(3, 1, 0);
+    struct machine **m = site->machines;
+    struct machine *copy = site_clone(m[3]);
+    struct machine *others[] = {m[1], m[2], m[4]};
+    machine_start(copy);
+    for (size_t i = 0; i < 3; i++) {
+        machine_start(others[i]);
+        machine_dial(copy, others[i]);
+    }
+    machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY);
+    for (size_t i = 0; i < 3; i++)
+        machine_dial(copy, others[i]);
+    tap_equal(state_of(copy), PARTICIPATION_CLONE_CATCHES_UP, "the voters accept the clone");
+    machine_start(m[3]);
+    machine_dial(m[4], m[3]);
+    machine_dial(copy, m[4]);
+    machine_dial(m[3], m[1]);
+    machine_dial(m[3], m[2]);
+    tap_ok(m[3]->file.outdated, "the replaced original stops");
+    tap_ok(!copy->file.outdated, "a spare does not stop the clone that the voters have accepted");
+    site_close(site);
+}
+
 static void test_writes(void)
 {
     struct site *site = site_open_running(3, 0, 1);
@@ -311,6 +391,9 @@ int main(void)
     test_learner();
     test_only_voter();
     test_clone_of_learner();
+    test_who_stores_generations();
+    test_former_voter_is_spare();
+    test_original_returns_to_spare();
     test_writes();
     test_keys();
     test_stopping();
