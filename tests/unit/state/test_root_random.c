@@ -9,6 +9,7 @@
 #include "fs/state/files/lockfile_holders.h"
 #include "fs/state/quotas.h"
 #include "fs/state/saving/snapshot.h"
+#include "fs/state/sessions.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/run_length.h"
@@ -189,6 +190,23 @@ static void draw_verdict(void)
     root.holder.number = random_below(3) ? 42 : 43 * (uint32_t)random_below(2);
 }
 
+/* Ends the remaining claims, as a leader does after the TTL. Closing a descriptor does not end a
+ * claim that was granted before its daemon restarted. */
+static void expire_claims(void)
+{
+    struct session_view session;
+    struct claim_view claim;
+    for (uint32_t cursor = 0; lock_table_walk_sessions(root.fixture->table, &cursor, &session);)
+        for (uint64_t token = 0; lock_table_next_claim_of(root.fixture->table, session.node,
+                                                          session.incarnation, token, &claim);) {
+            token = claim.token;
+            root_submit((struct command){.type = COMMAND_EXPIRE_CLAIM,
+                                         .session.node = session.node,
+                                         .session.incarnation = session.incarnation,
+                                         .token = token});
+        }
+}
+
 /* Reports all ends. Returns whether only lockfiles still have the records of their holders. */
 static bool holders_are_freed(void)
 {
@@ -198,12 +216,12 @@ static bool holders_are_freed(void)
         for (uint64_t id = 0; (id = lock_table_next_holder(root.fixture->table, id));)
             for (root.node = 1; root.node <= ROOT_NODES; root.node++)
                 root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
-    root.node = 1;
     for (size_t handle = 0; handle < HANDLES; handle++) { /* a locked lockfile may not be listed */
         root.node = 1 + handle % ROOT_NODES;
         root_close(handle + 1);
     }
     root.node = 1;
+    expire_claims();
     struct lockfile_view lockfile = {.id = 0};
     uint64_t ended = 0;
     while (lock_table_next_lockfile(root.fixture->table, 0, lockfile.id, &lockfile))
