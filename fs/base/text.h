@@ -55,6 +55,18 @@ void field_decode(char *field);
  * invalid UTF-8, including overlong forms, surrogates and values above U+10FFFF. */
 size_t text_utf8_length(const char *string, uint32_t *ret_character);
 
+/* These accept only ASCII. Unlike those of <ctype.h>, their results do not depend on the locale, so
+ * all nodes agree on them. */
+static inline bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+static inline bool is_letter(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+}
+
 /* Whether a character can move the cursor, control a terminal, or reorder the text around it. */
 bool text_is_control(uint32_t character);
 

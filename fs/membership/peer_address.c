@@ -9,16 +9,6 @@
 
 #include "fs/base/text.h"
 
-static bool is_digit(char c)
-{
-    return c >= '0' && c <= '9';
-}
-
-static bool is_letter(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-}
-
 /* Whether `host` is an IPv6 address. A zone may follow after a %, as in fe80::1%eth0; whether that
  * interface exists is not checked. */
 static bool is_ipv6(const char *host, struct in6_addr *ret_address)

@@ -14,16 +14,6 @@ static char char_at(struct span text, size_t at)
     return '\0';
 }
 
-static bool is_digit(char c)
-{
-    return c >= '0' && c <= '9';
-}
-
-static bool is_letter(char c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-}
-
 static bool has_at(struct span text, size_t at, const char *lower_case)
 {
     for (; *lower_case; lower_case++, at++) {
