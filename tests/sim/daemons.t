@@ -23,6 +23,7 @@ SOAK_SEEDS = {
     "1798755337001552": "a voter keeps offered keys while a member has sent a hello but no ping",
     "1798760906001452": "an idle voter stores the log position of a peer that stops responding",
     "1798777159001735": "a promoted spare accepts a learner whose clone the voters have refused",
+    "1798796040000106": "a key change that a slow disk has delayed ends before the next one is checked",
 }
 
 
