@@ -20,6 +20,7 @@ void membership__link_members(struct membership *membership)
         member->id = member->peer->id = member->stored->id;
         member->peer->address = member->stored->address;
         member->peer->identity = member->stored->identity;
+        member->peer->generation = &member->stored->generation;
         member->peer->learner = member->stored->learner;
     }
     for (size_t i = count; i < LIMIT_MEMBERS && membership->io_peers[i].id; i++)
@@ -97,6 +98,13 @@ void membership__forget_member(struct membership *membership, const struct membe
 }
 
 /* Addresses */
+
+void membership__redial(struct membership *membership, const struct member *member)
+{
+    struct peer_endpoint endpoint;
+    if (membership__endpoint_of(member->stored, &endpoint, NULL, 0) == 0)
+        membership->io->move(membership->peers, &endpoint);
+}
 
 void membership__move_member(struct membership *membership, const struct member *member,
                              const char *address)

@@ -10,9 +10,12 @@
 struct member_view {
     uint64_t id;
     uint64_t identity; /* random number that identifies the member's data directory */
-    bool leaves;       /* the member is marked for removal */
-    bool drains;       /* removal waits until its claims have ended or its heartbeats stop */
-    bool learner;      /* the member never votes */
+    /* Tells copies of that directory apart. It is 0 at first, and rises whenever a copy has
+     * replaced its original, as when a node is moved to another machine. */
+    uint64_t generation;
+    bool leaves;  /* the member is marked for removal */
+    bool drains;  /* removal waits until its claims have ended or its heartbeats stop */
+    bool learner; /* the member never votes */
     /* A learner that is removed when it stops, or is down for longer than the setting `away`. */
     bool ephemeral;
     bool expired;        /* it is being removed because its heartbeats stopped, not on request */

@@ -96,6 +96,8 @@ struct node_io_peer {
     const char *refusal; /* why either node rejects the other; NULL or empty if neither does */
     const char *address; /* NULL if unknown */
     uint64_t identity;   /* identifies the peer's data directory; 0 if unknown */
+    /* A number that rises when a copy of that directory replaces the original; NULL if unknown. */
+    const uint64_t *generation;
 };
 
 /* A lockfile, or a name in a lockfile directory, that a program removed while there was no quorum.

@@ -217,20 +217,23 @@ void session__describe(struct session *session)
 {
     const struct node_config *config = &session->step->config;
     const uint64_t changes = lock_table_member_changes(session->table) + 1;
-    struct member_view member;
     if (session->own.described == changes || !config->host[0] || !session_has_begun(session) ||
         !session_is_covered(session))
         return;
+    const struct member_view *record = lock_table_member(session->table, config->id);
+    const struct node_io_peer *self = step_io_peer(session->step, config->id);
     struct command command = {.type = COMMAND_DESCRIBE,
                               .describe.host = {config->host, strlen(config->host)},
                               .describe.version = {config->version, strlen(config->version)},
                               .describe.zone = {config->zone, strlen(config->zone)},
+                              .describe.generation =
+                                  self && self->generation ? *self->generation : 0,
                               .describe.stops = session->stop_ms != 0};
-    const bool lacks = lock_table_get_member(session->table, config->id, &member) &&
-                       (!member.name[0] || !text_equals(command.describe.version, member.version) ||
-                        !text_equals(command.describe.zone, member.zone) ||
-                        member.stops != (session->stop_ms != 0));
-    if (!lacks || session_propose(session, &command, false, true) == 0)
+    const bool is_current = record->name[0] && record->stops == command.describe.stops &&
+                            record->generation == command.describe.generation &&
+                            text_equals(command.describe.version, record->version) &&
+                            text_equals(command.describe.zone, record->zone);
+    if (!record->id || is_current || session_propose(session, &command, false, true) == 0)
         session->own.described = changes;
 }
 

@@ -126,7 +126,8 @@ struct saved {
     F(TEXT, member.name, ANY, NO) \
     F(TEXT, member.version, ANY, NO) \
     F(TEXT, member.only, ANY, NO) \
-    F(TEXT, member.zone, ANY, NO)
+    F(TEXT, member.zone, ANY, NO) \
+    F(NUMBER, member.generation, ANY, NO)
 
 #define SESSION_FIELDS(F) \
     F(NUMBER, session.node, ANY, NO) \

@@ -103,7 +103,8 @@ static const char *called(struct lock_table *table, uint64_t id, const char *hos
                               .incarnation = 1,
                               .seq = 2,
                               .describe.host = {host, strlen(host)},
-                              .describe.version = {"0.3", 3}};
+                              .describe.version = {"0.3", 3},
+                              .describe.generation = 1700000000000 + id};
     lock_table_apply(table, &command, ignore, NULL);
     return lock_table_member_name(table, id);
 }
@@ -133,6 +134,10 @@ static void test_names(void)
     tap_ok(lock_table_find_member_named(table, (struct span){"web-2", 5}, &member) &&
                member.id == 2 && strcmp(member.version, "0.3") == 0,
            "a member is found by its name");
+    struct lock_table *restored = copy(table);
+    tap_ok(lock_table_member(restored, 2)->generation == 1700000000002,
+           "a snapshot keeps the generation that a member has reported");
+    free(restored);
     tap_ok(lock_table_find_member_named(table, (struct span){"6", 1}, &member) && member.id == 6,
            "a member without a name is found by its number");
     tap_ok(!lock_table_find_member_named(table, (struct span){"2", 1}, &member),
