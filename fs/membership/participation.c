@@ -5,6 +5,8 @@
  */
 #include "participation.h"
 
+#include <sys/param.h>
+
 #include "fs/base/limits.h"
 
 struct tally {
@@ -24,11 +26,9 @@ static struct tally count_assessments(const struct assessment *voters, size_t co
     struct tally tally = {.voters = count};
     uint64_t latest_ms = 0;
     for (size_t i = 0; i < count; i++)
-        if (voters[i].at_ms > latest_ms)
-            latest_ms = voters[i].at_ms;
+        latest_ms = MAX(latest_ms, voters[i].at_ms);
     for (const struct assessment *voter = voters; voter < voters + count; voter++) {
-        if (voter->view.voters > tally.voters)
-            tally.voters = voter->view.voters;
+        tally.voters = MAX(tally.voters, voter->view.voters);
         tally.accept += voter->kind == ASSESSMENT_ACCEPTS || voter->kind == ASSESSMENT_KNOWS;
         tally.know += voter->kind == ASSESSMENT_KNOWS;
         tally.hear_original += voter->kind == ASSESSMENT_ORIGINAL_RUNS;
@@ -37,8 +37,7 @@ static struct tally count_assessments(const struct assessment *voters, size_t co
         if (voter->kind != ASSESSMENT_OUTDATED || voter->at_ms + LIMIT_ABSTAIN_MS <= latest_ms)
             continue;
         tally.call_outdated++;
-        if (voter->at_ms > tally.accused_ms)
-            tally.accused_ms = voter->at_ms;
+        tally.accused_ms = MAX(tally.accused_ms, voter->at_ms);
     }
     return tally;
 }
