@@ -595,6 +595,8 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .io_peers_count = NODES_MAX,
         .compares_dates = server->compares_dates,
     };
+    if (server->host_name)
+        strcpy(config.host, server->host_name);
     server->memory_size = node_size(&nodes->limits);
     server->memory = fixture_memory(server->memory_size);
     if (!server->inherited) /* callers and their requests survive a live restart */

@@ -131,6 +131,7 @@ struct nodes_server {
     bool compares_dates;
     /* The peers as the network layer reports them. They are up unless the test changes that. */
     struct node_io_peer peers[NODES_MAX];
+    const char *host_name; /* if set at its start, the node reports itself in its member record */
     int64_t wall_ahead_ms;
     bool stopped; /* the daemon is suspended, as by SIGSTOP */
     bool cut;     /* all messages to and from this server are lost */

@@ -229,11 +229,13 @@ void session__describe(struct session *session)
                               .describe.generation =
                                   self && self->generation ? *self->generation : 0,
                               .describe.stops = session->stop_ms != 0};
-    const bool is_current = record->name[0] && record->stops == command.describe.stops &&
-                            record->generation == command.describe.generation &&
-                            text_equals(command.describe.version, record->version) &&
-                            text_equals(command.describe.zone, record->zone);
-    if (!record->id || is_current || session_propose(session, &command, false, true) == 0)
+    /* The other nodes need a new generation in order to refuse the replaced data directory. So it
+     * is logged even on full disks, in the space that is reserved for releases. */
+    const bool has_moved = record->generation != command.describe.generation;
+    const bool differs = has_moved || !record->name[0] || record->stops != command.describe.stops ||
+                         !text_equals(command.describe.version, record->version) ||
+                         !text_equals(command.describe.zone, record->zone);
+    if (!record->id || !differs || session_propose(session, &command, has_moved, true) == 0)
         session->own.described = changes;
 }
 
