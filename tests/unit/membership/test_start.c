@@ -70,6 +70,18 @@ static void test_first_node(void)
     site_close(site);
 }
 
+/* The log may still say that a clone has replaced this node's first data directory. A member that
+ * joins later would refuse the node if it began again with generation 0. */
+static void test_lost_file(void)
+{
+    struct site *site = site_open(1, 0, 0);
+    struct machine *machine = twin_of(site, 1);
+    machine->file.id = 0;
+    tap_ok(machine_start(machine) == 0 && machine_stored(machine, 1)->generation,
+           "the only member takes a new generation if it has lost its file 'cluster'");
+    site_close(site);
+}
+
 static void test_steps_by_hand(void)
 {
     struct site *site = site_open(3, 0, 0);
@@ -124,6 +136,7 @@ int main(void)
 {
     test_refusals();
     test_first_node();
+    test_lost_file();
     test_steps_by_hand();
     test_after_removal();
     return tap_done();
