@@ -24,6 +24,7 @@ SOAK_SEEDS = {
     "1798760906001452": "an idle voter stores the log position of a peer that stops responding",
     "1798777159001735": "a promoted spare accepts a learner whose clone the voters have refused",
     "1798796040000106": "a key change that a slow disk has delayed ends before the next one is checked",
+    "1798796490000062": "a clone does not wait for voters that were removed after its data was copied",
 }
 
 

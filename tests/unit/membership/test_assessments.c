@@ -210,6 +210,29 @@ static void test_who_stores_generations(void)
            "a spare and a learner store the generation once the clone has become the original");
 }
 
+/* The log of the moved node 3 lists five voters, and node 1 leads. Two members accept the clone,
+ * and say that only three voters are left. Their hellos are from `terms_ago` terms before. */
+static bool is_accepted_by(uint64_t one, uint64_t other, uint64_t terms_ago)
+{
+    struct site *site = site_open(5, 0, 0);
+    struct machine *copy = site_clone(site->machines[3]);
+    const struct cluster_view view = {node_term(nodes_at(site->nodes, 3)->node) - terms_ago, 3};
+    machine_start(copy);
+    machine_hear_welcome(copy, &site->machines[one]->file, view);
+    machine_hear_welcome(copy, &site->machines[other]->file, view);
+    const bool is_accepted = state_of(copy) == PARTICIPATION_CLONE_ACCEPTED;
+    site_close(site);
+    return is_accepted;
+}
+
+static void test_removed_voters(void)
+{
+    tap_ok(is_accepted_by(1, 2, 0), "a clone does not wait for voters that its leader has removed");
+    tap_ok(!is_accepted_by(2, 4, 0),
+           "only the leader can tell a clone that there are fewer voters");
+    tap_ok(!is_accepted_by(1, 2, 1), "what the leader said before its term does not count");
+}
+
 /* The log of the moved node 3 lists the voters 1 to 3. Now only node 1 votes, and 2 is a spare. */
 static void test_former_voter_is_spare(void)
 {
@@ -392,6 +415,7 @@ int main(void)
     test_only_voter();
     test_clone_of_learner();
     test_who_stores_generations();
+    test_removed_voters();
     test_former_voter_is_spare();
     test_original_returns_to_spare();
     test_writes();
