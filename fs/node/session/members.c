@@ -221,13 +221,12 @@ void session__describe(struct session *session)
         !session_is_covered(session))
         return;
     const struct member_view *record = lock_table_member(session->table, config->id);
-    const struct node_io_peer *self = step_io_peer(session->step, config->id);
+    const struct node_io_peer *own = step_io_peer(session->step, config->id);
     struct command command = {.type = COMMAND_DESCRIBE,
                               .describe.host = {config->host, strlen(config->host)},
                               .describe.version = {config->version, strlen(config->version)},
                               .describe.zone = {config->zone, strlen(config->zone)},
-                              .describe.generation =
-                                  self && self->generation ? *self->generation : 0,
+                              .describe.generation = own && own->generation ? *own->generation : 0,
                               .describe.stops = session->stop_ms != 0};
     /* The other nodes need a new generation in order to refuse the replaced data directory. So it
      * is logged even on full disks, in the space that is reserved for releases. */
