@@ -211,12 +211,13 @@ static void test_who_stores_generations(void)
 }
 
 /* The log of the moved node 3 lists five voters, and node 1 leads. Two members accept the clone,
- * and say that only three voters are left. Their hellos are from `terms_ago` terms before. */
-static bool is_accepted_by(uint64_t one, uint64_t other, uint64_t terms_ago)
+ * and report that `voters` are left. Their hellos were sent `terms_ago` terms before. */
+static bool is_accepted_by(uint64_t one, uint64_t other, uint32_t voters, uint64_t terms_ago)
 {
     struct site *site = site_open(5, 0, 0);
     struct machine *copy = site_clone(site->machines[3]);
-    const struct cluster_view view = {node_term(nodes_at(site->nodes, 3)->node) - terms_ago, 3};
+    const struct cluster_view view = {.term = node_term(nodes_at(site->nodes, 3)->node) - terms_ago,
+                                      .voters = voters};
     machine_start(copy);
     machine_hear_welcome(copy, &site->machines[one]->file, view);
     machine_hear_welcome(copy, &site->machines[other]->file, view);
@@ -227,10 +228,12 @@ static bool is_accepted_by(uint64_t one, uint64_t other, uint64_t terms_ago)
 
 static void test_removed_voters(void)
 {
-    tap_ok(is_accepted_by(1, 2, 0), "a clone does not wait for voters that its leader has removed");
-    tap_ok(!is_accepted_by(2, 4, 0),
+    tap_ok(is_accepted_by(1, 2, 3, 0), "a clone does not wait for voters that were removed");
+    tap_ok(!is_accepted_by(2, 4, 3, 0),
            "only the leader can tell a clone that there are fewer voters");
-    tap_ok(!is_accepted_by(1, 2, 1), "what the leader said before its term does not count");
+    tap_ok(!is_accepted_by(1, 2, 3, 1), "what the leader said before its term does not count");
+    tap_ok(!is_accepted_by(1, 2, 4, 0),
+           "a removal that may be uncommitted does not lower the consent");
 }
 
 /* The log of the moved node 3 lists the voters 1 to 3. Now only node 1 votes, and 2 is a spare. */
