@@ -411,9 +411,11 @@ def two_voters_lost():
     site.grants(app1)
     hold(web3)
     # The learner lags behind, and both survivors miss the last tokens.
-    for box in (app1, web3):
-        site.network.isolate(box.node)
-        site.grants(web1, web2)
+    # web3 grants a lock itself, because the leader may be slow to send it the entries of the others.
+    site.network.isolate(app1.node)
+    site.grants(web3)
+    site.network.isolate(web3.node)
+    site.grants(web1, web2)
     web1.crash()
     web2.crash()
     site.network.heal()
