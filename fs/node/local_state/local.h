@@ -172,7 +172,7 @@ bool local__must_look_up(const struct requests *requests, const struct kernel_in
  * makes the kernel look the name up. */
 bool local__forget_cached_name(struct requests *requests, const struct node_request *request);
 
-/* closed_claims.c */
+/* unlink_rights.c */
 /* Remembers which process opened an O_EXCL claim, so that a later unlink by that process does not
  * remove the next holder's claim. Call it when the handle is closed, before its claims are
  * released. */
