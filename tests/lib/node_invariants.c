@@ -22,6 +22,7 @@ enum { RECORDS_PER_CALL = 128 };
 struct inode_uses {
     uint32_t pins;
     uint32_t opens;
+    uint32_t writers;
     uint32_t fcntl_requests;
     uint32_t waits_proposed;
 };
@@ -183,6 +184,8 @@ static void check_handle(struct audit *audit, uint32_t slot, const struct handle
     if (handle->file) {
         audit->inodes[inode_slot(audit, handle->file)].pins++;
         audit->inodes[inode_slot(audit, handle->file)].opens += handle_is_open(handle);
+        audit->inodes[inode_slot(audit, handle->file)].writers +=
+            handle_is_open(handle) && handle->is_writable;
     }
 }
 
@@ -435,7 +438,7 @@ static void check_inodes(struct audit *audit)
         const struct inode_uses *uses = &audit->inodes[slot];
         REQUIRE(audit->is_inode[slot] == (inode->lookups || inode->pins));
         REQUIRE(inode->pins == uses->pins);
-        REQUIRE(inode->opens == uses->opens);
+        REQUIRE(inode->opens == uses->opens && inode->writers == uses->writers);
         REQUIRE(inode->fcntl_requests == uses->fcntl_requests);
         REQUIRE(inode->waits_proposed == uses->waits_proposed);
     }

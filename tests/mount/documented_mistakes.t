@@ -69,14 +69,15 @@ def closed_at_once(node):
 def trap_rm(node):
     """A script that tidies up what it never had."""
     names = lock(node, "trap")
-    fd = t.acquire(names["F"])
+    holder = t.Agent()
+    fd = holder.acquire(names["F"])
     take = 'set -C; command exec 9>"$F" || exit 75; '
     t.same(t.shell(take, **names).returncode, 75, "a script is refused a held lock with 75")
-    t.ok(t.token_of(fd) > 0, "a refused script without a trap leaves the holder its claim")
+    t.ok(holder.token_of(fd) > 0, "a refused script without a trap leaves the holder its claim")
     result = t.shell("trap 'rm -f \"$F\"' EXIT; " + take, **names)
-    t.same((result.returncode, t.outcome(t.token_of, fd)), (75, "ESTALE"),
-           "the rm in a refused script's trap takes the lock from its holder")
-    os.close(fd)
+    t.ok(result.returncode == 75 and "busy" in result.stderr and holder.token_of(fd) > 0,
+         "the rm in a refused script's trap fails, and leaves the holder its claim")
+    holder.kill()
 
 
 def after_a_loss(node):

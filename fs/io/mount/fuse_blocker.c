@@ -20,7 +20,6 @@
 #include <sys/param.h>
 #include <sys/random.h>
 #include <sys/socket.h>
-#include <sys/sysmacros.h>
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -307,8 +306,8 @@ static int spawn_blocker(struct fuse_io *io, int listener)
     char name[] = FLOCK_BLOCKER_NAME;
     char variable[PATH_MAX + 64];
 
-    snprintf(variable, sizeof variable, FLOCK_BLOCKER_VARIABLE "=%" PRIu64 " %s",
-             io->blocker.device, io->mount_point);
+    snprintf(variable, sizeof variable, FLOCK_BLOCKER_VARIABLE "=%" PRIu64 " %s", io->device,
+             io->mount_point);
     return child_spawn_helper(name, variable, listener, false, &io->blocker.child);
 }
 
@@ -424,16 +423,8 @@ static void on_tick(uv_timer_t *timer)
 
 void fuse_io__begin_blocker(struct fuse_io *io, uv_loop_t *loop)
 {
-    struct sys_statx status;
-
     uv_timer_init(loop, &io->blocker.timer);
     io->blocker.timer.data = io;
-    /* AT_STATX_DONT_SYNC keeps the kernel from sending a FUSE request, which would make this
-     * process wait for itself. */
-    if (io->blocker.is_enabled &&
-        sys_statx(AT_FDCWD, io->mount_point, AT_STATX_DONT_SYNC, STATX_MNT_ID, &status) == 0 &&
-        status.stx_mnt_id == (uint64_t)io->mount_id)
-        io->blocker.device = makedev(status.stx_dev_major, status.stx_dev_minor);
 }
 
 void fuse_io__resume_blocker(struct fuse_io *io)

@@ -110,7 +110,6 @@ struct fuse_blocker {
     uint32_t timeout_ms; /* how long to wait for an answer from the flock blocker */
     bool is_enabled;
     bool needs_paths;
-    uint64_t device;  /* device number of the mount; 0 if unknown */
     uint64_t address; /* random part of the flock blocker's socket name; 0 if not chosen yet */
     /* Indexed by the low 32 bits of a handle. For an open directory that has or awaits a blocking
      * flock, this is its inode. For other handles it is 0. */
@@ -155,6 +154,7 @@ struct fuse_io {
     char *mount_point; /* resolved path, without symlinks */
     char source[32];   /* the mount's source name in /proc/self/mountinfo */
     int mount_id;      /* ID in the mount table, or FUSE_NO_MOUNT */
+    uint64_t device;   /* device number of the mount; 0 if unknown */
     bool mounted;
 
     bool init_seen;    /* the kernel's FUSE_INIT has been processed */

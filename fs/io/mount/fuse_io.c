@@ -15,9 +15,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "closed_directory.h"
+#include "fs/io/os/compat.h"
 #include "fs/io/os/lazy_memory.h"
 #include "fs/io/os/mounts.h"
 #include "fs/io/os/report.h"
@@ -253,6 +255,18 @@ static int agree(struct fuse_io *io, uint32_t timeout_ms, char *message, size_t 
     return 0;
 }
 
+/* Returns the device number of the mount, or 0 if another mount hides it. AT_STATX_DONT_SYNC keeps
+ * the kernel from sending a FUSE request, which would make this process wait for itself. */
+static uint64_t find_device(const struct fuse_io *io)
+{
+    struct sys_statx status;
+
+    if (sys_statx(AT_FDCWD, io->mount_point, AT_STATX_DONT_SYNC, STATX_MNT_ID, &status) != 0 ||
+        status.stx_mnt_id != (uint64_t)io->mount_id)
+        return 0;
+    return makedev(status.stx_dev_major, status.stx_dev_minor);
+}
+
 int fuse_io_mount(struct fuse_io **ret_io, uv_loop_t *loop, const struct fuse_io_options *options,
                   const struct fuse_io_handler *handler, void *context, char *message,
                   size_t message_size)
@@ -291,6 +305,7 @@ int fuse_io_mount(struct fuse_io **ret_io, uv_loop_t *loop, const struct fuse_io
     io->rechecking.data = io;
     uv_idle_init(loop, &io->continuing);
     io->continuing.data = io;
+    io->device = find_device(io);
     fuse_io__begin_blocker(io, loop);
     io->handles_open = 5;
     error = io->catches_up ? 0 : uv_poll_start(&io->readable, UV_READABLE, on_readable);

@@ -14,6 +14,7 @@
 #include <linux/fuse.h>
 #include <string.h>
 
+#include "claim_relation.h"
 #include "fs/node/local_state/tree.h"
 #include "fuse_internal.h"
 
@@ -147,6 +148,12 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
         asked->ancestors = io->ancestors;
         asked->ancestors_count =
             process_ancestors(asked->process.pid, io->ancestors, LIMIT_ANCESTORS);
+    }
+    if (needs->moment)
+        asked->moment = fork_moment_now();
+    if (needs->claim.thread != 0 && asked->process.pid != 0) {
+        asked->unlink.token = needs->claim.token;
+        asked->unlink.relation = claim_relation_of(asked, &needs->claim, io->device);
     }
     if (needs->pid_namespace) {
         asked->pid_namespace =

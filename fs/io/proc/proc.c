@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sysmacros.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "fs/io/os/compat.h"
@@ -110,6 +111,16 @@ bool process_correct_start_times(void)
         return false;
     start_shift = seconds * ticks_per_second + nanoseconds / tick_ns;
     return true;
+}
+
+uint64_t process_start_of_now(void)
+{
+    const int64_t ticks_per_second = sysconf(_SC_CLK_TCK);
+    struct timespec now;
+
+    clock_gettime(CLOCK_BOOTTIME, &now);
+    return (uint64_t)(now.tv_sec * ticks_per_second + now.tv_nsec * ticks_per_second / 1000000000 -
+                      start_shift);
 }
 
 static _Thread_local proc_runner *own_runner;
@@ -396,6 +407,27 @@ bool proc_visit_children(uint32_t pid, proc_child_visitor *visitor, void *contex
     for (DIR *threads = proc_list(pid, "task"); proc_next(threads, &tid);)
         is_listed |= visit_children(pid, tid, SIZE_MAX, visitor, context);
     return is_listed;
+}
+
+/* Sets the PID at `context` to 0 if it is that of the child. */
+static void cross_out_child(void *context, uint32_t child)
+{
+    uint32_t *wanted = context;
+
+    if (*wanted == child)
+        *wanted = 0;
+}
+
+bool proc_is_child_of_thread(uint32_t pid, uint32_t tid, uint32_t child)
+{
+    struct proc_stat parent;
+
+    /* The list of children may skip one while another exits, and some kernels lack it. It is not
+     * needed for a parent with a single thread, such as a shell. */
+    if (pid == tid && proc_read_stat(pid, &parent) == 0 && parent.threads == 1)
+        return true;
+    visit_children(pid, tid, SIZE_MAX, cross_out_child, &child);
+    return child == 0;
 }
 
 static void append_child(void *context, uint32_t child)

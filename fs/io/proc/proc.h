@@ -41,6 +41,8 @@ bool process_alive(uint32_t pid, uint64_t start);
  * namespace still recognizes the processes of earlier claims. Returns false if the offset cannot be
  * determined. */
 bool process_correct_start_times(void);
+/* Returns the start time, in clock ticks, that a process would have if it were created now. */
+uint64_t process_start_of_now(void);
 
 /* Reading a symlink in /proc/PID, or a file such as `stat`, can block on the target process.
  * proc_run_read() calls `function` to perform such a read. If the thread has installed a runner
@@ -137,6 +139,9 @@ size_t proc_flock_waiters(dev_t device, size_t lines, uint32_t *ret_pids, size_t
  * be listed. For PROC_SELF, the children's PIDs are those of the namespace of /proc. */
 typedef void proc_child_visitor(void *context, uint32_t child);
 bool proc_visit_children(uint32_t pid, proc_child_visitor *visitor, void *context);
+/* Whether `child`, a child of the process `pid`, is known to belong to its thread `tid`. That is
+ * the thread that started it, unless that thread has ended. */
+bool proc_is_child_of_thread(uint32_t pid, uint32_t tid, uint32_t child);
 /* Reads up to `max` children of the main thread, the oldest first. Returns their number, or -1. */
 ssize_t proc_read_children(uint32_t pid, uint32_t *ret_pids, size_t max);
 

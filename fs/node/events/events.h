@@ -337,6 +337,35 @@ enum opener {
     OPENER_LISTED_SHELL, /* a shell, which may also want to enter or list the directory */
 };
 
+/* A point in the order in which processes are created. /proc gives start times only in clock ticks,
+ * usually of 10 ms, so PIDs decide the order within a tick. */
+struct fork_moment {
+    uint64_t tick;     /* the start time that a process created at this moment would have */
+    uint32_t last_pid; /* the PID that the kernel had assigned last, or 0 if unknown */
+};
+
+/* Who has acquired an O_EXCL claim and when, and what its descriptor looks like in /proc. */
+struct claim_origin {
+    uint64_t token;
+    struct process_id creator;
+    uint32_t thread;
+    struct fork_moment moment;
+    /* The st_ino of the claim's file. It is 0 if the file is also open in another way that /proc
+     * does not distinguish from the claim's descriptor. */
+    uint64_t ino;
+    bool has_earlier_files; /* an earlier file of that name, with the same st_ino, may be open */
+    bool is_writable;
+};
+
+/* How a caller is related to an O_EXCL claim. A process counts for a thread of the claim's creator
+ * if that thread started it, or one of its ancestors, after the claim was requested. */
+enum claim_relation {
+    RELATION_NONE = 0,
+    RELATION_ACQUIRING_THREAD,
+    RELATION_OTHER_THREAD,   /* another thread of the creator, or an unknown one */
+    RELATION_HAS_DESCRIPTOR, /* neither of those, but the caller has the claim's descriptor */
+};
+
 struct node_request {
     uint32_t
         slot; /* identifies the request until its reply; below limits.requests, or NODE_NO_SLOT */
@@ -419,6 +448,11 @@ struct node_request {
         struct {
             uint64_t token; /* the claim to break; 0 means all claims on the file */
         } force;
+        /* How the caller is related to the claim `token`. Filled in only for node_needs.claim. */
+        struct {
+            uint64_t token;
+            enum claim_relation relation;
+        } unlink;
         struct {
             uint64_t inode; /* the directory of the new name */
             struct span name;
@@ -441,6 +475,7 @@ struct node_request {
      * and the daemon can see the caller. A request that has a lineage never waits for a
      * linearizable read. */
     const struct lineage *lineage;
+    struct fork_moment moment; /* when the request arrived; only if node_needs.moment is set */
 };
 
 /* Whether a request is of a kind that acquires a lock. Whether it really does also depends on the
@@ -479,6 +514,10 @@ struct node_needs {
     bool groups;
     bool ancestors;
     bool pid_namespace;
+    bool moment;
+    /* With `ancestors`: the claim of another process that an UNLINK would end. Unless its `thread`
+     * is 0, the I/O layer fills in the request's `unlink`. */
+    struct claim_origin claim;
     bool lineage;
     /* With `lineage`: a number in the lockfile that may be its holder's PID, or 0. */
     uint32_t number;
@@ -770,9 +809,7 @@ enum node_notice_type {
     NODE_NOTICE_SHORT_CLAIM,
     NODE_NOTICE_LEASE_RAN_OUT,  /* the claim of `holder` is lost: no leader confirmed the lease */
     NODE_NOTICE_NOT_WAITED_FOR, /* `holder` lost its claim because the daemon is stopping */
-    /* `process` tried to remove the claim of `holder`, which was created in another PID
-     * namespace. */
-    NODE_NOTICE_OTHER_NAMESPACE,
+    NODE_NOTICE_NOT_HOLDER,     /* `process` tried to remove the claim of `holder` */
     /* `process` tried to remove a lockfile that is protected against other nodes and PID namespaces
      * (rule C21). */
     NODE_NOTICE_PROTECTED,

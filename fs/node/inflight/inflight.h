@@ -59,6 +59,7 @@ struct inflight_part {
      * it. Its pid is 0 if it is unknown. */
     struct process ender;
     uint32_t ender_uid;
+    bool ender_is_holder; /* the command is an UNLINK by which the holder releases its claim */
 };
 
 /* grants.c */

@@ -229,12 +229,11 @@ static void report_loss(struct requests *requests, struct handle *handle, enum n
 }
 
 /* Notifies the holder that the lock table has ended its reported claim. It is not a loss if the
- * opener has unlinked the claim itself. */
+ * holder has unlinked the claim itself. */
 static void handle_lost(struct requests *requests, struct handle *handle,
                         const struct effect *effect)
 {
-    if (effect->cause == CAUSE_UNLINKED &&
-        local__same_process(&handle->opener, &requests->inflight->ender)) {
+    if (effect->cause == CAUSE_UNLINKED && requests->inflight->ender_is_holder) {
         local__set_claims_state(handle, CLAIMS_UNLINKED);
         local__wake_pollers(requests, handle);
         return;

@@ -177,11 +177,30 @@ bool local__forget_cached_name(struct requests *requests, const struct node_requ
  * remove the next holder's claim. Call it when the handle is closed, before its claims are
  * released. */
 void local__note_closed_claim(struct requests *requests, const struct handle *handle);
-/* Whether an unlink is meant for a claim that the caller or an ancestor has already closed, rather
- * than for `present`, the O_EXCL claim that has the name now (or NULL). */
-bool local__unlinks_closed_claim(const struct requests *requests,
-                                 const struct node_request *request, uint64_t lock,
-                                 const struct file_view *present);
+/* Remembers the thread that acquired an O_EXCL claim, so that a second unlink by that thread does
+ * not remove the next holder's claim. Call it when the holder unlinks the claim. */
+void local__note_unlinked_claim(struct requests *requests, const struct node_request *request,
+                                const struct handle *handle);
+/* Describes the handle's O_EXCL claim, so that the I/O layer can find out how a caller is related
+ * to it. */
+struct claim_origin local__claim_origin(const struct requests *requests,
+                                        const struct handle *handle);
+
+/* Who unlinks a name in a lock directory. */
+enum unlinker {
+    UNLINKER_HOLDER,
+    UNLINKER_LATE, /* a former holder, whose unlink is meant for a claim that has already ended */
+    UNLINKER_OTHER,
+    /* The node cannot see the caller or the claim's creator, or release 0.11.0 granted the claim
+     * and did not record its origin. */
+    UNLINKER_UNKNOWN,
+};
+
+/* Classifies the caller of an UNLINK in `lock`. `handle` holds the O_EXCL claim that has the name
+ * now. It is NULL if there is no such claim on this node. */
+enum unlinker local__judge_unlink(const struct requests *requests,
+                                  const struct node_request *request, uint64_t lock,
+                                  const struct handle *handle);
 
 /* file_identity.c */
 /* Returns the id under which the lock table knows the fcntl lock owner of a request. If several

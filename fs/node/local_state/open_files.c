@@ -179,6 +179,7 @@ void local__handle_set_file(struct requests *requests, struct handle *handle, ui
     handle->file = file;
     tree_pin(&requests->tree, file);
     tree_at(&requests->tree, file)->opens++;
+    tree_at(&requests->tree, file)->writers += handle->is_writable;
 }
 
 void local__handle_abandon(struct requests *requests, struct handle *handle)
@@ -191,5 +192,6 @@ void local__handle_abandon(struct requests *requests, struct handle *handle)
         struct kernel_inode *file = tree_at(&requests->tree, handle->file);
         assert(file->opens);
         file->opens--;
+        file->writers -= handle->is_writable;
     }
 }

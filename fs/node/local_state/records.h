@@ -56,7 +56,7 @@ enum handle_state {
  * through the handle fail with ESTALE until it is closed. */
 enum claims_state {
     CLAIMS_INTACT = 0, /* no claim was taken away; the handle may hold none */
-    CLAIMS_UNLINKED,   /* the opener itself unlinked its O_EXCL claim, which is not a loss */
+    CLAIMS_UNLINKED,   /* the holder itself unlinked its O_EXCL claim, which is not a loss */
     CLAIMS_LOST,
 };
 
@@ -98,6 +98,9 @@ struct handle_create {
     uint64_t granted_ms; /* when the O_EXCL claim was reported to the caller */
     /* The mtime that utimens(2) has set on the file of the O_EXCL claim, or 0. */
     int64_t mtime_ns;
+    /* The thread that called open(2), and when it did. `thread` is 0 if these are unknown. */
+    uint32_t thread;
+    struct fork_moment moment;
 };
 
 /* HANDLE_FILE: the claim acquired by flock(2), and the commands in flight that may change it. */
@@ -201,6 +204,7 @@ struct handle {
     /* The slot of the inode by which the kernel knows the file, or 0. The handle pins that
      * inode. */
     uint32_t file;
+    bool is_writable; /* `file` was opened with O_WRONLY or O_RDWR */
     /* The opener had permission to acquire the lock. Any process that inherits the descriptor
      * inherits that permission. */
     bool may_claim;

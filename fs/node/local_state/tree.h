@@ -83,6 +83,7 @@ struct kernel_inode {
     int64_t stamp_ms; /* for a file: when it was first looked up or opened on this node */
     bool is_cached;   /* the kernel may have cached the name although nobody holds it */
     uint32_t opens;   /* for a file or a directory: handles that the kernel has not closed */
+    uint32_t writers; /* for a file: how many of `opens` are open for writing */
     /* For a lock: when it was first looked up on this node. */
     uint64_t known_ms;
     /* For a lock: the slot of the inode that stores the lock's own name, which this inode pins. It

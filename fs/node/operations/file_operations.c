@@ -95,12 +95,15 @@ int operations__create(struct requests *requests, const struct node_request *req
         return error ? error : -ENOLCK;
     }
     handle->may_claim = true;
+    handle->is_writable = request->open.write;
     local__publish_open_file(requests, handle);
     if (!request->open.exclusive)
         return local__handle_attach_file(requests, handle)
                    ? reply_created(requests, request->slot, handle)
                    : discard(requests, handle, -ENOLCK);
 
+    handle->create.thread = request->process.pid ? request->thread : 0;
+    handle->create.moment = request->moment;
     struct command command = {
         .type = COMMAND_ACQUIRE,
         .lock = lock.id,
@@ -161,6 +164,7 @@ int operations__open(struct requests *requests, const struct node_request *reque
         return -ENOLCK;
     local__note_cached_open(requests, file);
     if (file->is_file) {
+        handle->is_writable = request->open.write;
         local__handle_set_file(requests, handle, tree_slot(request->inode));
     }
     local__publish_open_file(requests, handle);

@@ -203,35 +203,43 @@ int operations__mkdir(struct requests *requests, const struct node_request *requ
     return inflight__submit(requests, request, &command, 0, false);
 }
 
-/* Releases an O_EXCL claim by unlink(2). The kernel has checked the permissions. The caller must be
- * on the claim's node, and also in its PID namespace if that still exists. */
-static int remove_claim(struct requests *requests, const struct node_request *request,
-                        uint64_t lock, const struct file_view *file)
+/* Checks an unlink of an O_EXCL claim by a caller that is not known to be its holder, and returns 0
+ * or a negative errno. If the node cannot tell who the holder is, it is enough that the caller is
+ * in the claim's PID namespace, or that this namespace no longer exists. */
+static int check_remover(struct requests *requests, const struct node_request *request,
+                         uint64_t lock, const struct file_view *file, enum unlinker unlinker)
 {
-    if (local__is_foreign_claim(requests, request, file)) {
-        const struct node_notice notice = {.type = NODE_NOTICE_OTHER_NAMESPACE,
-                                           .token = file->create_token,
-                                           .process = request->process,
-                                           .holder = file->process};
-        if (file->create_node == requests->step->config.id)
-            local__notice(requests, &notice, lock, request->name);
-        return -EBUSY;
+    if (!local__is_foreign_claim(requests, request, file)) {
+        if (local__acts_on_lost_claim(requests, request, lock, file))
+            return -ESTALE;
+        if (unlinker == UNLINKER_UNKNOWN)
+            return 0;
     }
-    if (local__acts_on_lost_claim(requests, request, lock, file))
-        return -ESTALE;
-    struct handle *handle = local__handle(requests, file->create_handle);
-    struct command command = {
-        .type = COMMAND_UNLINK,
-        .lock = lock,
-        .name = request->name,
-        .token = file->create_token,
-        .unlink.by_holder = handle && local__same_process(&request->process, &handle->opener)};
+    const struct node_notice notice = {.type = NODE_NOTICE_NOT_HOLDER,
+                                       .token = file->create_token,
+                                       .process = request->process,
+                                       .holder = file->process};
+    local__notice(requests, &notice, lock, request->name);
+    return -EBUSY;
+}
+
+/* Ends the O_EXCL claim of `handle` by unlink(2), and with it any other claim of that handle. */
+static int remove_claim(struct requests *requests, const struct node_request *request,
+                        uint64_t lock, struct handle *handle, bool by_holder)
+{
+    struct command command = {.type = COMMAND_UNLINK,
+                              .lock = lock,
+                              .name = request->name,
+                              .token = handle->create.token,
+                              .unlink.by_holder = by_holder};
     const int error = inflight__submit(requests, request, &command, 0, true);
-    if (!error && handle) {
-        handle->unlink_seq = session_seq(requests->session);
-        fencing_leave(requests->fencing, &handle->create.fence);
-    }
-    return error;
+    if (error)
+        return error;
+    handle->unlink_seq = session_seq(requests->session);
+    local__leave_fences_of(requests, handle);
+    if (by_holder)
+        local__note_unlinked_claim(requests, request, handle);
+    return 0;
 }
 
 int operations__rmdir(struct requests *requests, const struct node_request *request)
@@ -273,8 +281,9 @@ int operations__unlink(struct requests *requests, const struct node_request *req
         return local__reply_done(requests, request->slot);
     }
     const bool visible = local__visible_file(requests, lock.id, request->name, &file);
-    if (local__unlinks_closed_claim(requests, request, lock.id,
-                                    visible && file.create_token ? &file : NULL))
+    struct handle *handle = visible ? local__own_handle(requests, &file) : NULL;
+    const enum unlinker unlinker = local__judge_unlink(requests, request, lock.id, handle);
+    if (unlinker == UNLINKER_LATE)
         return local__reply_done(requests, request->slot);
     if (!visible)
         return -ENOENT;
@@ -286,7 +295,13 @@ int operations__unlink(struct requests *requests, const struct node_request *req
             return -EBUSY;
         return local__reply_done(requests, request->slot);
     }
-    return remove_claim(requests, request, lock.id, &file);
+    if (unlinker == UNLINKER_HOLDER)
+        return remove_claim(requests, request, lock.id, handle, true);
+    const int refusal = check_remover(requests, request, lock.id, &file, unlinker);
+    if (refusal)
+        return refusal;
+    return remove_claim(requests, request, lock.id, handle,
+                        local__same_process(&request->process, &file.process));
 }
 
 /* Nothing in a lock can be renamed. The errno is not EXDEV: after that, mv(1) would copy the file

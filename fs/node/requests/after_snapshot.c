@@ -191,6 +191,8 @@ static void end_by(struct requests *requests, const struct command *command,
     const struct request *request = inflight__find_by_seq(requests, command->seq);
     requests->inflight->ender = (struct process){0};
     requests->inflight->ender_node = requests->step->config.id;
+    requests->inflight->ender_is_holder =
+        command->type == COMMAND_UNLINK && command->unlink.by_holder;
     if (request)
         requests->inflight->ender = request->process;
     /* Ignore a refused UNLINK. If its claim is gone, a later command has ended it. */

@@ -77,6 +77,14 @@ static bool is_own_claim(const struct requests *requests, const struct node_requ
            local__same_process(&file.process, &request->process);
 }
 
+static void describe_unlinked_claim(const struct requests *requests,
+                                    const struct node_request *request, struct node_needs *needs)
+{
+    struct file_view file;
+    if (request->op == NODE_OP_UNLINK && find_claim(requests, request, &file))
+        needs->claim = local__claim_origin(requests, local__own_handle(requests, &file));
+}
+
 static bool needs_ancestors(const struct requests *requests, const struct node_request *request)
 {
     const bool has_losses = requests->lost_handles.count;
@@ -151,6 +159,8 @@ struct node_needs requests_needs_of(const struct requests *requests,
     struct node_needs needs = {
         .groups = facts & CALLER_GROUPS && needs_groups(requests, request),
         .ancestors = needs_ancestors(requests, request),
+        .moment = request->op == NODE_OP_CREATE && request->open.exclusive &&
+                  !local__ordinary_inode(requests, request->inode),
         .slot_for_flush = request->op == NODE_OP_FLUSH && flush_unlocks(requests, request),
     };
     if (request->op == NODE_OP_FLUSH) {
@@ -164,8 +174,10 @@ struct node_needs requests_needs_of(const struct requests *requests,
         if (lockfiles_find_loss(requests, request) & LOSS_OF_OTHER_PROCESS)
             needs.ancestors = true;
     }
-    if (needs.ancestors)
+    if (needs.ancestors) {
         local__list_openers(requests, request, &needs);
+        describe_unlinked_claim(requests, request, &needs);
+    }
     return needs;
 }
 

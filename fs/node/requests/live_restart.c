@@ -27,13 +27,15 @@ enum { MEANING = 2 };
     X(T, number) AHEAD(X, T) X(T, state) X(T, claims) X(T, type) X(T, account) X(T, inode) \
     X(T, opener) X(T, commands) X(T, control.file) X(T, control.reader) X(T, listing.end) \
     X(T, listing.era) X(T, create.token) X(T, create.fence) X(T, create.was_granted) \
-    X(T, create.granted_ms) X(T, create.mtime_ns) X(T, flock.token) X(T, flock.fence) \
+    X(T, create.granted_ms) X(T, create.mtime_ns) X(T, create.thread) X(T, create.moment) \
+    X(T, flock.token) X(T, flock.fence) \
     X(T, flock.unlocks_pending) X(T, flock.unlock_seq) X(T, flock.shared_seq) \
     X(T, flock.give_back_seq) X(T, fcntl.records) X(T, fcntl.flushed_by) X(T, fcntl.shares_with) \
     X(T, options.label) X(T, options.ttl_ms) X(T, options.outer_token) X(T, options.yields) \
     X(T, options.is_standby) X(T, run.token) X(T, run.seq) X(T, on_loss.process) \
     X(T, on_loss.signal) X(T, on_loss.sender) X(T, on_loss.guards_command) X(T, promise.pid) \
-    X(T, promise.until_ms) X(T, promise.number) X(T, file) X(T, may_claim) X(T, may_write) \
+    X(T, promise.until_ms) X(T, promise.number) X(T, file) X(T, is_writable) \
+    X(T, may_claim) X(T, may_write) \
     X(T, recreated) X(T, ttl_ms) X(T, token) X(T, unlink_seq) X(T, path) X(T, locker) \
     X(T, withheld_until_ms) X(T, listed) X(T, in_claimant) X(T, by_token) X(T, by_name) \
     X(T, by_path)
@@ -61,7 +63,7 @@ enum { MEANING = 2 };
 #define INODE(X, T) \
     X(T, account) X(T, lock) X(T, lookups) X(T, pins) X(T, parent) X(T, name) X(T, name_len) \
     X(T, by_key) X(T, ino) X(T, by_ino) X(T, fcntl_requests) X(T, waits_proposed) X(T, claim) \
-    X(T, is_file) X(T, stamp_ms) X(T, is_cached) X(T, opens) X(T, known_ms) \
+    X(T, is_file) X(T, stamp_ms) X(T, is_cached) X(T, opens) X(T, writers) X(T, known_ms) \
     X(T, trusted_name)
 #define WATCHABLE(X, T) \
     X(T, number) X(T, lookups) X(T, name_id) X(T, size) X(T, state) X(T, due_ms) \

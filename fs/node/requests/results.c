@@ -141,6 +141,7 @@ static void find_ender(struct requests *requests, const struct command *command)
                                         : NULL;
     requests->inflight->ender = (struct process){0};
     requests->inflight->ender_node = command->node;
+    requests->inflight->ender_is_holder = ends && command->unlink.by_holder;
     /* These commands carry the requesting process, which may be on another node. */
     if (command->type == COMMAND_FORCE || command->type == COMMAND_DECLARE_DEAD ||
         command->type == COMMAND_GIVE_BACK) {
