@@ -99,6 +99,14 @@ void inflight__claim_ended(struct requests *requests, struct handle *handle,
  * lock table. */
 void inflight__announce_loss(struct requests *requests, struct handle *handle,
                              enum node_notice_type why);
+/* Whether the request waits for the commit of the UNLINK of an O_EXCL claim. */
+static inline bool inflight__is_unlink(const struct request *request)
+{
+    return request->op == NODE_OP_UNLINK && request->kind == KIND_UNLOCK;
+}
+/* Ends the claims that such a request unlinks on this node, as a close would. Call it before
+ * inflight__give_up(), which reports success without a commit. */
+void inflight__abandon_unlink(struct requests *requests, const struct request *request);
 /* Takes all claims away from a handle. It orders the fencer to kill the holders, notifies them
  * unless inflight__announce_loss() has done so, and then proposes a LOSE for each claim. */
 void inflight__handle_lose(struct requests *requests, struct handle *handle,
@@ -296,6 +304,10 @@ struct handle *inflight__count_command(struct requests *requests, const struct c
                                        int change);
 
 /* request_lookup.c */
+/* Gets the command in flight for which a request of KIND_OTHER is waiting, or returns false. Its
+ * spans are valid until the next call of session_get_command(). */
+bool inflight__get_change(struct requests *requests, const struct request *request,
+                          struct command *ret_command);
 /* The request whose command has this number, or NULL if none waits for it. */
 struct request *inflight__find_by_seq(const struct requests *requests, uint64_t seq);
 /* Whether a request creates a claim or a lock directory if it succeeds, so that giving it up

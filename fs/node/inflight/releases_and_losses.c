@@ -163,6 +163,15 @@ static void propose_release(struct requests *requests, struct handle *handle)
         step_fail(requests->step, "no room in the log for a release");
 }
 
+static void forget_claims(struct requests *requests, struct handle *handle)
+{
+    inflight__set_run(requests, handle, 0);
+    local__set_token(requests, handle, &handle->flock.token, 0);
+    while (handle->fcntl.records.head)
+        local__forget_fcntl(requests, handle, handle->fcntl.records.head);
+    local__set_token(requests, handle, &handle->create.token, 0);
+}
+
 void inflight__handle_close(struct requests *requests, struct handle *handle)
 {
     assert(handle_is_open(handle));
@@ -171,12 +180,8 @@ void inflight__handle_close(struct requests *requests, struct handle *handle)
         inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     notice_short_claim(requests, handle);
     local__note_closed_claim(requests, handle);
-    inflight__set_run(requests, handle, 0);
     const bool held = local__handle_holds(handle);
-    local__set_token(requests, handle, &handle->flock.token, 0);
-    while (handle->fcntl.records.head)
-        local__forget_fcntl(requests, handle, handle->fcntl.records.head);
-    local__set_token(requests, handle, &handle->create.token, 0);
+    forget_claims(requests, handle);
     if (handle_is_stale(handle))
         local__set_claims_state(handle, CLAIMS_INTACT);
     local__handle_changed(requests, handle);
@@ -243,6 +248,26 @@ static void handle_lost(struct requests *requests, struct handle *handle,
                                                                 : NODE_NOTICE_LEASE_RAN_OUT;
     const struct process shown = effect_shown_process(effect);
     report_loss(requests, handle, why, effect->token, &shown);
+}
+
+void inflight__abandon_unlink(struct requests *requests, const struct request *request)
+{
+    struct command command;
+    struct claim_view claim;
+    assert(inflight__is_unlink(request));
+    session_get_command(requests->session, request->seq, &command);
+    if (!lock_table_find_token(requests->table, command.token, &claim) ||
+        !local__has_claim(requests, &claim))
+        return;
+    struct handle *handle = local__handle(requests, claim.handle);
+    const struct effect end = {
+        .cause = CAUSE_UNLINKED, .token = claim.token, .process = handle->opener};
+    requests->inflight->ender = request->process;
+    requests->inflight->ender_is_holder = command.unlink.by_holder;
+    forget_claims(requests, handle);
+    if (!handle_is_stale(handle))
+        handle_lost(requests, handle, &end);
+    local__handle_changed(requests, handle);
 }
 
 /* Proposes a LOSE command for a claim whose loss has been reported to its callers. None is needed

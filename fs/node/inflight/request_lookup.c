@@ -45,3 +45,13 @@ struct request *inflight__next_of_owner(const struct requests *requests, uint32_
     }
     return NULL;
 }
+
+bool inflight__get_change(struct requests *requests, const struct request *request,
+                          struct command *ret_command)
+{
+    if (request->state != REQUEST_COMMAND || request->kind != KIND_OTHER ||
+        request->seq <= session_applied_seq(requests->session))
+        return false;
+    session_get_command(requests->session, request->seq, ret_command);
+    return true;
+}

@@ -29,6 +29,7 @@ static enum request_kind kind_of(const struct command *command)
     case COMMAND_MKDIR:
         return KIND_MKDIR;
     case COMMAND_UNLOCK:
+    case COMMAND_UNLINK:
         return KIND_UNLOCK;
     case COMMAND_BEGIN_RUN:
         return KIND_BEGIN_RUN;

@@ -445,7 +445,7 @@ enum request_kind {
     KIND_FLOCK,     /* acquire a claim with flock */
     KIND_FCNTL,     /* acquire a claim with fcntl */
     KIND_MKDIR,     /* create a lock directory */
-    KIND_UNLOCK,    /* release flock or fcntl claims, explicitly or by a FLUSH */
+    KIND_UNLOCK,    /* release claims by an unlock, a FLUSH or an unlink */
     KIND_BEGIN_RUN,
 };
 

@@ -309,17 +309,24 @@ static uint64_t inode_changed_by(const struct requests *requests, const struct c
     }
 }
 
+bool lockfiles_defer_request(struct requests *requests, struct request *request)
+{
+    struct command command;
+    if (!inflight__get_change(requests, request, &command) ||
+        !defer(requests, &command, command.seq))
+        return false;
+    request->kind = KIND_UNLOCK;
+    return true;
+}
+
 void lockfiles_abandon_change(struct requests *requests, struct request *request)
 {
     struct own_lockfile lockfile;
     struct command command;
-    if (request->state != REQUEST_COMMAND || request->kind != KIND_OTHER ||
-        request->seq <= session_applied_seq(requests->session))
+    if (lockfiles_defer_request(requests, request) ||
+        !inflight__get_change(requests, request, &command))
         return;
-    session_get_command(requests->session, request->seq, &command);
     const uint64_t id = inode_changed_by(requests, &command);
-    if (defer(requests, &command, command.seq))
-        request->kind = KIND_UNLOCK;
-    else if (lockfiles_get_own(requests, id, &lockfile))
+    if (lockfiles_get_own(requests, id, &lockfile))
         recent_put(&requests->lockfiles->changed_lockfiles, id);
 }

@@ -161,6 +161,60 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
     return false;
 }
 
+/* Whether the handle has an O_EXCL claim for which no UNLINK has been proposed. */
+static bool can_be_unlinked(const struct handle *handle)
+{
+    return handle->create.token && !handle->unlink_seq;
+}
+
+/* Whether such a claim is in the lock directory `above`, or in a lock below it. Only a lock with
+ * other locks in it needs a search of all claims of this node. */
+static bool is_way_to_claim(const struct requests *requests, uint64_t above)
+{
+    struct claim_view claim = {.token = 0};
+    struct lock_view lock;
+    if (!lock_table_get_lock(requests->table, above, &lock))
+        return false;
+    while (lock.locks_count
+               ? lock_table_next_claim_of(requests->table, requests->step->config.id,
+                                          session_incarnation(requests->session), claim.position,
+                                          &claim)
+               : lock.release != RELEASE_NEVER &&
+                     lock_table_next_claim(requests->table, above, claim.token, &claim))
+        if (claim.kind == CLAIM_CREATE && is_at_or_below(requests, claim.lock, above) &&
+            local__has_claim(requests, &claim) &&
+            can_be_unlinked(local__handle(requests, claim.handle)))
+            return true;
+    return false;
+}
+
+/* Whether the kernel sends this operation in the course of unlinking a claim. */
+static bool leads_to_unlink(enum node_op op)
+{
+    return op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR || op == NODE_OP_UNLINK;
+}
+
+/* Whether the request concerns one of this node's O_EXCL claims or a directory on its path, and so
+ * may be part of a release by rm(1). The claim itself counts only while its lease is valid. */
+static bool may_release_claim(const struct requests *requests, const struct node_request *request)
+{
+    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
+    struct file_view file;
+    if (!leads_to_unlink(request->op) || !inode || tree_is_control(request->inode) ||
+        request->name.len > LIMIT_NAME_BYTES || !local__may_show_table(requests))
+        return false;
+    if (!inode->parent && request->op == NODE_OP_GETATTR)
+        return request->inode == NODE_ROOT_INODE ? session_claims_held(requests->session) != 0
+                                                 : is_way_to_claim(requests, inode->lock);
+    const struct span name = inode->parent ? TREE_NAME(&requests->tree, inode) : request->name;
+    if (!local__visible_file(requests, inode->lock, name, &file))
+        return request->op == NODE_OP_LOOKUP &&
+               is_way_to_claim(requests, lock_table_find(requests->table, inode->lock, name));
+    const struct handle *handle = local__own_handle(requests, &file);
+    return handle && can_be_unlinked(handle) &&
+           session_lease_covers(requests->session, handle->ttl_ms);
+}
+
 /*
  * Whether a request is answered from this node's lock table even without a quorum.
  *
@@ -169,13 +223,15 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
  * the kernel asks on the way to these files: about the root, that lock, the locks above it and
  * their control files. Those answers do not reveal who holds a lock.
  *
+ * A holder must also be able to find its O_EXCL claim in order to unlink it (rule C7).
+ *
  * Other locks are not shown, because mkdir and O_EXCL also look up names, and would turn a stale
  * answer into EEXIST.
  */
 static bool is_shown_anyway(const struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
-    if (local__reads_records(request))
+    if (local__reads_records(request) || may_release_claim(requests, request))
         return true;
     if (!inode || inode->parent)
         return false;
@@ -219,13 +275,6 @@ static void serve_stale(struct requests *requests, const struct node_request *re
     requests->control->serves_stale = true;
     find_and_serve(requests, request);
     requests->control->serves_stale = false;
-}
-
-/* Whether the kernel sends this operation in the course of unlinking a claim. Such requests are
- * exempt from quotas, or a user at the limit could not release anything. */
-static bool leads_to_unlink(enum node_op op)
-{
-    return op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR || op == NODE_OP_UNLINK;
 }
 
 static bool confirm_without_asking(struct requests *requests);
@@ -275,6 +324,7 @@ static int enqueue(struct requests *requests, const struct node_request *request
     uint32_t saved = 0;
     requests->step->account = request->account;
     requests->caller = request->process;
+    /* Exempt the steps of an unlink from quotas, or a user at the limit could not release. */
     if (!leads_to_unlink(request->op) && requests->step->account &&
         !local__admit(requests, NODE_COMMANDS, cost))
         return -ENOLCK;
@@ -356,6 +406,14 @@ static struct node_request load(struct requests *requests, const struct request 
     return unpack(requests->reads->saved);
 }
 
+static void answer_without_quorum(struct requests *requests, const struct node_request *request)
+{
+    if (is_shown_anyway(requests, request))
+        serve_stale(requests, request);
+    else if (lockfiles_screen_read(requests, request))
+        find_and_serve(requests, request);
+}
+
 void requests__read_timed_out(struct requests *requests, struct request *request)
 {
     const struct node_request asked = load(requests, request);
@@ -365,12 +423,16 @@ void requests__read_timed_out(struct requests *requests, struct request *request
         return;
     }
     requests__drop_read(requests, request);
-    struct target target;
-    requests__find_target(requests, &asked, &target);
-    if (is_shown_anyway(requests, &asked))
-        serve_stale(requests, &asked);
-    else if (lockfiles_screen_read(requests, &asked))
-        requests__serve(requests, &target);
+    answer_without_quorum(requests, &asked);
+}
+
+void requests__hurry_read(struct requests *requests, struct request *request)
+{
+    const struct node_request asked = load(requests, request);
+    if (!may_release_claim(requests, &asked) && !lockfiles_may_precede_removal(requests, &asked))
+        return;
+    requests__drop_read(requests, request);
+    answer_without_quorum(requests, &asked);
 }
 
 /* Remembers a confirmed round trip until its index is applied. If the array is full, the later

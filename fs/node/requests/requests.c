@@ -54,8 +54,44 @@ void requests_advanced(struct requests *requests)
     requests__answer_forcing(requests);
 }
 
+/* Answers a waiting request now if it is part of a release by unlink(2). The holder needs several
+ * requests for that, and might be paused, and later killed, if they waited for their timeouts. */
+static void hurry_release(struct requests *requests, struct request *request)
+{
+    if (request->state == REQUEST_READING)
+        requests__hurry_read(requests, request);
+    if (request->state != REQUEST_COMMAND)
+        return;
+    if (inflight__is_unlink(request))
+        inflight__abandon_unlink(requests, request);
+    else if (!lockfiles_defer_request(requests, request))
+        return;
+    inflight__give_up(requests, request, -ETIMEDOUT);
+}
+
+static bool is_lease_low(const struct requests *requests)
+{
+    return session_lease_low_ms(requests->session) <= requests->step->now_ms;
+}
+
+/* Hurries the releases that are waiting at the moment when the lease runs low. requests_take()
+ * hurries those that arrive later. Requests beyond one step's work are left to their timeouts. */
+static void hurry_waiting_releases(struct requests *requests)
+{
+    const uint64_t low_ms = session_lease_low_ms(requests->session);
+    if (!is_lease_low(requests) || requests->reads->hurried_ms == low_ms)
+        return;
+    requests->reads->hurried_ms = low_ms;
+    const uint64_t before = local__work(requests);
+    EACH_REQUEST (request, requests, requests->inflight->deadlines, in_deadlines)
+        if (!local__must_pause(requests, before))
+            hurry_release(requests, request);
+}
+
 void requests_tick(struct requests *requests)
 {
+    if (requests->inflight->deadlines.head && !is_lease_low(requests))
+        step_arm_timer(requests->step, session_lease_low_ms(requests->session));
     requests__reads_tick(requests);
     lockfiles_removals_tick(requests);
     local__quota_tick(requests);
@@ -105,6 +141,8 @@ void requests_take(struct requests *requests, const struct node_request *request
     if (waits(request))
         local__begin_wait(requests, request->slot);
     requests__read_linearizably(requests, &target);
+    if (arrived->deadline_ms && (session_is_stalled(requests->session) || is_lease_low(requests)))
+        hurry_release(requests, arrived);
 }
 
 /* Stops waiting for the outcome of a request, and replies to its caller. The request's command may
@@ -120,6 +158,8 @@ static void abandon(struct requests *requests, struct request *request, int erro
         return;
     }
     inflight__undo(requests, request);
+    if (inflight__is_unlink(request))
+        inflight__abandon_unlink(requests, request);
     lockfiles_abandon_change(requests, request);
     inflight__give_up(requests, request, error);
 }
@@ -248,6 +288,7 @@ void requests_time_out(struct requests *requests)
 {
     struct request *oldest;
     requests__reads_advanced(requests); /* serve reads that an earlier step had no time for */
+    hurry_waiting_releases(requests);
     const uint64_t before = local__work(requests);
     while ((oldest = local__linked(requests, requests->inflight->deadlines.head)) &&
            !local__must_pause(requests, before) && oldest->deadline_ms <= requests->step->now_ms)

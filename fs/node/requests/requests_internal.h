@@ -49,6 +49,8 @@ struct linearizable_reads {
     uint32_t confirmed_count;
     /* Log index of an entry for which a read under a read lease has waited too long. */
     uint64_t overdue_index;
+    /* The value of session_lease_low_ms() at which the waiting releases were last answered. */
+    uint64_t hurried_ms;
     char *saved; /* scratch buffer of NODE_SAVED_BYTES for one serialized request */
 };
 
@@ -104,6 +106,9 @@ void requests__drop_read(struct requests *requests, struct request *request);
 /* Handles the timeout of a waiting read. The read fails, is answered from local state, or waits for
  * another period. */
 void requests__read_timed_out(struct requests *requests, struct request *request);
+/* Answers a waiting read from local state if it may be part of a release by unlink(2). Any other
+ * read keeps waiting. */
+void requests__hurry_read(struct requests *requests, struct request *request);
 
 /* operation_table.c */
 void requests__find_target(const struct requests *requests, const struct node_request *request,

@@ -154,6 +154,16 @@ uint64_t session_shortest_lease_ms(const struct session *session)
     return less_drift_ms(session, held_ms && held_ms < ttl_ms ? held_ms : ttl_ms);
 }
 
+uint64_t session_lease_low_ms(const struct session *session)
+{
+    const int64_t lease_ms = (int64_t)session_shortest_lease_ms(session);
+    const int64_t heard_ms = session_heard_ms(session);
+    const int64_t low_ms = heard_ms + lease_ms - 2 * lease_ms / LIMIT_FENCE_MARGIN_PARTS;
+    if (!heard_ms)
+        return UINT64_MAX;
+    return low_ms > 0 ? (uint64_t)low_ms : 1;
+}
+
 void session_note_reported(struct session *session, uint64_t token)
 {
     if (token > session->own.reported)

@@ -172,8 +172,8 @@ class Lock:
         if claim["release"] == "close":
             is_committed = self.steady and claim["kind"] == "posix"
         else:
-            # An unlock also succeeds without a majority, but the unlink of a claim does not.
-            is_committed = self.steady or claim["kind"] == "excl"
+            # An unlock, and the unlink of a claim, also succeed without a quorum.
+            is_committed = self.steady
         return claim["t2"] if is_committed else confirmed
 
     def _grant(self, rank, claim, state):

@@ -142,7 +142,7 @@ static void test_outage(void)
     make(B, tops[B], "data", "7\n");
     make(C, tops[C], "other.lock", "7\n");
     cut(A, 0);
-    cut(B, LIFETIME_MS - NODES_OP_TIMEOUT_MS);
+    cut(B, LIFETIME_MS);
     tap_equal(read_file(B, inode), -ETIMEDOUT, "a lockfile that may have expired cannot be read");
     tap_ok(!shows_identity(B, inode), "stat does not identify that lockfile");
     nodes_run(nodes, LIFETIME_MS);
