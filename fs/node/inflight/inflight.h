@@ -303,6 +303,11 @@ void inflight__set_state(struct requests *requests, struct request *request,
 struct handle *inflight__count_command(struct requests *requests, const struct command *command,
                                        int change);
 
+/* own_claims.c */
+/* Whether a caller on this node is certain to hold a claim on the name: its lease is valid, and no
+ * command in flight may have ended it. */
+bool inflight__is_own_file(const struct requests *requests, uint64_t lock, struct span name);
+
 /* request_lookup.c */
 /* Gets the command in flight for which a request of KIND_OTHER is waiting, or returns false. Its
  * spans are valid until the next call of session_get_command(). */

@@ -70,7 +70,7 @@ void lockfiles_pin_unlink(struct requests *requests, struct command *command)
 {
     const uint64_t id = lock_table_look_up(requests->table, command->inode, command->name);
     struct own_lockfile lockfile;
-    if (command->handle || !lockfiles_get_own(requests, id, &lockfile) ||
+    if (!lockfiles_get_own(requests, id, &lockfile) ||
         (command->file.expected_inode && command->file.expected_inode != id))
         return;
     command->node = requests->step->config.id;
@@ -191,8 +191,9 @@ static void unlink_applied(struct requests *requests, const struct command *comm
     if (!slot || (error && removal_at(requests, slot)->seq != command->seq))
         return;
     /* Retry if there was no space, or if a directory is not empty but earlier removals may still
-     * empty it. */
-    if (lacks_room(error) ||
+     * empty it. Also retry if the command depended on a lock that has ended since. The next one
+     * does not name that lock, and fails only if the file has passed to somebody else. */
+    if (lacks_room(error) || (error == -EAGAIN && command->handle) ||
         (error == -ENOTEMPTY && slot != requests->lockfiles->removals_in_order.head)) {
         removal_at(requests, slot)->seq = 0;
         retry_later(requests);

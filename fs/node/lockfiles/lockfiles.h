@@ -94,8 +94,7 @@ bool lockfiles_get_own(const struct requests *requests, uint64_t id,
                        struct own_lockfile *ret_lockfile);
 /* If a FILE_UNLINK removes one of this node's lockfiles, or a name in such a lockfile, this *pins*
  * the command: it adds the current inode and, if known, a hash of the content. The command then
- * cannot remove another file, however late it is applied. An unlink that depends on a lock which
- * the caller holds on the file is not pinned. */
+ * cannot remove another file, however late it is applied. */
 void lockfiles_pin_unlink(struct requests *requests, struct command *command);
 /* Keeps retrying a pinned FILE_UNLINK in the background if it has failed for lack of a quorum or of
  * space, and returns true. Returns false for other commands and errors, if the lock table would

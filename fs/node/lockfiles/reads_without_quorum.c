@@ -29,6 +29,18 @@ static uint64_t subject_of(const struct requests *requests, const struct node_re
     return lock ? lock : lock_table_look_up(requests->table, id, request->name);
 }
 
+/* Whether another node may have locked the file after its holder, and so may have written to it. */
+static bool may_be_handed_over(const struct requests *requests, const struct own_lockfile *lockfile,
+                               uint64_t id)
+{
+    char name[INODE_LOCK_NAME_BYTES];
+    struct inode_view inode;
+    if (!lockfile->is_locked || !lock_table_get_inode(requests->table, id, &inode))
+        return false;
+    return lockfile->is_locked_elsewhere ||
+           !inflight__is_own_file(requests, inode.lock, inode_lock_name(inode.lock_number, name));
+}
+
 static enum shown shown_of(const struct requests *requests, const struct own_lockfile *lockfile,
                            uint64_t id)
 {
@@ -36,6 +48,7 @@ static enum shown shown_of(const struct requests *requests, const struct own_loc
         return SHOWN_NOTHING;
     return lockfile->is_protected && !lockfiles_is_removed(requests, lockfile->name_id) &&
                    !lockfiles__may_have_changed(requests, id) &&
+                   !may_be_handed_over(requests, lockfile, id) &&
                    session_was_heard_within(requests->session, lockfile->lifetime_ms)
                ? SHOWN_ALL
                : SHOWN_NAME;

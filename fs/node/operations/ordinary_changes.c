@@ -361,11 +361,12 @@ static bool prepare_retry(const struct requests *requests, struct command *comma
 {
     if (is_fenced(requests, command->handle))
         return false;
-    if (command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME)
+    /* First drop the condition that the file to unlink is unchanged. The caller is still waiting,
+     * so it may remove the file even after a change. */
+    if (command->file.name_id)
+        command->file.name_id = 0;
+    else if (command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME)
         command->handle = 0;
-    /* Drop the condition that the file to unlink is unchanged. The caller is still waiting, so it
-     * may remove the file even after a change. */
-    command->file.name_id = 0;
     return true;
 }
 

@@ -84,41 +84,19 @@ static bool never(const struct requests *requests, const struct node_request *re
     return false;
 }
 
-/* Whether a caller on this node holds the claim, and no command in flight may have ended it, not
- * even an F_UNLCK through another handle. */
-static bool is_surely_own(const struct requests *requests, const struct claim_view *claim)
-{
-    const struct handle *handle =
-        claim->node == requests->step->config.id ? local__handle(requests, claim->handle) : NULL;
-    return handle && !handle->commands && !local__may_be_releasing(requests, handle) &&
-           requests->inflight->last_unlink_seq <= session_applied_seq(requests->session) &&
-           local__has_claim(requests, claim) &&
-           session_lease_covers(requests->session, claim->ttl_ms);
-}
-
-static bool is_own_file(const struct requests *requests, uint64_t lock, struct span name)
-{
-    struct claim_view claim = {.token = 0};
-    const struct claim_selection own = {.node = requests->step->config.id};
-    while (lock_table_prev_selected(requests->table, lock, name, own, claim.token, &claim))
-        if (is_surely_own(requests, &claim))
-            return true;
-    return false;
-}
-
 static bool is_own_inode(const struct requests *requests, uint64_t number)
 {
     const struct kernel_inode *inode = local__name_inode(requests, number);
     if (!inode || !inode->parent)
         return false;
-    return is_own_file(requests, inode->lock, TREE_NAME(&requests->tree, inode));
+    return inflight__is_own_file(requests, inode->lock, TREE_NAME(&requests->tree, inode));
 }
 
 static bool is_own_name(const struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
     return request->name.len <= LIMIT_NAME_BYTES &&
-           is_own_file(requests, inode->lock, request->name);
+           inflight__is_own_file(requests, inode->lock, request->name);
 }
 
 static bool handle_needs_read(const struct requests *requests, const struct node_request *request)

@@ -15,12 +15,6 @@
 
 #include "fs/state/lock_table_internal.h"
 
-bool lock_table__keeps_former_name(const struct inode *inode)
-{
-    return inode->lock == LOCK_TABLE_ROOT && inode->links <= 1 &&
-           (inode->type == FILE_PLAIN || inode->inherited_lock);
-}
-
 /* Returns the unlinked inode that used to have the command's `name` in `directory` and still
  * remembers it, or 0. */
 static uint32_t removed_file(const struct applying *applying, uint32_t directory)

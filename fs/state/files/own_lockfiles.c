@@ -20,8 +20,10 @@ static struct applying dry_run(struct lock_table *table, const struct command *c
 bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64_t id,
                                  struct own_lockfile *ret_lockfile)
 {
-    const uint32_t slot = lock_table__held_name(table, lock_table__inode(table, id),
-                                                lock_table__session(table, node));
+    const uint32_t session = lock_table__session(table, node);
+    const uint32_t asked = lock_table__inode(table, id);
+    const uint32_t slot = lock_table__held_name(table, asked, session);
+    const struct inode *inode = inode_at(table, asked);
     const struct dentry *name = dentry_at(table, slot);
     if (!slot)
         return false;
@@ -34,6 +36,9 @@ bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64
                               .made_by = {name->creator_incarnation, name->creator_seq},
                               .lifetime_ms = lock_table__lockfile_lifetime_ms(table, slot),
                               .is_protected = lock_table__is_name_protected(&applying, slot)};
+    ret_lockfile->is_locked = inode->was_locked && inode->claims_count;
+    ret_lockfile->is_locked_elsewhere =
+        ret_lockfile->is_locked && lock_table__is_locked_elsewhere(table, inode, session);
     return true;
 }
 

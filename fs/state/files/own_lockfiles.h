@@ -18,6 +18,10 @@ struct own_lockfile {
     uint32_t lifetime_ms; /* the lockfile expires this long after the node's last heartbeat */
     /* Other nodes can neither remove nor change the lockfile, however old it is. */
     bool is_protected;
+    /* The inode that was asked for is locked or waited for, by any node or by another one. Whoever
+     * locks it after the holder may write to it in spite of the protection. */
+    bool is_locked;
+    bool is_locked_elsewhere;
 };
 
 /* Finds the lockfile of a node's current session that is the inode `id`, or is a directory that

@@ -166,3 +166,9 @@ struct span lock_table__take_name(struct span *path)
     *path = (struct span){name + len, path->len - len - 1};
     return (struct span){name, len};
 }
+
+bool lock_table__keeps_former_name(const struct inode *inode)
+{
+    return inode->lock == LOCK_TABLE_ROOT && inode->links <= 1 &&
+           (inode->type == FILE_PLAIN || inode->inherited_lock);
+}

@@ -20,8 +20,12 @@ static bool is_visible; /* the node can name the caller as a holder */
 
 static int ask(uint32_t at, struct node_request request)
 {
-    const struct lineage lineage = {
-        .ancestors = {{.process = {.pid = CREATOR, .start = CREATOR * 10}}}, .count = 1};
+    const struct relative creator = {.process = {.pid = CREATOR, .start = CREATOR * 10}};
+    struct lineage lineage = {.ancestors = {creator}, .count = 1, .may_signal = true};
+    if (request.op == NODE_OP_WRITE && request.write.data.data[0] == '0' + CREATOR) {
+        lineage.number = CREATOR;
+        lineage.named = creator;
+    }
     request.lineage = is_visible ? &lineage : NULL;
     request.uid = request.account = user;
     request.pid_namespace = (struct pid_namespace){namespace, 10};
@@ -92,6 +96,7 @@ static uint64_t begin(uint32_t at, const char *text)
     for (uint32_t each = A; each <= N; each++) {
         nodes_crash(nodes, each, false);
         nodes_at(nodes, each)->is_checkpointed = each == at;
+        nodes_at(nodes, each)->creates_default_directory = true;
         nodes_start(nodes, each);
     }
     nodes_lead(nodes, A);
@@ -240,6 +245,58 @@ static void test_both_write(const char *text)
     nodes_run(nodes, NODES_TTL_MS);
     tap_ok(exists_after_healing("held.lock"),
            "a deferred removal spares what another machine has written since");
+}
+
+static struct nodes_file lock_file(uint32_t at, uint64_t inode)
+{
+    in(at, NODE_OP_OPEN, inode, "");
+    const struct nodes_file file = {at, inode, reply.handle};
+    tap_equal(nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, CREATOR), 0,
+              "node %u locks the lockfile", (unsigned)at);
+    return file;
+}
+
+static void test_locked_by_holder(const char *text, bool closes_first, uint64_t after_ms)
+{
+    const uint64_t inode = begin_held(text);
+    const struct nodes_file file = lock_file(N, inode);
+    cut(N, 4000);
+    if (closes_first)
+        nodes_release(nodes, &file);
+    tap_equal(shows_identity(N, inode), *text && !closes_first,
+              "a locked lockfile is identified only while it has a PID and the lock is certain");
+    tap_ok(!named(N, NODE_OP_LOOKUP, "held.lock") && !named(N, NODE_OP_UNLINK, "held.lock"),
+           "a holder removes a lockfile that it has locked, without a quorum");
+    tap_equal(nodes_claims(nodes, A, "l", N), 1, "the removal is answered before the lock expires");
+    nodes_run(nodes, after_ms);
+    tap_ok(!exists_after_healing("held.lock"), "the locked lockfile is gone after the cut");
+    tap_equal(nodes_claims(nodes, A, "l", N), !closes_first && !after_ms,
+              "the lock ends by a close or an expiry, but not by the removal");
+}
+
+static void test_locked_by_successor(const char *text)
+{
+    const uint64_t inode = begin_held(text);
+    lock_file(N, inode);
+    cut(N, 0);
+    named(N, NODE_OP_UNLINK, "held.lock");
+    nodes_run(nodes, NODES_TTL_MS);
+    lock_file(C, inode);
+    tap_ok(exists_after_healing("held.lock"),
+           "a removal spares a file that the next holder has locked");
+}
+
+static void test_locked_in_root(void)
+{
+    begin_held("");
+    const uint64_t inode = make(N, NODE_ROOT_INODE, "root.lock", "7\n");
+    nodes_run(nodes, NODES_ELECTION_MS);
+    lock_file(C, inode);
+    nodes_run(nodes, NODES_ELECTION_MS);
+    cut(N, 0);
+    tops[N] = tops[C] = NODE_ROOT_INODE;
+    tap_ok(!named(N, NODE_OP_UNLINK, "root.lock") && !exists_after_healing("root.lock"),
+           "in the root, another node's lock does not prevent the removal of a lockfile");
 }
 
 static void set_log_room(uint64_t bytes)
@@ -464,6 +521,11 @@ int main(void)
     test_several_lines(true);
     test_both_write("mine");
     test_both_write("host\ndate\n");
+    for (int manner = 0; manner < 8; manner++)
+        test_locked_by_holder(manner & 1 ? "7\n" : "", manner & 2, manner & 4 ? NODES_TTL_MS : 0);
+    test_locked_by_successor("7\n");
+    test_locked_by_successor("");
+    test_locked_in_root();
     test_full_disks(N, 0, true);
     test_overtaken(0);
     test_overtaken(NODES_ELECTION_MS / 2);
