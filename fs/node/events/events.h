@@ -472,9 +472,11 @@ struct node_request {
         struct span structure;
     };
     /* The processes that may hold the lockfile. This is set only if node_needs.lineage asks for it
-     * and the daemon can see the caller. A request that has a lineage never waits for a
-     * linearizable read. */
+     * and the daemon can see the caller. */
     const struct lineage *lineage;
+    /* The node sets this in place of `lineage` for a change to a new lockfile that has had to wait
+     * for a quorum. It is what the node concluded from the lineage when the request arrived. */
+    const struct holder_verdict *verdict;
     struct fork_moment moment; /* when the request arrived; only if node_needs.moment is set */
 };
 

@@ -510,7 +510,7 @@ struct request {
     /* A FLOCK or SETLK whose caller asked to wait. This is set from its arrival to its reply, and
      * the request is in the list `waits` meanwhile. */
     bool blocking;
-    uint64_t asked_ms; /* when a blocking request or a read arrived */
+    uint64_t asked_ms; /* when the request arrived */
     struct link in_waits;
     struct link in_list; /* links the requests that are in the same state */
 };

@@ -126,7 +126,6 @@ void local__begin_wait(struct requests *requests, uint32_t slot)
 {
     struct request *request = local__request_at(requests, slot);
     assert(request->state == REQUEST_FREE && !request->blocking);
-    request->asked_ms = requests->step->now_ms;
     request->blocking = true;
     list_append(&requests->slots, in_waits, &requests->waits, local__link_of(requests, request));
     if (requests->request_timeout_s)

@@ -164,6 +164,8 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
     struct holder_verdict verdict = {.is_copy = shows_copy(requests, request)};
     struct holder_view present = {.number = 0};
     struct span name;
+    if (request->verdict)
+        return *request->verdict;
     if (!lineage)
         return verdict;
     if (makes_lockfile(requests, request))

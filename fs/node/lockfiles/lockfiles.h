@@ -124,6 +124,11 @@ void lockfiles_removals_applied(struct requests *requests, const struct command 
 /* Retries the deferred removals that are due. Call it at the end of each step. */
 void lockfiles_removals_tick(struct requests *requests);
 
+/* new_lockfiles.c */
+/* Whether a request is a step between creating one of this node's lockfiles and writing the PID
+ * into it, and so must wait for a quorum instead of timing out. */
+bool lockfiles_completes_new(const struct requests *requests, const struct node_request *request);
+
 /* reads_without_quorum.c */
 /* Whether a read that cannot reach a quorum should wait for another --op-timeout instead of
  * failing. */

@@ -192,7 +192,8 @@ bool lockfiles_keep_waiting(struct requests *requests, const struct node_request
     const uint32_t kernel_ms = local__wait_max_ms(requests);
     if (kernel_ms && total_ms > kernel_ms)
         return false;
-    return touches_paused_lockfile(requests, request) ||
+    return lockfiles_completes_new(requests, request) ||
+           touches_paused_lockfile(requests, request) ||
            (total_ms < LIMIT_LOCKFILE_WAIT_MS &&
             outlasts_timeout(requests, lifetime_at_stake(requests, request)));
 }

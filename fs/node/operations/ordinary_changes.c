@@ -276,6 +276,10 @@ int operations__change_ordinary(struct requests *requests, const struct node_req
         local__notice_refused_name(requests, request, request->inode, request->name);
         return -EBUSY;
     }
+    /* A new lockfile may have expired, or another node may have taken it as stale, while the
+     * request waited for a quorum. Success would then tell the caller that it holds the lock. */
+    if (request->verdict && !lockfiles_get_own(requests, id, &(struct own_lockfile){0}))
+        return -ETIMEDOUT;
     if (is_fenced(requests, request->handle) || changes_lost_file(requests, request) ||
         lockfiles_find_loss(requests, request) & LOSS_OF_CALLER)
         return -ESTALE;

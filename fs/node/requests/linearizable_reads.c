@@ -54,6 +54,16 @@ static size_t append(char *buffer, size_t len, const void *data, size_t bytes)
     return len + bytes;
 }
 
+/* Whether the request changes the content of an ordinary file or directory. It then waits only
+ * because it completes a new lockfile, and is saved with its verdict on the lockfile's holder. */
+static bool has_verdict(const struct node_request *request)
+{
+    const enum node_op op = request->op;
+    return request->inode & TREE_ORDINARY &&
+           (op == NODE_OP_WRITE || op == NODE_OP_CREATE || op == NODE_OP_OPEN ||
+            (op == NODE_OP_SETATTR && request->setattr.valid & NODE_SET_SIZE));
+}
+
 static size_t pack(const struct requests *requests, const struct node_request *request,
                    char *buffer)
 {
@@ -82,17 +92,22 @@ static size_t pack(const struct requests *requests, const struct node_request *r
         len = append(buffer, len, request->write.data.data, request->write.data.len);
     if (node_op_has_structure(request->op))
         len = append(buffer, len, request->structure.data, request->structure.len);
+    if (has_verdict(request)) {
+        const struct holder_verdict verdict = lockfiles_judge_holder(requests, request);
+        len = append(buffer, len, &verdict, sizeof verdict);
+        len = append(buffer, len, verdict.comm.data, verdict.comm.len);
+    }
     return len;
 }
 
-static const char *take(const char *buffer, size_t *at, size_t bytes)
+static char *take(char *buffer, size_t *at, size_t bytes)
 {
-    const char *taken = buffer + ((*at + 7) & ~(size_t)7);
+    char *taken = buffer + ((*at + 7) & ~(size_t)7);
     *at = (size_t)(taken - buffer) + bytes;
     return taken;
 }
 
-static struct node_request unpack(const char *buffer)
+static struct node_request unpack(char *buffer)
 {
     struct node_request request = {.lineage = NULL};
     size_t at = NODE_REQUEST_SAVED_BYTES;
@@ -106,6 +121,11 @@ static struct node_request unpack(const char *buffer)
         request.write.data.data = take(buffer, &at, request.write.data.len);
     if (node_op_has_structure(request.op))
         request.structure.data = take(buffer, &at, request.structure.len);
+    if (has_verdict(&request)) {
+        struct holder_verdict *verdict = (void *)take(buffer, &at, sizeof *verdict);
+        verdict->comm.data = take(buffer, &at, verdict->comm.len);
+        request.verdict = verdict;
+    }
     return request;
 }
 
@@ -345,7 +365,7 @@ static int enqueue(struct requests *requests, const struct node_request *request
                                 .acquires = waiting->acquires,
                                 .thread = request->thread,
                                 .process = request->process,
-                                .asked_ms = requests->step->now_ms,
+                                .asked_ms = waiting->asked_ms,
                                 .round = requests->reads->next_round,
                                 .saved = saved,
                                 .saved_len = (uint32_t)len};
@@ -386,6 +406,12 @@ void requests__read_linearizably(struct requests *requests, const struct target 
     else if (!confirm_without_asking(requests) &&
              (!requests->reads->sent_round || (needs_leader && only_extends_keys(requests))))
         send_round(requests);
+}
+
+void requests__wait_for_quorum(struct requests *requests, const struct node_request *request)
+{
+    if (enqueue(requests, request))
+        local__reply_error(requests, request->slot, -ETIMEDOUT);
 }
 
 void requests__drop_read(struct requests *requests, struct request *request)

@@ -191,12 +191,22 @@ static bool if_stalled(const struct requests *requests, const struct node_reques
     return session_is_stalled(requests->session);
 }
 
+/* Whether a change must first wait for a quorum, as a read does, because it completes a new
+ * lockfile and would otherwise fail at once. */
+static bool if_new_lockfile_waits(const struct requests *requests,
+                                  const struct node_request *request)
+{
+    return session_is_stalled(requests->session) && lockfiles_completes_new(requests, request);
+}
+
 /* Whether a touch of one of this node's lockfiles must first wait for a quorum, as a read does. If
  * the touch were proposed at once, it would fail when the session ends. It waits if the node has
  * noticed that commits have stalled, and always if the lockfile is both protected and fenced. */
 static bool if_renewal_may_wait(const struct requests *requests, const struct node_request *request)
 {
     struct own_lockfile lockfile;
+    if (if_new_lockfile_waits(requests, request))
+        return true;
     return !(request->setattr.valid & NODE_SET_SIZE) &&
            lockfiles_get_own(requests, local__ordinary_inode(requests, request->inode),
                              &lockfile) &&
@@ -246,16 +256,19 @@ static const struct operation operations[] = {
                        .ordinary = {is_ordinary_name, operations__change_ordinary, never},
                        .caller = CALLER_NAMESPACE},
     [NODE_OP_CREATE] = {.in_lock = {operations__create, never},
-                        .ordinary = {is_ordinary_name, operations__change_ordinary, never},
+                        .ordinary = {is_ordinary_name, operations__change_ordinary,
+                                     if_new_lockfile_waits},
                         .caller = CALLER_NAMESPACE},
     [NODE_OP_OPEN] = {.in_lock = {operations__open, never},
-                      .ordinary = {is_ordinary_inode, operations__open_ordinary, never},
+                      .ordinary = {is_ordinary_inode, operations__open_ordinary,
+                                   if_new_lockfile_waits},
                       .caller = CALLER_GROUPS | CALLER_NAMESPACE},
     [NODE_OP_READ] = {.in_lock = {operations__read, handle_needs_read},
                       .ordinary = {is_ordinary_inode, operations__read_ordinary, is_readable},
                       .caller = CALLER_GROUPS},
     [NODE_OP_WRITE] = {.in_lock = {operations__write, write_needs_read},
-                       .ordinary = {is_ordinary_inode, operations__change_ordinary, never},
+                       .ordinary = {is_ordinary_inode, operations__change_ordinary,
+                                    if_new_lockfile_waits},
                        .caller = CALLER_NAMESPACE},
     [NODE_OP_FLUSH] = {.in_lock = {inflight__flush, never}},
     [NODE_OP_FSYNC] = {.in_lock = {operations__fsync, never}},

@@ -134,6 +134,7 @@ void requests_take(struct requests *requests, const struct node_request *request
     }
     struct request *arrived = local__request_at(requests, request->slot);
     arrived->op = (uint16_t)request->op;
+    arrived->asked_ms = requests->step->now_ms;
     arrived->thread = request->thread;
     arrived->acquires = node_asks_for_claim(request) && target.type != TARGET_ORDINARY;
     if (operations__serve_restarted(requests, request))
@@ -161,7 +162,8 @@ static void abandon(struct requests *requests, struct request *request, int erro
     if (inflight__is_unlink(request))
         inflight__abandon_unlink(requests, request);
     lockfiles_abandon_change(requests, request);
-    inflight__give_up(requests, request, error);
+    if (error != -ETIMEDOUT || !requests__repeat_change(requests, request))
+        inflight__give_up(requests, request, error);
 }
 
 /* Whether a request is waiting for another holder to release a lock, or must be assumed to be
@@ -205,43 +207,6 @@ void requests_interrupt(struct requests *requests, uint32_t slot, bool caller_su
     }
 }
 
-/* If a timed-out request is a touch (mtime update) of a fenced lockfile, starts it again and
- * returns true. The touch may have been proposed just as the quorum was lost, and the new attempt
- * waits for a quorum instead of failing. Applying a touch twice is harmless. Returns false for any
- * other request. */
-static bool repeat_touch(struct requests *requests, struct request *request)
-{
-    struct own_lockfile lockfile;
-    struct command command;
-    if (request->state != REQUEST_COMMAND || request->op != NODE_OP_SETATTR ||
-        request->seq <= session_applied_seq(requests->session))
-        return false;
-    session_get_command(requests->session, request->seq, &command);
-    const struct attribute_change *set = &command.file.set;
-    if (command.type != COMMAND_FILE_SETATTR ||
-        (set->attributes & ~ATTRIBUTE_CHOSEN_MTIME) != ATTRIBUTE_MTIME ||
-        !lockfiles_get_own(requests, command.inode, &lockfile) ||
-        !lockfiles_protected_fence(requests, &lockfile) ||
-        session_was_heard_within(requests->session, requests->step->config.op_timeout_ms / 2))
-        return false;
-    const bool is_chosen = set->attributes & ATTRIBUTE_CHOSEN_MTIME;
-    const struct node_request touch = {
-        .slot = local__slot_of(requests, request),
-        .op = NODE_OP_SETATTR,
-        .process = request->process,
-        .uid = request->uid,
-        .gid = command.gid,
-        .account = request->account,
-        .inode = request->inode,
-        .handle = command.handle,
-        .pid_namespace = command.pid_namespace,
-        .setattr = {.valid = NODE_SET_TIMES | (is_chosen ? NODE_SET_MTIME : NODE_SET_MTIME_NOW),
-                    .mtime_ns = is_chosen ? set->mtime_ns : 0}};
-    inflight__finish(requests, request);
-    requests_take(requests, &touch);
-    return true;
-}
-
 static void time_out(struct requests *requests, struct request *request)
 {
     assert(request->state != REQUEST_FREE && request->deadline_ms);
@@ -253,7 +218,7 @@ static void time_out(struct requests *requests, struct request *request)
         session_note_stall(requests->session);
     if (request->state == REQUEST_READING)
         requests__read_timed_out(requests, request);
-    else if (!repeat_touch(requests, request))
+    else
         abandon(requests, request, -ETIMEDOUT);
 }
 

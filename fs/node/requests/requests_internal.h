@@ -101,6 +101,8 @@ void requests__reads_advanced(struct requests *requests);
 void requests__reads_tick(struct requests *requests);
 /* Serves the request at once, or after a linearizable read is confirmed. */
 void requests__read_linearizably(struct requests *requests, const struct target *target);
+/* Serves the request after the next round trip to the leader, whether or not it is a read. */
+void requests__wait_for_quorum(struct requests *requests, const struct node_request *request);
 /* Forgets a request that waits for a read, because it is served or given up. */
 void requests__drop_read(struct requests *requests, struct request *request);
 /* Handles the timeout of a waiting read. The read fails, is answered from local state, or waits for
@@ -109,6 +111,12 @@ void requests__read_timed_out(struct requests *requests, struct request *request
 /* Answers a waiting read from local state if it may be part of a release by unlink(2). Any other
  * read keeps waiting. */
 void requests__hurry_read(struct requests *requests, struct request *request);
+
+/* repeated_changes.c */
+/* If the request is a change to a lockfile that must not fail in a short network cut, stops waiting
+ * for its command, queues it until there is a quorum, and returns true. Call this when the request
+ * has timed out or its session ends, after arranging to undo any name that it creates. */
+bool requests__repeat_change(struct requests *requests, struct request *request);
 
 /* operation_table.c */
 void requests__find_target(const struct requests *requests, const struct node_request *request,

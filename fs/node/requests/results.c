@@ -348,6 +348,7 @@ void requests_end_session(struct requests *requests)
     EACH_REQUEST (request, requests, requests->inflight->deadlines, in_deadlines) {
         inflight__remember_undo(requests, request);
         lockfiles_abandon_change(requests, request);
+        requests__repeat_change(requests, request);
     }
     inflight__remember_run_ends(requests);
     schedule_all_retries(requests);

@@ -30,12 +30,14 @@ bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64
     const struct command of_stranger = {
         .stamp_ms = (int64_t)((uint64_t)name->lockfile.stamp_ms + LIMIT_LOCKFILE_EMPTY_MS)};
     const struct applying applying = dry_run(table, &of_stranger);
-    *ret_lockfile =
-        (struct own_lockfile){.name_id = name->id,
-                              .inode = inode_of_dentry(table, slot)->id,
-                              .made_by = {name->creator_incarnation, name->creator_seq},
-                              .lifetime_ms = lock_table__lockfile_lifetime_ms(table, slot),
-                              .is_protected = lock_table__is_name_protected(&applying, slot)};
+    *ret_lockfile = (struct own_lockfile){
+        .name_id = name->id,
+        .inode = inode_of_dentry(table, slot)->id,
+        .made_by = {name->creator_incarnation, name->creator_seq},
+        .created_ms = name->lockfile.stamp_ms,
+        .is_empty = lock_table__has_no_bytes(table, inode_of_dentry(table, slot)),
+        .lifetime_ms = lock_table__lockfile_lifetime_ms(table, slot),
+        .is_protected = lock_table__is_name_protected(&applying, slot)};
     ret_lockfile->is_locked = inode->was_locked && inode->claims_count;
     ret_lockfile->is_locked_elsewhere =
         ret_lockfile->is_locked && lock_table__is_locked_elsewhere(table, inode, session);

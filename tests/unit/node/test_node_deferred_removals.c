@@ -18,7 +18,7 @@ static uint32_t user;
 static uint32_t namespace;
 static bool is_visible; /* the node can name the caller as a holder */
 
-static int ask(uint32_t at, struct node_request request)
+static uint32_t begin_request(uint32_t at, struct node_request request)
 {
     const struct relative creator = {.process = {.pid = CREATOR, .start = CREATOR * 10}};
     struct lineage lineage = {.ancestors = {creator}, .count = 1, .may_signal = true};
@@ -29,7 +29,12 @@ static int ask(uint32_t at, struct node_request request)
     request.lineage = is_visible ? &lineage : NULL;
     request.uid = request.account = user;
     request.pid_namespace = (struct pid_namespace){namespace, 10};
-    const uint32_t slot = nodes_ask(nodes, at, request, CREATOR);
+    return nodes_ask(nodes, at, request, CREATOR);
+}
+
+static int ask(uint32_t at, struct node_request request)
+{
+    const uint32_t slot = begin_request(at, request);
     const int error = nodes_wait(nodes, at, slot, 2 * (uint64_t)NODES_OP_TIMEOUT_MS);
     if (!error)
         reply = *nodes_reply(nodes, at, slot);
@@ -299,6 +304,89 @@ static void test_locked_in_root(void)
            "in the root, another node's lock does not prevent the removal of a lockfile");
 }
 
+enum cut_kind { CUT_UNNOTICED, CUT_NOTICED, CUT_REPLIES_ONLY, CUT_KINDS };
+
+static void cut_as(uint32_t at, enum cut_kind kind)
+{
+    if (kind == CUT_REPLIES_ONLY)
+        nodes_lose(nodes, 0, at, NODES_ALL);
+    else
+        nodes_cut(nodes, at);
+    if (kind == CUT_NOTICED)
+        named(at, NODE_OP_MKDIR, "other");
+}
+
+/* Creates the empty lockfile `new.lock`, cuts its node off, and begins to append the PID. */
+static uint32_t begin_pid_write(uint32_t at, enum cut_kind kind)
+{
+    begin(at, "7\n");
+    is_visible = true;
+    const uint64_t inode = make(at, tops[at], "new.lock", "");
+    in(at, NODE_OP_OPEN, inode, "");
+    const struct node_request write = {.op = NODE_OP_WRITE,
+                                       .inode = inode,
+                                       .handle = reply.handle,
+                                       .write = {.append = true, .data = span_of("7\n")}};
+    cut_as(at, kind);
+    return begin_request(at, write);
+}
+
+static void test_pid_write(uint32_t at, enum cut_kind kind, uint64_t cut_ms)
+{
+    const uint32_t slot = begin_pid_write(at, kind);
+    if (cut_ms > LIFETIME_MS)
+        nodes_lose(nodes, 0, 0, NODES_ALL); /* nothing expires if no node has a quorum */
+    nodes_run(nodes, cut_ms);
+    if (at == B)
+        nodes_take_over(nodes, at, 100);
+    nodes_let_go_all(nodes);
+    tap_ok(exists_after_healing("new.lock") && !nodes_answer(nodes, at, slot),
+           "the write of a PID on node %u outlasts a cut of %u ms", (unsigned)at, (unsigned)cut_ms);
+    tap_equal((long long)reply.attr.size, 2, "the PID is written once");
+    tap_equal(named(C, NODE_OP_UNLINK, "new.lock"), -EBUSY, "the lockfile is protected");
+}
+
+static void test_pid_write_too_late(bool expires)
+{
+    const uint32_t slot = begin_pid_write(N, CUT_UNNOTICED);
+    nodes_run(nodes, expires ? LIFETIME_MS + SETTLE_MS : LIMIT_LOCKFILE_EMPTY_MS + 1000);
+    named(C, NODE_OP_UNLINK, "new.lock");
+    tap_ok(make(C, tops[C], "new.lock", "7\n") && exists_after_healing("new.lock"),
+           "another node takes an empty lockfile during a cut");
+    tap_equal(nodes_answer(nodes, N, slot), -ETIMEDOUT, "the waiting write of the PID then fails");
+}
+
+/* The requests that programs send between creating a lockfile and writing into it. */
+static void test_steps_before_pid(enum cut_kind kind)
+{
+    begin_held("");
+    const uint64_t file = make(N, tops[N], "new.lock", "");
+    named(N, NODE_OP_MKDIR, "d.lock");
+    const struct node_request steps[] = {
+        {.op = NODE_OP_LOOKUP, .inode = reply.inode, .name = span_of("missing")},
+        {.op = NODE_OP_CREATE, .inode = reply.inode, .name = span_of("host")},
+        {.op = NODE_OP_CREATE,
+         .inode = reply.inode,
+         .name = span_of("pid"),
+         .open.exclusive = true},
+        {.op = NODE_OP_OPEN, .inode = file, .open.truncate = true},
+        {.op = NODE_OP_SETATTR, .inode = file, .setattr.valid = NODE_SET_SIZE},
+        {.op = NODE_OP_SETATTR, .inode = file, .mode = 0640, .setattr.valid = NODE_SET_MODE},
+    };
+    enum { STEPS = sizeof steps / sizeof *steps };
+    uint32_t slots[STEPS];
+    cut_as(N, kind);
+    for (int i = 0; i < STEPS; i++)
+        slots[i] = begin_request(N, steps[i]);
+    nodes_run(nodes, NODES_TTL_MS);
+    nodes_let_go_all(nodes);
+    tap_ok(exists_after_healing("new.lock") && reply.attr.mode == 0640,
+           "a waiting chmod takes effect");
+    for (int i = 0; i < STEPS; i++)
+        tap_equal(nodes_answer(nodes, N, slots[i]), i ? 0 : -ENOENT,
+                  "step %d towards writing a PID outlasts a short cut", i);
+}
+
 static void set_log_room(uint64_t bytes)
 {
     for (uint32_t at = A; at <= C; at++)
@@ -526,6 +614,15 @@ int main(void)
     test_locked_by_successor("7\n");
     test_locked_by_successor("");
     test_locked_in_root();
+    for (enum cut_kind kind = CUT_UNNOTICED; kind < CUT_KINDS; kind++) {
+        test_pid_write(A, kind, 7000);
+        test_pid_write(B, kind, 7000);
+        test_pid_write(N, kind, 15000);
+        test_steps_before_pid(kind);
+    }
+    test_pid_write(N, CUT_UNNOTICED, LIMIT_LOCKFILE_WAIT_MS + NODES_TTL_MS);
+    test_pid_write_too_late(false);
+    test_pid_write_too_late(true);
     test_full_disks(N, 0, true);
     test_overtaken(0);
     test_overtaken(NODES_ELECTION_MS / 2);

@@ -363,15 +363,21 @@ static void test_removals(void)
     tap_ok(!exists() && !fence()->id, "the expiry of that lockfile kills nobody");
 }
 
-static void test_unreported_pid(void)
+/* The write of a PID waits for a quorum, unless that would exceed the kernel's request timeout. */
+static void test_late_pid(bool has_timeout)
 {
     begin_with("fence on", 6 * NODES_TTL_MS);
+    nodes_event(nodes, N,
+                &(struct node_event){.type = NODE_EVENT_MOUNTED,
+                                     .mounted.request_timeout_s = has_timeout ? 15 : 0});
     create_in(directory, "j.lock");
     nodes_hold(nodes, A, N, NODES_ALL);
-    tap_equal(write_text("7"), -ETIMEDOUT, "the write of a PID times out");
+    tap_equal(write_text("7"), has_timeout ? -ETIMEDOUT : -EINPROGRESS, "the write of a PID %s",
+              has_timeout ? "times out" : "waits");
     nodes_let_go_all(nodes);
     settle();
-    tap_ok(!fence()->id, "a PID whose write has timed out creates no fence");
+    tap_equal(fence()->id != 0, !has_timeout,
+              "a late PID is fenced only if its write has succeeded");
 }
 
 static void test_old_lease(void)
@@ -570,7 +576,8 @@ int main(void)
     }
     test_touch_of_paused_holder();
     test_removals();
-    test_unreported_pid();
+    test_late_pid(false);
+    test_late_pid(true);
     test_old_lease();
     test_many_changes();
     test_break(restart, "a restart");

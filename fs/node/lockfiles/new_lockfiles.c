@@ -1,0 +1,47 @@
+/*
+ * Decides which requests must outlast a network cut because they complete a new lockfile (rule
+ * C21).
+ *
+ * A program takes a lockfile in two steps: it creates the file or directory, and then writes its
+ * PID there. If the second step fails, a script typically exits as if it had been refused, and
+ * leaves the lockfile behind for ever. lockfs cannot remove it either, because another script may
+ * ignore the error and work on. So the second step does not fail, but waits for a quorum.
+ */
+#include "lockfiles_internal.h"
+
+/* Whether a program may need this request to write into the inode `id` of its lockfile. */
+static bool may_fill(const struct requests *requests, const struct node_request *request,
+                     uint64_t id)
+{
+    switch (request->op) {
+    case NODE_OP_WRITE:
+        return request->write.data.len <= LIMIT_LOCKFILE_BYTES;
+    case NODE_OP_OPEN:
+        return request->open.truncate;
+    case NODE_OP_SETATTR:
+        return request->setattr.valid &
+               (NODE_SET_SIZE | NODE_SET_MODE | NODE_SET_UID | NODE_SET_GID);
+    case NODE_OP_LOOKUP:
+    case NODE_OP_CREATE:
+        return request->name.len <= LIMIT_NAME_BYTES &&
+               (request->op == NODE_OP_CREATE ||
+                !lock_table_look_up(requests->table, id, request->name));
+    default:
+        return false;
+    }
+}
+
+bool lockfiles_completes_new(const struct requests *requests, const struct node_request *request)
+{
+    const uint64_t id = local__ordinary_inode(requests, request->inode);
+    struct own_lockfile lockfile;
+    if (!id || !may_fill(requests, request, id) || !lockfiles_get_own(requests, id, &lockfile) ||
+        lockfiles_is_removed(requests, lockfile.name_id))
+        return false;
+    /* A holder that writes its PID waits for as long as the cut lasts, like one that has written it
+     * and is paused. Any other request may come from a program that only stores data. */
+    if (request->op == NODE_OP_WRITE && lockfiles_judge_holder(requests, request).number)
+        return true;
+    const uint64_t age_ms = (uint64_t)requests->step->wall_ms - (uint64_t)lockfile.created_ms;
+    return lockfile.is_empty && age_ms < lockfile.lifetime_ms && age_ms < LIMIT_LOCKFILE_WAIT_MS;
+}
