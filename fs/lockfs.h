@@ -177,9 +177,13 @@ struct lockfs_manual {
  * Converts the handle's exclusive flock claim into a manual claim with the same token.
  *
  * If this user and holder already have a manual claim on the handle's lock or file, and `token` is
- * 0 or that claim's token, the existing claim is renewed instead: it gets the new reason and
- * duration, and the handle's own claim, if any, ends. To be sure of getting a separate claim, pass
- * the token of the handle's own claim.
+ * 0, the existing claim is renewed instead: it gets the new reason and duration, and the handle's
+ * own claim, if any, ends. To be sure of getting a separate claim, pass the token of the handle's
+ * own claim.
+ *
+ * If the handle has no claim, a non-zero `token` selects the manual claim to renew, as it does for
+ * LOCKFS_IOC_GIVE_BACK. The claim keeps its user and holder. While a member of the cluster still
+ * runs lockfs 0.11, the caller's user and `holder` must be those of the claim.
  *
  * Once the request has been sent to the cluster, the handle no longer has a flock claim, whatever
  * the outcome. Errors:

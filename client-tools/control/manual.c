@@ -223,6 +223,40 @@ int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim)
     return error;
 }
 
+int manual_fail_to_renew(const char *path, const struct lockfs_manual *claim,
+                         const struct lock_path *lock_path, struct failure *ret_failure)
+{
+    struct rows holders = {.text = NULL};
+    const struct row *row = NULL;
+
+    if (claim->token == 0)
+        return fail(ret_failure, EXIT_LOST,
+                    "%s: not renewed: '%s' does not hold it; 'lockfs log' shows what happened",
+                    path, claim->holder);
+    const int error = -rows_read_holders(lock_path, &holders);
+    if (error != 0 && error != EACCES)
+        return fail_by_errno(ret_failure, path, error);
+    for (size_t i = 0; i < holders.count; i++)
+        if (row_is_manual(&holders.rows[i]) && holders.rows[i].token == claim->token)
+            row = &holders.rows[i];
+    if (row == NULL)
+        fail(
+            ret_failure, EXIT_LOST,
+            "%s: not renewed: you do not hold it with this token; 'lockfs log' shows what happened",
+            path);
+    else if (geteuid() != 0 && !row_is_of_user(row, geteuid()))
+        fail(ret_failure, EXIT_NO_PERMISSION,
+             "%s: not renewed: only the user who took the lock (%s) or root can renew it", path,
+             user_name((uid_t)row->uid));
+    else
+        fail(ret_failure, EXIT_UNAVAILABLE,
+             "%s: still held, but not renewed: a token alone is enough only when all nodes have "
+             "been upgraded from lockfs 0.11; until then, add --holder '%s' and run this as %s",
+             path, row->holder, user_name((uid_t)row->uid));
+    rows_free(&holders);
+    return ret_failure->code;
+}
+
 bool manual_is_in_flight(const struct lock_path *lock_path)
 {
     struct rows holders;

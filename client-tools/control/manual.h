@@ -41,6 +41,10 @@ int manual_keep(int fd, struct lockfs_manual *claim);
  * is none. Suitable for polling: unlike manual_keep(), it adds nothing to the replicated log in
  * that case. */
 int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim);
+/* Explains why a renewal of the lock at `path` has failed with ENODATA, and returns the exit code.
+ * Usually the lock is lost, but a claim with the given token may also exist and be out of reach. */
+int manual_fail_to_renew(const char *path, const struct lockfs_manual *claim,
+                         const struct lock_path *lock_path, struct failure *ret_failure);
 /* Whether another `lockfs lock` of this user holds the lock by flock(2), and is about to convert it
  * to a manual claim. */
 bool manual_is_in_flight(const struct lock_path *lock_path);

@@ -80,7 +80,7 @@ static const struct option_row option_rows[] = {
      .take = take_holder},
     {"renew", 0, NULL, "only update the reason and the time; exit with 70 if the lock was lost",
      .take = take_renew},
-    {"token", 0, "TOKEN", "renew only the claim with this token", .take = take_token},
+    {"token", 0, "TOKEN", "renew the claim with this token, from any node", .take = take_token},
     {"try", 'n', NULL, "if the lock is held, print by whom and exit with 75",
      .take = take_like_run},
     {"timeout", 'w', "TIME", "wait at most TIME, then exit with 75 (default: no limit)",
@@ -161,6 +161,8 @@ int lock_main(int argc, char *argv[])
         print_message("%s: %s; release it with 'lockfs unlock'%s", options->lock,
                       acquisition.renewed ? "you already held it; the reason and time were updated"
                                           : "locked",
-                      claim.holder[0] != '\0' ? " and the same --holder" : "");
+                      options->renewal == RENEWAL_ONLY && claim.token != 0 ? " and the same --token"
+                      : claim.holder[0] != '\0' ? " and the same --holder"
+                                                : "");
     return code;
 }

@@ -553,10 +553,11 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
     check_file(watch, request->path);
     if (request->options->renewal != RENEWAL_NEVER || claim.token != 0)
         renew_manual(watch);
-    if (request->options->renewal == RENEWAL_ONLY)
-        keeper__refuse(watch, EXIT_LOST,
-                       "%s: not renewed: '%s' does not hold it%s; 'lockfs log' shows what happened",
-                       request->path, claim.holder, claim.token != 0 ? " with this token" : "");
+    if (request->options->renewal == RENEWAL_ONLY) {
+        struct keeper_message message = {.type = KEEPER_FAILED};
+        manual_fail_to_renew(request->path, &claim, &watch->lock_path, &message.failure);
+        exit_with(watch, &message);
+    }
     if ((request->flock_operation & LOCK_NB) == 0)
         wait_for_manual(watch, request);
     else

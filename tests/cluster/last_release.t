@@ -106,11 +106,27 @@ def holders(node):
     return sorted((row.node, row.pid, row.file) for row in node.rows("holders") if "/" not in row.file)
 
 
+def renew_by_token(cluster, node):
+    """Takes a manual lock on the learner, and renews it on `node`. Returns the exit code, the output, and for each
+    node whether it has applied the renewal."""
+    learner = cluster.nodes[-1]
+    token = tool(learner, NEW_TOOL, "lock", "--holder", "pipeline", "--reason", "taken", learner.path("deploy")).strip()
+    code, output = node.eye().code_and_output([NEW_TOOL, "lock", "--renew", "--token", token, "--reason", "renewed",
+                                               node.path("deploy")])
+    applied = ["reason=renewed" in each.cat("holders") for each in cluster]
+    tool(node, NEW_TOOL, "unlock", "--token", token, node.path("deploy"))
+    return code, output, applied
+
+
 def upgrade(cluster, programs, old_tool):
     leader = cluster.leader()
     before = holders(leader)
     follower, last, learner = cluster.others(leader)
     for node in (follower, leader, learner, last):
+        if node.state()["format"] == "15":
+            code, output, applied = renew_by_token(cluster, follower)
+            t.same((code, "still held" in output, any(applied)), (69, True, False),
+                   "no node renews by a token alone while node %d runs 0.11, and the tool says why" % node.number)
         s.install(node, t.LOCKFSD)
         t.same(s.reload(node), 0, "this tree takes over from the release on node %d" % node.number)
         cluster.wait_ready(*cluster)
@@ -125,6 +141,8 @@ def upgrade(cluster, programs, old_tool):
     latest = re.search(r"FORMAT = (\d+)", t.cat(revisions.REPOSITORY + "/fs/wire/format.h"))[1]
     t.ok(t.comes_true(lambda: all(node.state()["format"] == latest for node in cluster)),
          "the cluster changes to the format of this tree without a restart")
+    code, _, applied = renew_by_token(cluster, follower)
+    t.same((code, all(applied)), (0, True), "all nodes renew a manual lock by its token after the upgrade")
 
 
 def fencing(cluster, programs):

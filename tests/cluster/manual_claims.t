@@ -82,6 +82,27 @@ def users(node):
     give_back(node, ("db", "a"), b"ops")
 
 
+def lockfs(node, name, *words, uid=0):
+    return tuple(node.eye().code_and_output(["setpriv", "--reuid", str(uid), t.for_all_users(t.BUILD + "/lockfs"),
+                                             *words, node.path(name)]))
+
+
+def renew(node, name, token, uid=0):
+    return lockfs(node, name, "lock", "--renew", "--token", str(token), "--reason", "renewed", "--any-owner", uid=uid)[0]
+
+
+def renewal_by_token(node, other):
+    for name, holders in (("db", "db/holders"), ("pipeline", ".lockfs/holders")):
+        token = int(lockfs(node, name, "lock", "--reason", "taken", "--for", "1h", uid=1234)[1])
+        holder = node.rows(holders)[0].marks[1]
+        t.same([renew(other, name, token, uid) for uid in (1234, 0, 1235)], [0, 0, 77],
+               name + ": the token renews a lock on another node for its user and root, but not for another user")
+        t.same([row.marks[:2] for row in node.rows(holders)], [["reason=renewed", holder]],
+               name + ": the renewed lock has the new reason and the old holder")
+        t.same(lockfs(node, name, "unlock", uid=1234)[0], 0, name + ": the first holder can still unlock a renewed lock")
+        t.same(renew(other, name, token, 1234), 70, name + ": a renewal after the unlock reports the lock as lost")
+
+
 def learner(cluster, node, voter):
     def join_anew():
         shutil.rmtree(node.data)
@@ -90,10 +111,12 @@ def learner(cluster, node, voter):
 
     join_anew()
     t.same(give_back(node, ("db", "a"), b"ops"), "EPERM", "a learner does not end what a voter has kept")
+    t.same(renew(node, "db", manual(voter)[0]), 77, "a learner does not renew a voter's lock by its token")
     token = take(node, ("reboot",), b"web3")
     node.stop()
     t.ok(t.comes_true(lambda: node.name not in voter.members(), 60), "an ephemeral member with a manual claim leaves")
     join_anew()
+    t.same(renew(node, "reboot", token), 0, "a learner renews the lock of a former learner by its token")
     t.same(give_back(node, ("reboot",), b"web3"), token,
            "a machine gives its manual claim back after it has joined anew")
     node.kill()
@@ -183,6 +206,7 @@ def test():
     one.eye().mkdir(one.path("db"))
     first_look(cluster.followers()[0], cluster.leader())
     users(one)
+    renewal_by_token(*cluster.followers())
     unnamed(one)
     expiry(cluster)
 

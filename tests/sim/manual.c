@@ -6,6 +6,7 @@
  * - A manual claim ends only when its holder releases it, when it is broken, or when its time is
  *   over, allowing for clock drift. Until then it counts towards the limit of its lock (promise
  *   B1).
+ * - A renewal or release names the claim by its token, or by the holder that first took it.
  * - The claim keeps its token (promise B2), and no longer belongs to the caller's handle.
  *
  * All manual claims here have a time limit. If one fails to expire, its waiters are still blocked
@@ -19,12 +20,13 @@
 
 /* Callers */
 
-static void ask(struct server *server, int at, enum node_op op)
+static void ask(struct server *server, int at, enum node_op op, uint64_t token)
 {
     struct caller_file *file = &callers_of(server)->files[at];
     const struct plan *plan = &server->sim->plan;
     const struct lockfs_manual manual = {
         .duration_ms = rng_between(&server->sim->rng, 1, 2 * (uint64_t)plan->ttl_ms),
+        .token = token,
         .holder = {(char)('a' + callers_draw(server, 2))}};
     const struct caller_request asked = {
         .file = at, .job = -1, .claim = -1, .read = -1, .place = file->place};
@@ -47,12 +49,18 @@ bool manual_is_wanted(struct server *server, unsigned one_in)
 
 void manual_keep(struct server *server, int at)
 {
-    ask(server, at, NODE_OP_IOC_KEEP);
+    ask(server, at, NODE_OP_IOC_KEEP, 0);
 }
 
 void manual_renew_or_give_back(struct server *server, int at)
 {
-    ask(server, at, callers_draw(server, 2) == 0 ? NODE_OP_IOC_KEEP : NODE_OP_IOC_GIVE_BACK);
+    const struct world *world = world_of(server->sim);
+    /* The token is that of the latest manual claim, which may have ended or be on another lock. */
+    const uint64_t token = world->kept_count > 0 && callers_draw(server, 2) == 0
+                               ? world->kept[world->kept_count - 1].token
+                               : 0;
+
+    ask(server, at, callers_draw(server, 2) == 0 ? NODE_OP_IOC_KEEP : NODE_OP_IOC_GIVE_BACK, token);
 }
 
 void manual_reply(struct server *server, const struct caller_file *file,
@@ -90,6 +98,13 @@ static struct kept_claim *find(struct world *world, uint64_t token)
     return NULL;
 }
 
+static bool names(const struct command *command, const struct kept_claim *claim)
+{
+    return command->token != 0 && !command->manual.prefers_held
+               ? command->token == claim->token
+               : command->manual.holder.data[0] == claim->holder;
+}
+
 static void kept(struct sim *sim, const struct command *command, uint64_t token, uint64_t from_us)
 {
     struct world *world = world_of(sim);
@@ -106,18 +121,20 @@ static void kept(struct sim *sim, const struct command *command, uint64_t token,
         world->kept = sim_grow(world->kept, &world->kept_capacity, world->kept_count + 1,
                                sizeof(*world->kept));
         claim = &world->kept[world->kept_count++];
+        *claim = (struct kept_claim){.token = token, .holder = command->manual.holder.data[0]};
     }
-    *claim = (struct kept_claim){.token = token,
-                                 .holder = command->manual.holder.data[0],
-                                 .until_us = from_us + 1000 * command->manual.duration_ms *
-                                                           1000000 / sim->plan.rate_min};
+    if (!names(command, claim))
+        sim_fail(sim, SIM_SAFETY,
+                 "manual claim %" PRIu64 " is renewed by a command for another claim", token);
+    sim->stats->manual_renewed_by_token += command->manual.holder.data[0] != claim->holder;
+    claim->until_us = from_us + 1000 * command->manual.duration_ms * 1000000 / sim->plan.rate_min;
 }
 
 static void ended(struct sim *sim, const struct command *command, const struct kept_claim *claim)
 {
     if (command->type == COMMAND_COUNT_TIME && sim->now_us >= claim->until_us)
         sim->stats->manual_expired++;
-    else if (command->type == COMMAND_GIVE_BACK && command->manual.holder.data[0] == claim->holder)
+    else if (command->type == COMMAND_GIVE_BACK && names(command, claim))
         sim->stats->manual_given_back++;
     else if (command->type == COMMAND_FORCE)
         sim->stats->manual_forced++;

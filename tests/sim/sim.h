@@ -134,6 +134,7 @@ enum sim_exit {
     X(silences, 0)                                                                                 \
     X(manual_kept, 0)                                                                              \
     X(manual_renewed, 0)                                                                           \
+    X(manual_renewed_by_token, 0)                                                                  \
     X(manual_expired, 0)                                                                           \
     X(manual_given_back, 0)                                                                        \
     X(manual_forced, 0)                                                                            \

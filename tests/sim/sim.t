@@ -138,7 +138,7 @@ def test_fences():
 
 
 def test_manual():
-    counters = ("manual_renewed", "manual_expired", "manual_given_back", "manual_forced")
+    counters = ("manual_renewed", "manual_renewed_by_token", "manual_expired", "manual_given_back", "manual_forced")
     for live_restarts, events in (([], 150000), (["--live-restarts"], 50000)):
         result = explore("--kind", "node", "--profile", "manual", *live_restarts, events=events,
                          counters=() if live_restarts else counters)

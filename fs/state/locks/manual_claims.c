@@ -8,6 +8,7 @@
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"
+#include "fs/wire/format.h"
 
 static uint32_t next_manual(const struct lock_table *table, uint32_t slot)
 {
@@ -24,7 +25,9 @@ uint32_t lock_table__find_manual(const struct lock_table *table, const struct co
     const uint32_t lock = lock_table__lock(table, command->lock);
     const uint32_t file = lock ? lock_table__file(table, lock, command->name) : 0;
     const bool is_exact = command->token && !command->manual.prefers_held;
-    const bool is_by_token = command->type == COMMAND_GIVE_BACK && command->token;
+    const bool is_by_token = command->type == COMMAND_GIVE_BACK
+                                 ? command->token != 0
+                                 : is_exact && lock_table_has_format(table, FORMAT_RENEW_BY_TOKEN);
     /* A name that stands for an ordinary file's inode matches nothing unless that file is claimed
      * or waited for. Any other name need not exist: in a lock with a limit, the loop below matches
      * the claims on all its files. */
@@ -105,7 +108,8 @@ static int make_manual(struct applying *applying, uint32_t slot)
     lock_table__close_run(applying, claim->order, CAUSE_RELEASED);
     lock_table__detach_from_session(applying, slot);
     claim->uid = command->uid;
-    const struct manual manual = {.view.by_learner = true};
+    struct manual manual = {.view.by_learner = true};
+    lock_table__set_text(manual.view.holder, sizeof manual.view.holder, command->manual.holder);
     const bool fits = lock_table__put_manual(table, slot, &manual);
     assert(fits);
     return 0;
@@ -120,7 +124,6 @@ static void set_terms(struct applying *applying, struct manual *manual)
     lock_table_add_member_name(table, command->node, &node);
     struct manual_view *view = &manual->view;
     lock_table__set_text(view->node, sizeof view->node, (struct span){buffer, node.len});
-    lock_table__set_text(view->holder, sizeof view->holder, command->manual.holder);
     lock_table__set_text(view->reason, sizeof view->reason, command->manual.reason);
     manual->id = table->next_id++;
     manual->view.left_ms = command->manual.duration_ms;

@@ -139,6 +139,38 @@ static void test_life(void)
            "the waiter is granted without a delay");
 }
 
+static void test_renewal_by_token(const char *path)
+{
+    struct claim_view view;
+
+    begin(1);
+    root_open("f");
+    root_submit(
+        (struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_RENEW_BY_TOKEN - 1});
+    const uint32_t user = root.user;
+    const int64_t token = take(path, "ops", 1000);
+    root.node = 2;
+    tap_ok(keep(path, token, "dev", 2000) < 0 && manual(token)->left_ms == 1000,
+           "%s: a token alone renews nothing in the old format", path);
+    root.user = 0;
+    tap_ok(keep(path, token, "ops", 2000) < 0,
+           "%s: root cannot renew a user's claim in the old format", path);
+
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_RENEW_BY_TOKEN});
+    root.user = user;
+    tap_ok(keep(path, token, "dev", 2000) == token && manual(token)->left_ms == 2000,
+           "%s: a token alone renews a claim in the new format", path);
+    tap_ok(keep(path, token + 1, "ops", 1) < 0, "%s: another token renews nothing", path);
+    root.user = user + 1;
+    tap_ok(keep(path, token, "ops", 1) < 0, "%s: another user cannot renew by the token", path);
+    root.user = 0;
+    tap_ok(keep(path, token, "admin", 3000) == token && manual(token)->left_ms == 3000,
+           "%s: root renews a user's claim by its token", path);
+    tap_ok(lock_table_find_token(root.fixture->table, (uint64_t)token, &view) && view.uid == user &&
+               !strcmp(view.manual->holder, "ops"),
+           "%s: the renewed claim keeps its user and holder", path);
+}
+
 static void test_refusals(void)
 {
     begin(1);
@@ -318,17 +350,23 @@ static void test_learners(void)
     tap_ok(give_back("db/a", "ops", 0) == -EPERM && keep("db/a", 0, "ops", 1) == -EPERM &&
                force("db/a", freeze) == -EPERM && force("db/a", 0) == -EPERM,
            "a learner can neither end nor shorten what a voter has kept");
+    tap_equal(keep("db/a", freeze, "web2", 1), -EPERM,
+              "a learner cannot renew a voter's claim by its token");
     const int64_t token = take("db/b", "web2", 0);
     take("db/c", "early", 0);
     root_submit((struct command){.type = COMMAND_LEFT, .member.id = 2});
     root.node = 4;
     tap_equal(give_back("db/b", "web2", 0), -EPERM,
               "a learner cannot change a manual claim outside its `only`");
+    tap_equal(keep("db/b", token, "web4", 1), -EPERM,
+              "a learner cannot renew by a token outside its `only`");
     struct command command = about(COMMAND_GIVE_BACK, "db/b");
     command.name = span_of("/999999");
     tap_ok(keep_as(command, 0, "web2", 0) < 0 && manual(token),
            "a learner cannot reach a manual claim by the name of a missing file");
     root.node = 3;
+    tap_equal(keep("db/b", token, "web3", 0), token,
+              "a learner renews another learner's claim by its token");
     tap_equal(give_back("db/b", "web2", 0), token,
               "a learner gives back what it took as another member");
     root.node = 1;
@@ -396,6 +434,8 @@ int main(void)
 {
     test_unnamed_file();
     test_life();
+    test_renewal_by_token("db/a");
+    test_renewal_by_token("f");
     test_refusals();
     test_limits();
     test_time();
