@@ -382,6 +382,9 @@ static void go_on(struct server *server, struct worker *worker, bool is_over)
     else if (worker->step == WORKER_OPENS && worker->manner == WORKS_AS_BREAKER &&
              worker->file >= FIRST_LOCKFILE)
         open_holders(server, worker);
+    else if (worker->step == WORKER_OPENS && worker->manner == WORKS_BY_EXCL &&
+             callers_draw(server, 4) == 0) /* a careless script cleans up what it does not hold */
+        send_by_name(server, worker, (struct node_request){.op = NODE_OP_UNLINK});
     else if (worker->step == WORKER_OPENS)
         open_file(server, worker);
     else if (worker->step == WORKER_HOLDS)
@@ -461,6 +464,19 @@ static void opened(struct server *server, struct worker *worker, const struct no
         begin_step(server, worker, WORKER_LOCKS);
 }
 
+/* Fails the run if a timeout leaves a lock behind: the holder could not unlink its claim, or could
+ * not write its PID into a lockfile that is still there. */
+static void check_timeout(struct server *server, const struct worker *worker, enum node_op op)
+{
+    const struct lock_table *table = node_table(node_of(server));
+
+    if (op == NODE_OP_UNLINK && node_inspect_held_ms(node_of(server), worker->handles[0]))
+        sim_fail(server->sim, SIM_LIVENESS, "worker %u cannot unlink its claim",
+                 worker->process.pid);
+    if (op == NODE_OP_WRITE && lock_table_is_lockfile(table, tree_ordinary_id(worker->inode)))
+        sim_fail(server->sim, SIM_LIVENESS, "worker %u cannot write its PID", worker->process.pid);
+}
+
 void workers_reply(struct server *server, unsigned number, enum node_op op,
                    const struct node_reply *reply)
 {
@@ -469,6 +485,8 @@ void workers_reply(struct server *server, unsigned number, enum node_op op,
 
     trace_say(server->sim, server, "worker %llu is answered: error %llu", worker->process.pid,
               (uint64_t)-error, 0);
+    if (error == -ETIMEDOUT)
+        check_timeout(server, worker, op);
     worker->slot = 0;
     worker->is_ahead |= callers_error(reply) != 0 && error != -EAGAIN;
     if (op == NODE_OP_IOC_FORCE || error == -EEXIST || (op == NODE_OP_WRITE && error != 0))
