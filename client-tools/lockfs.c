@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "client-tools/base/fields.h"
+#include "client-tools/base/processes.h"
 #include "client-tools/base/tool.h"
 #include "fs/base/version.h"
 #include "fs/io/os/kernel.h"
@@ -204,6 +205,8 @@ int main(int argc, char *argv[])
     const struct subcommand *command = find_command(argv[1]);
     if (command == NULL)
         return usage_error("lockfs");
+    if (command->main == run_main && !process_prepare_title(argc, argv))
+        return print_fatal(EXIT_SYSTEM, "out of memory");
     snprintf(name, sizeof name, "lockfs %s", command->name);
     argv[1] = name; /* getopt_long() prefixes its messages with this */
     /* `help` and `version` work on any kernel, so skip the check. */

@@ -1,7 +1,10 @@
-/* Starts and kills child processes, and searches /proc for processes that have a file open. */
+/* Starts, names and kills child processes, and searches /proc for processes that have a file open.
+ */
 #include "processes.h"
 
 #include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -9,6 +12,40 @@
 
 #include "fs/io/proc/proc.h"
 #include "tool.h"
+
+/* The memory from which the kernel reads this process's command line. */
+static char *title_area;
+static size_t title_size;
+
+bool process_prepare_title(int argc, char *argv[])
+{
+    static char *copy; /* is used until the process exits */
+
+    /* Linux stores the arguments one after the other. */
+    title_area = argv[0];
+    title_size = (size_t)(strchr(argv[argc - 1], '\0') + 1 - title_area);
+    copy = malloc(title_size);
+    if (copy == NULL)
+        return false;
+    memcpy(copy, title_area, title_size);
+    for (int i = 0; i < argc; i++)
+        argv[i] = copy + (argv[i] - title_area);
+    return true;
+}
+
+void process_set_title(const char *title)
+{
+    if (title_area == NULL)
+        return;
+    memset(title_area, 0, title_size);
+    snprintf(title_area, title_size, "%s", title);
+}
+
+void process_rename(const char *name)
+{
+    process_set_title(name);
+    prctl(PR_SET_NAME, name);
+}
 
 pid_t child_fork_tied(int number)
 {

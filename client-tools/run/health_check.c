@@ -139,6 +139,7 @@ static void detach(void)
 
     sigprocmask(SIG_BLOCK, &awaited, NULL);
     setsid();
+    process_rename(CHECKER_NAME); /* to survive a kill of the job by name, and end the check */
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     dup2(nowhere, STDIN_FILENO);
     dup2(nowhere, STDOUT_FILENO);

@@ -163,6 +163,10 @@ static _Noreturn void keep(int socket, int launcher, pid_t parent,
 
     if (request->launch != NULL)
         watch.child = fork_launcher(request->launch, socket, launcher);
+    /* `pkill -9 -f backup.sh` kills `run` and the script. The keeper must survive that, to kill the
+     * script's children. Its process name changes only at the grant, because nested runs recognize
+     * a keeper that holds its lock by that name. */
+    process_set_title(KEEPER_NAME);
     detach(socket, parent);
     keeper__find_all(&watch, request);
     if (chdir("/") != 0)

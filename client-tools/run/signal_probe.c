@@ -4,7 +4,6 @@
  */
 #include "signal_probe.h"
 
-#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -19,7 +18,8 @@ static _Noreturn void answer_questions(int socket)
 
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, NULL);
-    prctl(PR_SET_NAME, PROBE_NAME);
+    /* A signal that is sent to the job by name must not look like one for the whole group. */
+    process_rename(PROBE_NAME);
     dup2(socket, 0);
     close_from(1);
     while (read(0, &number, sizeof number) == (ssize_t)sizeof number) {

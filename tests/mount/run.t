@@ -142,10 +142,10 @@ def command_of(process):
     return [pid for pid in children(keeper_of(process)) if os.getsid(pid) != pid][0]
 
 
-def keepers_on(node):
-    """Other tests may run beside this one."""
+def own_keepers():
+    """The keepers that have inherited this test's environment. Other tests may run beside this one."""
     return [pid for pid, entry in processes().items() if entry[0].startswith("lockfs-keep") and
-            node.mount in t.outcome(t.cat, "/proc/%d/cmdline" % pid)]
+            "RUN_TEST=%s\0" % t.base() in t.outcome(t.cat, "/proc/%d/environ" % pid)]
 
 
 def lives(pid):
@@ -448,6 +448,7 @@ def stopped_daemon(node):
     first = beater(lock, polite)
     second = beater(node.path("stopped-2.lock"), stubborn, "TERM", with_child=True)
     dying = beater(node.path("stopped-3.lock"), Beats("stopped-dying"))
+    t.wait_until(lambda: keeper_of(dying) in own_keepers())
     node.pause()
     stopped_s = now()
     try:
@@ -477,7 +478,7 @@ def stopped_daemon(node):
         node.resume()
     t.ok(t.comes_true(lambda: t.rows(node.path("holders")) == []), "all locks are free when the daemon resumes")
     t.same(lockfs("run", "--try", lock, "--", "true").returncode, 0, "lockfs run works when the daemon has resumed")
-    t.ok(t.comes_true(lambda: not keepers_on(node)), "no keeper is left")
+    t.ok(t.comes_true(lambda: not own_keepers()), "no keeper is left")
 
 
 def killed_runner(node):
@@ -883,6 +884,7 @@ def stopped_service(node):
 
 
 def test():
+    os.environ["RUN_TEST"] = t.base()
     node = t.Node("--ttl", str(TTL_S)).start()
     for part in (plainly, statuses, refusals, waiting, signals, by_number, streams, no_zombies,
                  left_behind, interrupted, earlier_children, suspended, stopped_group, hanging_keeper, cut_short,

@@ -122,11 +122,72 @@ def attempts(node):
         t.same((waits, job.finish()), (True, 0), "--attempts waits for the child after %s, and then retries" % name)
 
 
+def pgrep(*words):
+    return [int(pid) for pid in t.run(["pgrep", *words]).stdout.split()]
+
+
+def family(pid):
+    return [pid] + [each for child in pgrep("-P", str(pid)) for each in family(child)]
+
+
+def kill_at_once(pids):
+    """Stops all the processes before it kills them, so that none can react to the death of another."""
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        for pid in pids:
+            t.outcome(os.kill, pid, number)
+
+
+def killed_with_run(node):
+    for name, find in (("the script's name", lambda job: pgrep("-f", job.name)),
+                       ("the lock's name", lambda job: pgrep("-f", job.lock)),
+                       ("the exact name lockfs", lambda job: set(pgrep("-x", "lockfs")) & set(family(job.run.pid))),
+                       ("process group", lambda job: [-job.run.pid])):
+        for form in FORMS:
+            job = Job(node, form, script=SCRIPT.replace("sh -c", "setsid sh -c"))
+            kill_at_once(find(job))
+            t.same((job.next_holders(), job.finish()), ({1}, -signal.SIGKILL),
+                   "%s: after SIGKILL by %s, the child is gone before the lock is free" % (form, name))
+
+
+def terminated_by_name(node):
+    """If the signal probe got the signal too, `lockfs run` would assume that the child already has it."""
+    for form in FORMS:
+        job = Job(node, form, script=SCRIPT.replace('trap "" TERM; ', ""))
+        t.wait_until(lambda: len(pgrep("-s", str(job.run.pid), "lockfs-probe")) == 1 + (form == "a nested run"))
+        for pid in reversed(pgrep("-f", job.name)):
+            t.outcome(os.kill, pid, signal.SIGTERM)
+        t.same(job.next_holders("--timeout", "20"), {1}, form + ": SIGTERM by the script's name ends the child, and frees the lock")
+        job.finish()
+
+
+def running_check(node):
+    check = t.base() + "/check"
+    t.put(check, "#!/bin/sh\necho $$ >&2; exec sleep 100\n", t.PLAIN)
+    os.chmod(check, 0o755)
+    job = Job(node, words="--check %s --check-every 1s LOCK SCRIPT" % check)
+    pid = int(job.run.stderr.readline())
+    kill_at_once(pgrep("-f", job.name))
+    if not t.ok(t.comes_true(lambda: not lives(pid)), "SIGKILL by the script's name leaves no health check running"):
+        os.kill(pid, signal.SIGKILL)
+    job.finish()
+
+
+def suspended_run(node):
+    job = Job(node)
+    t.suspend(job.run.pid)
+    kill_at_once(pgrep("-P", str(job.run.pid), "lockfs-keeper"))
+    t.wait_until(lambda: not lives(job.script))
+    t.same(job.next_holders("--timeout", "0.5"), {75}, "a suspended run keeps the lock when its keeper is killed")
+    job.run.send_signal(signal.SIGCONT)
+    t.same((job.next_holders(), job.finish()), ({1}, 70), "the continued run kills the child before the lock is free")
+
+
 def test():
     global LOCKFS
     LOCKFS = t.for_all_users(t.BUILD + "/lockfs")
     node = t.Node().start()
-    for part in (killed_script, statuses, ends_of_the_wait, attempts):
+    for part in (killed_script, statuses, ends_of_the_wait, attempts, killed_with_run, terminated_by_name, running_check,
+                 suspended_run):
         t.note(part.__name__)
         part(node)
 
