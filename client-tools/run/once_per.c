@@ -314,7 +314,7 @@ struct decision once_per_decide(struct once_per *start, enum once_per_event even
         return decision;
     if (event == ONCE_PER_HELD)
         return after_refusal(start, facts, now);
-    if (own_record(facts)->is_running && is_over(start, now) && now.steady_ms < start->timeout_ms)
-        return sleep_for(poll_ms(start), REASON_RUNNING);
+    /* Request the lock even if the record shows a running attempt. If its node has died, only a
+     * request ends the expired claim (rule C3). */
     return check_pause(start, own_record(facts), now);
 }

@@ -6,6 +6,7 @@ import re
 import time
 
 import cluster_test as c
+import fenced_test as f
 import lockfs_test as t
 
 import documents
@@ -85,6 +86,42 @@ def dying_machine():
     success_in_doubt(cluster, other)
 
 
+def expired_claims():
+    """A dead node's claim stays until somebody asks for the lock (rule C3), so every way of waiting has to ask."""
+    job = "lockfs run --once-per 100s --time-zone UTC "
+    # The holder, the waiter, and the waiter's status.
+    cases = {"a job whose period has ended": (job + "$L $WORK", job + "$L $WORK", 0),
+             "a late job with --also": (job + "--also $L.2 $L $WORK", job + "--also $L.2 $L $WORK", 0),
+             "a late job with --timeout": (job + "$L $WORK", job + "--timeout 1h $L $WORK", 0),
+             "a late job without another attempt": (job + "--attempts 1 $L $WORK", job + "--attempts 1 $L $WORK", 76),
+             "a job that is run by hand": (job + "$L $WORK", job + "--by-hand $L $WORK", 0),
+             "a standby": ("flock $L $WORK", "lockfs run --standby $L true", 0),
+             "lockfs lock --holder": ("flock $L $WORK", "lockfs lock --holder me --reason test $L", 0),
+             "lockfs wait": ("flock $L $WORK", "lockfs wait $L", 0),
+             "lockfs wait for a lockfile": ("set -C; echo $$ >$L; $WORK", "lockfs wait $L", 0),
+             "--retry-every for a lockfile": ("set -C; echo $$ >$L; $WORK", "lockfs run --retry-every 1s $L true", 0)}
+    t.put(t.base() + "/work", "mkdir began$N 2>/dev/null && sleep 1000; true\n", t.PLAIN)
+    cluster = f.cluster("--ttl", str(TTL_S), learners=1)
+    leader, learner = cluster.leader(), list(cluster)[-1]
+    doomed = next(node for node in cluster.followers() if node is not learner)
+    to_begin_s = -(int(time.time()) % 100)
+    set_clock(to_begin_s)
+    waiters = []
+    for number, (holder, waiter, _) in enumerate(cases.values()):
+        variables = "export N=%d; L=/locks/$N.lock WORK='sh work'; " % number
+        start(doomed, variables + holder)
+        t.wait_until(lambda: os.path.exists("%s/began%d" % (t.base(), number)))
+        waiters.append(start(learner, variables + "timeout %d " % (60 * t.SLOW) + waiter))
+    t.wait_until(lambda: len(leader.rows("waiters")) == 7)
+    set_clock(to_begin_s + 100)
+    t.wait_until(lambda: len(leader.rows("waiters")) == 3)  # the four late jobs poll from now on
+    doomed.die()
+    for (name, (_, _, wanted)), wait in zip(cases.items(), waiters):
+        code, said = wait()
+        if not t.same(code, wanted, name + " stops waiting when the dead holder's lock has expired"):
+            t.note(said)
+
+
 def start_run(node, *words):
     """Starts `lockfs run`, and returns a function that waits for its status and its output."""
     log = "%s.%d" % (node.log_path, time.monotonic_ns())
@@ -134,7 +171,7 @@ def simultaneous_jobs():
 
 
 def test():
-    t.separately(dying_machine, simultaneous_jobs)
+    t.separately(dying_machine, expired_claims, simultaneous_jobs)
 
 
 t.main(test)

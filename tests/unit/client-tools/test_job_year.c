@@ -381,7 +381,8 @@ static void begin_run(struct start *start)
 /* Returns false if the lock is held. */
 static bool request_lock(struct start *start)
 {
-    if (!take_lock(start->job, start->machine, HELD_BY_RUN))
+    /* A late start polls for hours, and asking the lock table each time would be slow. */
+    if (start->job->holder != HELD_BY_NONE || !take_lock(start->job, start->machine, HELD_BY_RUN))
         return false;
     if (decide(start, ONCE_PER_GRANTED))
         begin_run(start);

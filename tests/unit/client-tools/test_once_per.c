@@ -48,8 +48,23 @@ static void test_record_of_later_period(void)
     tap_equal(sleep_behind_tomorrow(&start), 0, "a start that knows of no attempt does not pause");
 }
 
+static void test_attempt_outlasts_period(void)
+{
+    const struct moment late = {.wall_ms = now.wall_ms + 200000, .steady_ms = 200001};
+    const struct job_facts facts = {
+        .period = today,
+        .record = {.period = today, .attempts = 1, .attempts_used = 1, .is_running = true}};
+    struct once_per start = once_per_begin(&rules, today.end, now);
+
+    tap_equal(once_per_decide(&start, ONCE_PER_FOUND, &facts, late).action, ACTION_PROCEED,
+              "a start requests the lock of a running attempt after its period has ended");
+    tap_equal(once_per_decide(&start, ONCE_PER_HELD, &facts, late).action, ACTION_SLEEP,
+              "the start keeps waiting if that request is refused");
+}
+
 int main(void)
 {
+    test_attempt_outlasts_period();
     test_record_of_later_period();
     return tap_done();
 }
