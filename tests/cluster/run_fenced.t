@@ -142,7 +142,7 @@ def outage(cluster, node):
         "under flock": "flock $L.outer $RUN $L $WORK"}.items()]
     ended = [Run(node, "an outage " + name, script) for name, script in {
         "with --on-loss stop": "$RUN --on-loss stop $L $WORK 0",
-        "under sudo": SUDO % ("", "sleep %d & $WORK 0" % OUTAGE_S),
+        "under sudo": SUDO % ("", "sleep 1000 & $WORK 0"),
         "under strace": "strace -fo /dev/null $RUN $L $WORK 0"}.items()]
     early, signalled = (Run(node, name, "$RUN $L $WORK 0") for name in ("an end in an outage", "a signal in a pause"))
     shell = Run(node, "an outage of an interactive shell", """script -qec "$RUN $L -- bash --norc -ic '$WORK; :'" /dev/null""")
@@ -184,6 +184,7 @@ def outage(cluster, node):
 def cut(cluster, node, other):
     runs = [Run(node, "a cut", "$RUN --record $L $WORK"),
             Run(node, "a cut with --wait-all", "$RUN --record --wait-all $L -c 'setsid $WORK &'"),
+            Run(node, "a cut after the script was killed", "$RUN --record $L -c '$WORK & kill $$'"),
             Run(node, "a cut with a long --grace", "$RUN --record --max-time 1h --grace 10s $L $WORK")]
     piped = Run(node, "a cut of the leader of a pipeline", """bash -mc '$RUN $L $WORK | (cat; echo reader >>$NOTES.pipe)'""")
     ending = Run(node, "a cut during a long --grace", "$RUN --max-time 2s --grace 1h $L $WORK")
