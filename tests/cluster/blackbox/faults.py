@@ -46,11 +46,19 @@ class Faults:
 
     def run(self, directory, is_enough):
         """Injects faults until is_enough(), and undoes the last ones."""
-        self.ended.clear()
-        self.directory = directory
         threads = [threading.Thread(target=self._inject, name=group, args=(group,), daemon=True)
                    for group, faults in self.groups.items() if faults]
-        with open(directory + "/faults.log", "w", buffering=1) as self.log:
+        self._run_threads(directory, threads, is_enough)
+
+    def run_one(self, directory, group, fault, *arguments):
+        """Injects this fault for its whole length, and undoes it."""
+        thread = threading.Thread(target=self.inject, name=group, args=(group, fault, *arguments), daemon=True)
+        self._run_threads(directory, [thread], lambda: not thread.is_alive())
+
+    def _run_threads(self, directory, threads, is_enough):
+        self.ended.clear()
+        self.directory = directory
+        with open(directory + "/faults.log", "a", buffering=1) as self.log:
             for thread in threads:
                 thread.start()
             while not is_enough() and not self.errors:
@@ -69,19 +77,21 @@ class Faults:
             with self.locks[group]:
                 if self.ended.is_set():
                     return
-                fault = deck.pop()
-                self.say("begin", fault)
-                try:
-                    # A fault returns False if the cluster offers no place for it now.
-                    if getattr(self, fault)() is not False:
-                        self.counts[fault] += 1
-                    if group == "network":
-                        self.cluster.heal()
-                    if group == "process":
-                        self.fleet.restart_all()
-                except Exception:
-                    self.errors.append(traceback.format_exc())
-                self.say("end", fault)
+                self.inject(group, deck.pop())
+
+    def inject(self, group, fault, *arguments):
+        self.say("begin", fault)
+        try:
+            # A fault returns False if the cluster offers no place for it now.
+            if getattr(self, fault)(*arguments) is not False:
+                self.counts[fault] += 1
+            if group == "network":
+                self.cluster.heal()
+            if group == "process":
+                self.fleet.restart_all()
+        except Exception:
+            self.errors.append(traceback.format_exc())
+        self.say("end", fault)
 
     @property
     def rng(self):
