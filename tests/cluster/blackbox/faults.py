@@ -193,8 +193,8 @@ class Faults:
         machine = self.victim()
         machine.signal(signal.SIGKILL, machine.server())
 
-    def kill_worker_often(self):
-        machine = self.victim()
+    def kill_worker_often(self, machine=None):
+        machine = machine or self.victim()
         for _ in range(8):
             machine.signal(signal.SIGKILL, machine.server())
             time.sleep(self.rng.uniform(0.05, 0.6))

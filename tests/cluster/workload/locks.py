@@ -1,0 +1,64 @@
+"""The locks of the workload, and the functions of `scripts` and programs.py that contend for each."""
+
+import dataclasses
+
+# The defaults of lockfsd: for how long a silent node keeps a lock, a lockfile, and a file that nobody else wants.
+TTL_S = 10
+LOCKFILE_S = TTL_S + 15
+AWAY_S = 300
+
+NOBODY = 65534
+MKDIR = 'mkdir "$LOCK"'
+
+
+@dataclasses.dataclass(frozen=True)
+class Lock:
+    path: str  # below the mount; with {host}, each machine has a lock of its own
+    scripts: str
+    setup: str = ""  # a shell command that creates $LOCK
+    uid: int = NOBODY
+    callers: int = 1  # on each machine
+    rest_s: int = 5  # the longest time between two jobs of a caller
+    long_percent: int = 0  # how many jobs work for most of a minute, and not for a second or two
+    survives_s: int = TTL_S  # a holder must not be killed unless its node is silent for about this long
+
+    def is_lockfile(self):
+        return self.path.endswith((".lock", ".pid"))
+
+
+# Root's paths lead through a directory, so that root cannot lock anything while the mount is missing.
+LOCKS = [
+    Lock("excl", "excl_close excl_rm python_excl", MKDIR, callers=2, long_percent=5),
+    Lock("mixed", "excl_close flock_directory run run_try", MKDIR, long_percent=10),
+    Lock("file", "flock_file flock_descriptor run run_on_loss_stop python_lockf", long_percent=10),
+    Lock("service", "run_standby flock_file", long_percent=100),
+    Lock("own-{host}", "flock_file run python_lockf", long_percent=100, survives_s=AWAY_S),
+    Lock("deploy", "manual"),
+    Lock("burst.lock", "lockfile", rest_s=1, survives_s=LOCKFILE_S),
+    Lock("job.lock", "lockfile python_lockfile", long_percent=50, survives_s=LOCKFILE_S),
+    Lock("locked.lock", "python_locked_lockfile", long_percent=10),
+    Lock("container.lock", "lockfile_in_container"),
+    Lock("files/directory.lock", "lockfile_by_mkdir", long_percent=10, survives_s=LOCKFILE_S),
+    Lock("unlimited/root-excl", "excl_by_name", uid=0, long_percent=30),
+    Lock("files/root-file", "flock_file flock_descriptor run", uid=0, long_percent=30),
+    Lock("files/root.pid", "lockfile", uid=0, long_percent=30, survives_s=LOCKFILE_S),
+
+    # Data
+    Lock("files/lines", "append", 'touch "$LOCK"'),
+    Lock("files/counter", "increment", 'echo 0 >"$LOCK"', rest_s=8),
+    Lock("files/database", "insert", 'sqlite3 "$LOCK" "create table jobs (name)"', rest_s=8),
+
+    # Careless users
+    Lock("early-trap", "trap_after_refusal", MKDIR, callers=2, rest_s=2),
+    Lock("late-rm", "late_rm", MKDIR, callers=3, rest_s=1),
+    Lock("killed-flock", "flock_killed_by_pid flock_killed_by_name"),
+    Lock("killed-by-pid", "run_killed_by_pid run_killed_below_shell", rest_s=2),
+    Lock("killed-by-name", "run_killed_by_name", rest_s=2),
+    Lock("timed-out", "run_timed_out run_timed_out_hard", long_percent=50),
+
+    # Unlucky users
+    Lock("cut-rm-{host}", "cut_before_rm", MKDIR),
+    Lock("cut-rm-{host}.lock", "cut_before_lockfile_rm"),
+    Lock("cut-locked-{host}.lock", "cut_before_locked_rm"),
+    Lock("cut-pid-{host}.lock", "cut_before_pid"),
+]
