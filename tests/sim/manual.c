@@ -18,6 +18,15 @@
 #include "fs/lockfs.h"
 #include "node_kind.h"
 
+static uint64_t lock_of(struct sim *sim, const struct place *place)
+{
+    struct name directory;
+
+    callers_set_name(&directory, 'd', place->dir);
+    return place->dir == 0 ? LOCK_TABLE_ROOT
+                           : lock_table_find(ledger_table(sim), LOCK_TABLE_ROOT, directory.span);
+}
+
 /* Callers */
 
 static void ask(struct server *server, int at, enum node_op op, uint64_t token)
@@ -52,13 +61,21 @@ void manual_keep(struct server *server, int at)
     ask(server, at, NODE_OP_IOC_KEEP, 0);
 }
 
+/* Returns the token of a manual claim in the same lock as `place`, or 0 if there is none. */
+static uint64_t token_near(struct sim *sim, const struct place *place)
+{
+    struct claim_view claim = {.token = 0};
+
+    while (lock_table_next_claim(ledger_table(sim), lock_of(sim, place), claim.token, &claim))
+        if (claim.manual)
+            return claim.token;
+    return 0;
+}
+
 void manual_renew_or_give_back(struct server *server, int at)
 {
-    const struct world *world = world_of(server->sim);
-    /* The token is that of the latest manual claim, which may have ended or be on another lock. */
-    const uint64_t token = world->kept_count > 0 && callers_draw(server, 2) == 0
-                               ? world->kept[world->kept_count - 1].token
-                               : 0;
+    const struct place *place = &callers_of(server)->files[at].place;
+    const uint64_t token = callers_draw(server, 3) == 0 ? 0 : token_near(server->sim, place);
 
     ask(server, at, callers_draw(server, 2) == 0 ? NODE_OP_IOC_KEEP : NODE_OP_IOC_GIVE_BACK, token);
 }
@@ -157,17 +174,14 @@ void manual_take_effect(struct sim *sim, const struct command *command, const st
 uint32_t manual_count_claims(struct sim *sim, const struct place *place)
 {
     struct claim_view claim = {.token = 0};
-    struct name directory;
     struct name file;
     uint32_t count = 0;
 
     if (sim->plan.profile != PROFILE_MANUAL)
         return 0;
     const struct lock_table *table = ledger_table(sim);
-    callers_set_name(&directory, 'd', place->dir);
     callers_file_name(&file, place);
-    const uint64_t lock =
-        place->dir == 0 ? LOCK_TABLE_ROOT : lock_table_find(table, LOCK_TABLE_ROOT, directory.span);
+    const uint64_t lock = lock_of(sim, place);
     while (lock_table_next_claim(table, lock, claim.token, &claim))
         count += find(world_of(sim), claim.token) != NULL &&
                  (world_limit(sim, place->dir) != 0 || strcmp(claim.name, file.text) == 0);
