@@ -99,14 +99,9 @@ void inflight__claim_ended(struct requests *requests, struct handle *handle,
  * lock table. */
 void inflight__announce_loss(struct requests *requests, struct handle *handle,
                              enum node_notice_type why);
-/* Whether the request waits for the commit of the UNLINK of an O_EXCL claim. */
-static inline bool inflight__is_unlink(const struct request *request)
-{
-    return request->op == NODE_OP_UNLINK && request->kind == KIND_UNLOCK;
-}
-/* Ends the claims that such a request unlinks on this node, as a close would. Call it before
- * inflight__give_up(), which reports success without a commit. */
-void inflight__abandon_unlink(struct requests *requests, const struct request *request);
+/* Reports success for the UNLINK of an O_EXCL claim that is still in flight. On this node the
+ * handle's claims end now, as they would at a close. */
+void inflight__abandon_unlink(struct requests *requests, struct request *request);
 /* Takes all claims away from a handle. It orders the fencer to kill the holders, notifies them
  * unless inflight__announce_loss() has done so, and then proposes a LOSE for each claim. */
 void inflight__handle_lose(struct requests *requests, struct handle *handle,

@@ -250,12 +250,12 @@ static void handle_lost(struct requests *requests, struct handle *handle,
     report_loss(requests, handle, why, effect->token, &shown);
 }
 
-void inflight__abandon_unlink(struct requests *requests, const struct request *request)
+static void end_unlinked(struct requests *requests, const struct request *request)
 {
     struct command command;
     struct claim_view claim;
-    assert(inflight__is_unlink(request));
     session_get_command(requests->session, request->seq, &command);
+    assert(command.type == COMMAND_UNLINK);
     if (!lock_table_find_token(requests->table, command.token, &claim) ||
         !local__has_claim(requests, &claim))
         return;
@@ -268,6 +268,12 @@ void inflight__abandon_unlink(struct requests *requests, const struct request *r
     if (!handle_is_stale(handle))
         handle_lost(requests, handle, &end);
     local__handle_changed(requests, handle);
+}
+
+void inflight__abandon_unlink(struct requests *requests, struct request *request)
+{
+    end_unlinked(requests, request);
+    inflight__give_up(requests, request, 0);
 }
 
 /* Proposes a LOSE command for a claim whose loss has been reported to its callers. None is needed

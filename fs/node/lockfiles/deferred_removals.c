@@ -310,24 +310,15 @@ static uint64_t inode_changed_by(const struct requests *requests, const struct c
     }
 }
 
-bool lockfiles_defer_request(struct requests *requests, struct request *request)
-{
-    struct command command;
-    if (!inflight__get_change(requests, request, &command) ||
-        !defer(requests, &command, command.seq))
-        return false;
-    request->kind = KIND_UNLOCK;
-    return true;
-}
-
 void lockfiles_abandon_change(struct requests *requests, struct request *request)
 {
     struct own_lockfile lockfile;
     struct command command;
-    if (lockfiles_defer_request(requests, request) ||
-        !inflight__get_change(requests, request, &command))
+    if (!inflight__get_change(requests, request, &command))
         return;
     const uint64_t id = inode_changed_by(requests, &command);
-    if (lockfiles_get_own(requests, id, &lockfile))
+    if (defer(requests, &command, command.seq))
+        request->kind = KIND_UNLOCK;
+    else if (lockfiles_get_own(requests, id, &lockfile))
         recent_put(&requests->lockfiles->changed_lockfiles, id);
 }

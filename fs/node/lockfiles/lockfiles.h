@@ -100,9 +100,6 @@ void lockfiles_pin_unlink(struct requests *requests, struct command *command);
  * space, and returns true. Returns false for other commands and errors, if the lock table would
  * refuse the removal, or if too many are already deferred. */
 bool lockfiles_defer_removal(struct requests *requests, const struct command *command, int error);
-/* Defers the removal for whose commit a request is waiting, so that inflight__give_up() reports
- * success. Returns false if the request is anything else, or if that is not possible. */
-bool lockfiles_defer_request(struct requests *requests, struct request *request);
 /* Handles a change to one of this node's lockfiles when the node stops waiting for its result. If
  * the change is a removal that can be deferred, the requesting process will see success. Any other
  * change is recorded as having an unknown outcome. Call this before inflight__give_up(). */
@@ -138,9 +135,6 @@ bool lockfiles_keep_waiting(struct requests *requests, const struct node_request
  * returns true if so. Otherwise this function replies to the request itself, with ETIMEDOUT or with
  * attributes that show only that the name is taken. */
 bool lockfiles_screen_read(struct requests *requests, const struct node_request *request);
-/* Whether a read may be a step towards removing one of this node's lockfiles, and
- * lockfiles_screen_read() may answer it before its timeout. */
-bool lockfiles_may_precede_removal(struct requests *requests, const struct node_request *request);
 /* Returns the fence row of a lockfile that is protected against removal by other nodes, or 0 if it
  * is unprotected or not fenced. */
 uint32_t lockfiles_protected_fence(const struct requests *requests,

@@ -92,20 +92,20 @@ static bool is_on_path(const struct requests *requests, uint64_t id)
     return lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id, id);
 }
 
-enum local_answer { ANSWER_NONE, ANSWER_MASKED, ANSWER_TRUE };
-
-/* Decides how a read about the inode or lock `id` can be answered without a quorum. */
-static enum local_answer local_answer_to(const struct requests *requests, enum node_op op,
-                                         uint64_t id)
+bool lockfiles_screen_read(struct requests *requests, const struct node_request *request)
 {
+    const enum node_op op = request->op;
+    const uint64_t id = subject_of(requests, request);
     struct own_lockfile lockfile;
     bool is_served;
     if (lockfiles_get_own(requests, id, &lockfile)) {
         const enum shown shown = shown_of(requests, &lockfile, id);
         /* Give fake attributes only for the lockfile itself. A name inside a lockfile directory may
          * identify the holder, so stat(2) must not confirm that the name exists. */
-        if (shown == SHOWN_NAME && op == NODE_OP_GETATTR && id == lockfile.inode)
-            return ANSWER_MASKED;
+        if (shown == SHOWN_NAME && op == NODE_OP_GETATTR && id == lockfile.inode) {
+            reply_masked(requests, request, id);
+            return false;
+        }
         is_served = op == NODE_OP_LOOKUP || op == NODE_OP_READDIR
                         ? shown != SHOWN_NOTHING
                         : shown == SHOWN_ALL && (op == NODE_OP_GETATTR || op == NODE_OP_READ ||
@@ -113,18 +113,9 @@ static enum local_answer local_answer_to(const struct requests *requests, enum n
     } else {
         is_served = (op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id);
     }
-    return is_served ? ANSWER_TRUE : ANSWER_NONE;
-}
-
-bool lockfiles_screen_read(struct requests *requests, const struct node_request *request)
-{
-    const uint64_t id = subject_of(requests, request);
-    const enum local_answer answer = local_answer_to(requests, request->op, id);
-    if (answer == ANSWER_MASKED)
-        reply_masked(requests, request, id);
-    else if (answer == ANSWER_NONE)
+    if (!is_served)
         local__reply_error(requests, request->slot, -ETIMEDOUT);
-    return answer == ANSWER_TRUE;
+    return is_served;
 }
 
 /* Whether a file has several hard links. A program that locks with link(2) recognizes its lockfile
@@ -196,16 +187,4 @@ bool lockfiles_keep_waiting(struct requests *requests, const struct node_request
            touches_paused_lockfile(requests, request) ||
            (total_ms < LIMIT_LOCKFILE_WAIT_MS &&
             outlasts_timeout(requests, lifetime_at_stake(requests, request)));
-}
-
-bool lockfiles_may_precede_removal(struct requests *requests, const struct node_request *request)
-{
-    const enum local_answer answer =
-        local_answer_to(requests, request->op, subject_of(requests, request));
-    /* Fake attributes can make a program give up its lockfile. They must not result from a mere
-     * election, during which the lease of a claim with a short TTL can run low. */
-    if (answer == ANSWER_MASKED &&
-        session_was_heard_within(requests->session, requests->step->config.op_timeout_ms))
-        return false;
-    return answer != ANSWER_NONE && !lockfiles_keep_waiting(requests, request, 0);
 }

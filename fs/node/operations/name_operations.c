@@ -239,6 +239,8 @@ static int remove_claim(struct requests *requests, const struct node_request *re
     local__leave_fences_of(requests, handle);
     if (by_holder)
         local__note_unlinked_claim(requests, request, handle);
+    if (session_is_stalled(requests->session))
+        inflight__abandon_unlink(requests, local__request_at(requests, request->slot));
     return 0;
 }
 

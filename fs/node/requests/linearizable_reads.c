@@ -187,9 +187,8 @@ static bool can_be_unlinked(const struct handle *handle)
     return handle->create.token && !handle->unlink_seq;
 }
 
-/* Whether such a claim is in the lock directory `above`, or in a lock below it. Only a lock with
- * other locks in it needs a search of all claims of this node. */
-static bool is_way_to_claim(const struct requests *requests, uint64_t above)
+/* Only a lock with other locks in it needs a search of all claims of this node. */
+bool requests__is_way_to_claim(const struct requests *requests, uint64_t above)
 {
     struct claim_view claim = {.token = 0};
     struct lock_view lock;
@@ -224,12 +223,13 @@ static bool may_release_claim(const struct requests *requests, const struct node
         request->name.len > LIMIT_NAME_BYTES || !local__may_show_table(requests))
         return false;
     if (!inode->parent && request->op == NODE_OP_GETATTR)
-        return request->inode == NODE_ROOT_INODE ? session_claims_held(requests->session) != 0
-                                                 : is_way_to_claim(requests, inode->lock);
+        return request->inode == NODE_ROOT_INODE ||
+               requests__is_way_to_claim(requests, inode->lock);
     const struct span name = inode->parent ? TREE_NAME(&requests->tree, inode) : request->name;
     if (!local__visible_file(requests, inode->lock, name, &file))
         return request->op == NODE_OP_LOOKUP &&
-               is_way_to_claim(requests, lock_table_find(requests->table, inode->lock, name));
+               requests__is_way_to_claim(requests,
+                                         lock_table_find(requests->table, inode->lock, name));
     const struct handle *handle = local__own_handle(requests, &file);
     return handle && can_be_unlinked(handle) &&
            session_lease_covers(requests->session, handle->ttl_ms);
@@ -432,14 +432,6 @@ static struct node_request load(struct requests *requests, const struct request 
     return unpack(requests->reads->saved);
 }
 
-static void answer_without_quorum(struct requests *requests, const struct node_request *request)
-{
-    if (is_shown_anyway(requests, request))
-        serve_stale(requests, request);
-    else if (lockfiles_screen_read(requests, request))
-        find_and_serve(requests, request);
-}
-
 void requests__read_timed_out(struct requests *requests, struct request *request)
 {
     const struct node_request asked = load(requests, request);
@@ -449,16 +441,12 @@ void requests__read_timed_out(struct requests *requests, struct request *request
         return;
     }
     requests__drop_read(requests, request);
-    answer_without_quorum(requests, &asked);
-}
-
-void requests__hurry_read(struct requests *requests, struct request *request)
-{
-    const struct node_request asked = load(requests, request);
-    if (!may_release_claim(requests, &asked) && !lockfiles_may_precede_removal(requests, &asked))
-        return;
-    requests__drop_read(requests, request);
-    answer_without_quorum(requests, &asked);
+    struct target target;
+    requests__find_target(requests, &asked, &target);
+    if (is_shown_anyway(requests, &asked))
+        serve_stale(requests, &asked);
+    else if (lockfiles_screen_read(requests, &asked))
+        requests__serve(requests, &target);
 }
 
 /* Remembers a confirmed round trip until its index is applied. If the array is full, the later

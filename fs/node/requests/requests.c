@@ -54,44 +54,22 @@ void requests_advanced(struct requests *requests)
     requests__answer_forcing(requests);
 }
 
-/* Answers a waiting request now if it is part of a release by unlink(2). The holder needs several
- * requests for that, and might be paused, and later killed, if they waited for their timeouts. */
-static void hurry_release(struct requests *requests, struct request *request)
+/* Returns when time_out_early() is due, or 0. A request must have waited for a moment, because the
+ * lease is also low in a healthy cluster just after the daemon was held up. */
+static uint64_t early_timeout_ms(const struct requests *requests)
 {
-    if (request->state == REQUEST_READING)
-        requests__hurry_read(requests, request);
-    if (request->state != REQUEST_COMMAND)
-        return;
-    if (inflight__is_unlink(request))
-        inflight__abandon_unlink(requests, request);
-    else if (!lockfiles_defer_request(requests, request))
-        return;
-    inflight__give_up(requests, request, -ETIMEDOUT);
-}
-
-static bool is_lease_low(const struct requests *requests)
-{
-    return session_lease_low_ms(requests->session) <= requests->step->now_ms;
-}
-
-/* Hurries the releases that are waiting at the moment when the lease runs low. requests_take()
- * hurries those that arrive later. Requests beyond one step's work are left to their timeouts. */
-static void hurry_waiting_releases(struct requests *requests)
-{
-    const uint64_t low_ms = session_lease_low_ms(requests->session);
-    if (!is_lease_low(requests) || requests->reads->hurried_ms == low_ms)
-        return;
-    requests->reads->hurried_ms = low_ms;
-    const uint64_t before = local__work(requests);
-    EACH_REQUEST (request, requests, requests->inflight->deadlines, in_deadlines)
-        if (!local__must_pause(requests, before))
-            hurry_release(requests, request);
+    const struct request *oldest = local__linked(requests, requests->inflight->deadlines.head);
+    const uint64_t low_ms = oldest ? session_lease_low_ms(requests->session) : 0;
+    if (!low_ms || low_ms == requests->reads->handled_low_ms)
+        return 0;
+    const uint64_t waited_ms = oldest->deadline_ms - requests->step->config.op_timeout_ms +
+                               step_election_ms(requests->step) / 2;
+    return low_ms > waited_ms ? low_ms : waited_ms;
 }
 
 void requests_tick(struct requests *requests)
 {
-    if (requests->inflight->deadlines.head && !is_lease_low(requests))
-        step_arm_timer(requests->step, session_lease_low_ms(requests->session));
+    step_arm_timer(requests->step, early_timeout_ms(requests));
     requests__reads_tick(requests);
     lockfiles_removals_tick(requests);
     local__quota_tick(requests);
@@ -142,8 +120,6 @@ void requests_take(struct requests *requests, const struct node_request *request
     if (waits(request))
         local__begin_wait(requests, request->slot);
     requests__read_linearizably(requests, &target);
-    if (arrived->deadline_ms && (session_is_stalled(requests->session) || is_lease_low(requests)))
-        hurry_release(requests, arrived);
 }
 
 /* Stops waiting for the outcome of a request, and replies to its caller. The request's command may
@@ -158,9 +134,11 @@ static void abandon(struct requests *requests, struct request *request, int erro
         inflight__cancel(requests, request, error);
         return;
     }
-    inflight__undo(requests, request);
-    if (inflight__is_unlink(request))
+    if (request->op == NODE_OP_UNLINK && request->kind == KIND_UNLOCK) {
         inflight__abandon_unlink(requests, request);
+        return;
+    }
+    inflight__undo(requests, request);
     lockfiles_abandon_change(requests, request);
     if (error != -ETIMEDOUT || !requests__repeat_change(requests, request))
         inflight__give_up(requests, request, error);
@@ -222,6 +200,28 @@ static void time_out(struct requests *requests, struct request *request)
         abandon(requests, request, -ETIMEDOUT);
 }
 
+/* Times out the requests that wait for a quorum when the lease runs low, if a holder on this node
+ * may want to release by unlink(2). That holder would otherwise be paused, and later killed, while
+ * it waits for a lookup, or for a directory that the kernel has locked for another caller. Requests
+ * beyond one step's work keep their normal timeouts. */
+static void time_out_early(struct requests *requests)
+{
+    const uint32_t last = requests->inflight->deadlines.tail;
+    requests->reads->handled_low_ms = session_lease_low_ms(requests->session);
+    if (!lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id,
+                                          LOCK_TABLE_ROOT) &&
+        !requests__is_way_to_claim(requests, LOCK_TABLE_ROOT))
+        return;
+    session_note_stall(requests->session);
+    const uint64_t before = local__work(requests);
+    EACH_REQUEST (request, requests, requests->inflight->deadlines, in_deadlines) {
+        if (request->deadline_ms && request->state != REQUEST_BACKING_UP)
+            time_out(requests, request);
+        if (local__link_of(requests, request) == last || local__must_pause(requests, before))
+            break;
+    }
+}
+
 /* Gives up a request that has waited for a lock for half as long as the kernel allows. Otherwise
  * the kernel would abort the mount's connection, and all locks of this node would be lost. */
 static void end_wait(struct requests *requests, struct request *request)
@@ -253,7 +253,9 @@ void requests_time_out(struct requests *requests)
 {
     struct request *oldest;
     requests__reads_advanced(requests); /* serve reads that an earlier step had no time for */
-    hurry_waiting_releases(requests);
+    const uint64_t early_ms = early_timeout_ms(requests);
+    if (early_ms && early_ms <= requests->step->now_ms)
+        time_out_early(requests);
     const uint64_t before = local__work(requests);
     while ((oldest = local__linked(requests, requests->inflight->deadlines.head)) &&
            !local__must_pause(requests, before) && oldest->deadline_ms <= requests->step->now_ms)

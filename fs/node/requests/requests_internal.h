@@ -49,8 +49,8 @@ struct linearizable_reads {
     uint32_t confirmed_count;
     /* Log index of an entry for which a read under a read lease has waited too long. */
     uint64_t overdue_index;
-    /* The value of session_lease_low_ms() at which the waiting releases were last answered. */
-    uint64_t hurried_ms;
+    /* The last value of session_lease_low_ms() for which early timeouts were considered. */
+    uint64_t handled_low_ms;
     char *saved; /* scratch buffer of NODE_SAVED_BYTES for one serialized request */
 };
 
@@ -108,9 +108,9 @@ void requests__drop_read(struct requests *requests, struct request *request);
 /* Handles the timeout of a waiting read. The read fails, is answered from local state, or waits for
  * another period. */
 void requests__read_timed_out(struct requests *requests, struct request *request);
-/* Answers a waiting read from local state if it may be part of a release by unlink(2). Any other
- * read keeps waiting. */
-void requests__hurry_read(struct requests *requests, struct request *request);
+/* Whether an O_EXCL claim that a caller on this node can unlink is in the lock directory `above`,
+ * or in a lock below it. */
+bool requests__is_way_to_claim(const struct requests *requests, uint64_t above);
 
 /* repeated_changes.c */
 /* If the request is a change to a lockfile that must not fail in a short network cut, stops waiting

@@ -156,11 +156,14 @@ uint64_t session_shortest_lease_ms(const struct session *session)
 
 uint64_t session_lease_low_ms(const struct session *session)
 {
-    const int64_t lease_ms = (int64_t)session_shortest_lease_ms(session);
-    const int64_t heard_ms = session_heard_ms(session);
-    const int64_t low_ms = heard_ms + lease_ms - 2 * lease_ms / LIMIT_FENCE_MARGIN_PARTS;
-    if (!heard_ms)
-        return UINT64_MAX;
+    const uint32_t held_ms = session->own.held_ms;
+    const uint32_t lockfile_ms = session_ttl_ms(session) + LIMIT_LOCKFILE_GRACE_MS;
+    const uint32_t ttl_ms = held_ms && held_ms < lockfile_ms ? held_ms : lockfile_ms;
+    if (!session_heard_ms(session))
+        return 0;
+    const int64_t lease_ms = (int64_t)session_lease_ms(session, ttl_ms);
+    const int64_t low_ms =
+        session_heard_ms(session) + lease_ms - 2 * lease_ms / LIMIT_FENCE_MARGIN_PARTS;
     return low_ms > 0 ? (uint64_t)low_ms : 1;
 }
 

@@ -69,6 +69,40 @@ static void test_cut(uint32_t at, uint64_t before_ms, uint64_t after_ms)
     nodes_close(nodes);
 }
 
+/* The kernel locks the directory during a contender's lookup, so the holder's rm waits behind it.
+ */
+static void test_contender(bool has_holder)
+{
+    nodes = rows_begin(NODES_TTL_MS);
+    const struct nodes_server *server = nodes_at(nodes, N);
+    uint64_t directory = nodes_lock(nodes, N, "l");
+    if (has_holder)
+        claim(N, "one");
+    nodes_cut(nodes, N);
+    nodes_run(nodes, 4000);
+    tap_equal(ask(N, NODE_OP_LOOKUP, &directory, "other", OTHER), -ETIMEDOUT,
+              "a contender times out");
+    tap_equal((int64_t)server->now_ms < server->heard_ms + PAUSE_MS, has_holder,
+              "the timeout comes early only if the node has a holder");
+    nodes_close(nodes);
+}
+
+static void test_long_ttl(void)
+{
+    nodes = rows_begin(NODES_TTL_MS);
+    const struct nodes_server *server = nodes_at(nodes, N);
+    uint64_t directory = nodes_lock(nodes, N, "l");
+    nodes_set(nodes, N, "l", ".ttl", "40");
+    ask(N, NODE_OP_CREATE, &directory, "f", HOLDER);
+    nodes_cut(nodes, N);
+    nodes_run(nodes, 30000);
+    tap_ok(!ask(N, NODE_OP_GETATTR, &directory, "", HOLDER) &&
+               !ask(N, NODE_OP_UNLINK, &directory, "f", HOLDER) &&
+               (int64_t)server->now_ms < server->heard_ms + 4 * (int64_t)PAUSE_MS,
+           "the holder of a lock with four times the cluster's TTL releases before its pause");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     static const uint32_t servers[] = {A, B, N};
@@ -76,7 +110,10 @@ int main(void)
         test_cut(servers[i], 0, 0);
         test_cut(servers[i], 1000, NODES_TTL_MS);
         test_cut(servers[i], 5000, 0);
-        test_cut(servers[i], 7000, NODES_TTL_MS);
+        test_cut(servers[i], 6800, NODES_TTL_MS);
     }
+    test_contender(false);
+    test_contender(true);
+    test_long_ttl();
     return tap_done();
 }
