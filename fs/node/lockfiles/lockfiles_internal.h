@@ -93,5 +93,11 @@ bool lockfiles__are_fences_behind(const struct requests *requests);
 /* Whether this node has given up on a change to this inode of one of its lockfiles, and does not
  * know whether it took effect. */
 bool lockfiles__may_have_changed(const struct requests *requests, uint64_t id);
+/* Whether a request looks up a missing name in a lockfile directory that has no PID yet, as the
+ * kernel does before it creates the file for the PID. */
+bool lockfiles__misses_in_new(const struct requests *requests, const struct node_request *request);
+/* Whether a request that writes into the inode `id` of a new lockfile is waiting. */
+bool lockfiles__is_being_completed(const struct requests *requests,
+                                   const struct own_lockfile *lockfile, uint64_t id);
 
 #endif

@@ -9,9 +9,8 @@
  */
 #include "lockfiles_internal.h"
 
-/* Whether a program may need this request to write into the inode `id` of its lockfile. */
-static bool may_fill(const struct requests *requests, const struct node_request *request,
-                     uint64_t id)
+/* Whether a program may need this request to write into its lockfile. */
+static bool may_fill(const struct node_request *request)
 {
     switch (request->op) {
     case NODE_OP_WRITE:
@@ -21,11 +20,8 @@ static bool may_fill(const struct requests *requests, const struct node_request 
     case NODE_OP_SETATTR:
         return request->setattr.valid &
                (NODE_SET_SIZE | NODE_SET_MODE | NODE_SET_UID | NODE_SET_GID);
-    case NODE_OP_LOOKUP:
     case NODE_OP_CREATE:
-        return request->name.len <= LIMIT_NAME_BYTES &&
-               (request->op == NODE_OP_CREATE ||
-                !lock_table_look_up(requests->table, id, request->name));
+        return request->name.len <= LIMIT_NAME_BYTES;
     default:
         return false;
     }
@@ -35,7 +31,7 @@ bool lockfiles_completes_new(const struct requests *requests, const struct node_
 {
     const uint64_t id = local__ordinary_inode(requests, request->inode);
     struct own_lockfile lockfile;
-    if (!id || !may_fill(requests, request, id) || !lockfiles_get_own(requests, id, &lockfile) ||
+    if (!id || !may_fill(request) || !lockfiles_get_own(requests, id, &lockfile) ||
         lockfiles_is_removed(requests, lockfile.name_id))
         return false;
     /* A holder that writes its PID waits for as long as the cut lasts, like one that has written it
@@ -43,5 +39,30 @@ bool lockfiles_completes_new(const struct requests *requests, const struct node_
     if (request->op == NODE_OP_WRITE && lockfiles_judge_holder(requests, request).number)
         return true;
     const uint64_t age_ms = (uint64_t)requests->step->wall_ms - (uint64_t)lockfile.created_ms;
-    return lockfile.is_empty && age_ms < lockfile.lifetime_ms && age_ms < LIMIT_LOCKFILE_WAIT_MS;
+    return lockfile.is_unfinished && age_ms < lockfile.lifetime_ms &&
+           age_ms < LIMIT_LOCKFILE_WAIT_MS;
+}
+
+bool lockfiles__misses_in_new(const struct requests *requests, const struct node_request *request)
+{
+    const uint64_t id = local__ordinary_inode(requests, request->inode);
+    struct own_lockfile lockfile;
+    return request->op == NODE_OP_LOOKUP && request->name.len <= LIMIT_NAME_BYTES &&
+           lockfiles_get_own(requests, id, &lockfile) && lockfile.is_unfinished &&
+           !lock_table_look_up(requests->table, id, request->name);
+}
+
+bool lockfiles__is_being_completed(const struct requests *requests,
+                                   const struct own_lockfile *lockfile, uint64_t id)
+{
+    EACH_REQUEST (request, requests, requests->inflight->deadlines, in_deadlines) {
+        const enum node_op op = request->op;
+        if (!(request->inode & TREE_ORDINARY) || tree_ordinary_id(request->inode) != id)
+            continue;
+        if (op == NODE_OP_WRITE
+                ? lockfile->is_unfinished || request->state == REQUEST_READING
+                : lockfile->is_unfinished && (op == NODE_OP_CREATE || op == NODE_OP_OPEN))
+            return true;
+    }
+    return false;
 }

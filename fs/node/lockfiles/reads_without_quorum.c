@@ -110,8 +110,13 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
                         ? shown != SHOWN_NOTHING
                         : shown == SHOWN_ALL && (op == NODE_OP_GETATTR || op == NODE_OP_READ ||
                                                  op == NODE_OP_READLINK);
+        /* The kernel locks an inode while a change to it waits. An rm(1) that found it would wait
+         * too, with the directory locked, and no other lockfile there could be removed. */
+        if (op == NODE_OP_LOOKUP && lockfiles__is_being_completed(requests, &lockfile, id))
+            is_served = false;
     } else {
-        is_served = (op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id);
+        is_served = lockfiles__misses_in_new(requests, request) ||
+                    ((op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id));
     }
     if (!is_served)
         local__reply_error(requests, request->slot, -ETIMEDOUT);
@@ -143,7 +148,7 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
                 (shown_of(requests, &lockfile, id) == SHOWN_NAME &&
                  (op == NODE_OP_READ || op == NODE_OP_READLINK ||
                   (op == NODE_OP_GETATTR && (id != lockfile.inode || has_links(requests, id)))));
-    } else if (op != NODE_OP_LOOKUP) {
+    } else if (op != NODE_OP_LOOKUP || lockfiles__misses_in_new(requests, request)) {
         return 0;
     } else {
         /* Let a lookup wait if its thread has just looked up one of this node's lockfiles. The

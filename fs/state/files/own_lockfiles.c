@@ -35,7 +35,7 @@ bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64
         .inode = inode_of_dentry(table, slot)->id,
         .made_by = {name->creator_incarnation, name->creator_seq},
         .created_ms = name->lockfile.stamp_ms,
-        .is_empty = lock_table__has_no_bytes(table, inode_of_dentry(table, slot)),
+        .is_unfinished = !inode->content_len && !lock_table__has_pid(table, slot),
         .lifetime_ms = lock_table__lockfile_lifetime_ms(table, slot),
         .is_protected = lock_table__is_name_protected(&applying, slot)};
     ret_lockfile->is_locked = inode->was_locked && inode->claims_count;

@@ -15,8 +15,9 @@ struct own_lockfile {
     uint64_t name_id;
     uint64_t inode;
     struct undo_command made_by;
-    int64_t created_ms;   /* by the wall clock of the lockfile's node */
-    bool is_empty;        /* nothing is written in the lockfile, or in the files in it */
+    int64_t created_ms; /* by the wall clock of the lockfile's node */
+    /* The lockfile has no PID yet, and the inode that was asked for is empty or a directory. */
+    bool is_unfinished;
     uint32_t lifetime_ms; /* the lockfile expires this long after the node's last heartbeat */
     /* Other nodes can neither remove nor change the lockfile, however old it is. */
     bool is_protected;

@@ -350,6 +350,8 @@ static void test_pid_write_too_late(bool expires)
 {
     const uint32_t slot = begin_pid_write(N, CUT_UNNOTICED);
     nodes_run(nodes, expires ? LIFETIME_MS + SETTLE_MS : LIMIT_LOCKFILE_EMPTY_MS + 1000);
+    tap_equal(named(N, NODE_OP_LOOKUP, "new.lock"), -ETIMEDOUT,
+              "no rm can queue up behind the write");
     named(C, NODE_OP_UNLINK, "new.lock");
     tap_ok(make(C, tops[C], "new.lock", "7\n") && exists_after_healing("new.lock"),
            "another node takes an empty lockfile during a cut");
@@ -362,13 +364,12 @@ static void test_steps_before_pid(enum cut_kind kind)
     begin_held("");
     const uint64_t file = make(N, tops[N], "new.lock", "");
     named(N, NODE_OP_MKDIR, "d.lock");
+    const uint64_t directory = reply.inode;
+    make(N, directory, "user", "me");
     const struct node_request steps[] = {
-        {.op = NODE_OP_LOOKUP, .inode = reply.inode, .name = span_of("missing")},
-        {.op = NODE_OP_CREATE, .inode = reply.inode, .name = span_of("host")},
-        {.op = NODE_OP_CREATE,
-         .inode = reply.inode,
-         .name = span_of("pid"),
-         .open.exclusive = true},
+        {.op = NODE_OP_LOOKUP, .inode = directory, .name = span_of("missing")},
+        {.op = NODE_OP_CREATE, .inode = directory, .name = span_of("host")},
+        {.op = NODE_OP_CREATE, .inode = directory, .name = span_of("pid"), .open.exclusive = true},
         {.op = NODE_OP_OPEN, .inode = file, .open.truncate = true},
         {.op = NODE_OP_SETATTR, .inode = file, .setattr.valid = NODE_SET_SIZE},
         {.op = NODE_OP_SETATTR, .inode = file, .mode = 0640, .setattr.valid = NODE_SET_MODE},
@@ -379,6 +380,7 @@ static void test_steps_before_pid(enum cut_kind kind)
     for (int i = 0; i < STEPS; i++)
         slots[i] = begin_request(N, steps[i]);
     nodes_run(nodes, NODES_TTL_MS);
+    tap_equal(nodes_answer(nodes, N, slots[0]), -ENOENT, "the lookup is answered during the cut");
     nodes_let_go_all(nodes);
     tap_ok(exists_after_healing("new.lock") && reply.attr.mode == 0640,
            "a waiting chmod takes effect");
