@@ -37,9 +37,7 @@ FAILOVER_S = 2 * TTL_S + 10
 # begun.
 OLD_UPTIME_S = 6
 
-CLONE_NEWNS, CLONE_NEWUTS = 0x00020000, 0x04000000
-CLONE_NEWPID, CLONE_NEWNET = 0x20000000, 0x40000000
-PR_SET_PDEATHSIG = 1
+CLONE_NEWUTS, CLONE_NEWNET = 0x04000000, 0x40000000
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -89,8 +87,8 @@ class Init(t.Agent):
 def _live(sock, write_end, name, ahead_s):
     """Makes the namespaces and forks their process 1, which serves as an agent. The parent waits for it."""
     try:
-        t.check(_libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
-        t.check(_libc.unshare(CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWPID | CLONE_NEWNET))
+        t.check(_libc.prctl(t.PR_SET_PDEATHSIG, signal.SIGKILL))
+        t.check(_libc.unshare(t.CLONE_NEWNS | CLONE_NEWUTS | t.CLONE_NEWPID | CLONE_NEWNET))
         t.enter_uptime(ahead_s)
         inner = os.fork()
         if inner != 0:
@@ -100,8 +98,7 @@ def _live(sock, write_end, name, ahead_s):
             os._exit(0)
         os.close(write_end)
         socket.sethostname(name)
-        for argv in (["mount", "--make-rprivate", "/"], ["mount", "-t", "proc", "proc", "/proc"],
-                     ["ip", "link", "set", "lo", "up"]):
+        for argv in (["mount", "-t", "proc", "proc", "/proc"], ["ip", "link", "set", "lo", "up"]):
             subprocess.run(argv, check=True)
         t.serve(sock, None, None)
     except BaseException:

@@ -1,14 +1,11 @@
 #!/usr/bin/python3
 """Many learners join with one join token, use locks, and connect only to the voters. LEARNERS=100 starts a hundred,
 which needs an otherwise idle machine."""
-import ctypes
 import os
-import subprocess
 import time
 
 from cluster_test import t
 
-CLONE_NEWNS = 0x00020000
 VOTERS = 3
 LEARNERS = int(os.environ.get("LEARNERS") or 12)
 AT_A_TIME = 10
@@ -69,7 +66,4 @@ def test():
     t.same({node.wait() for node in learners + voters[1:]}, {0}, "all learners and voters end with 0")
 
 
-# Other tests need not see all these mounts.
-t.check(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS))
-subprocess.run(["mount", "--make-rprivate", "/"], check=True)
 t.main(test)

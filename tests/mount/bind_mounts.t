@@ -1,13 +1,11 @@
 #!/usr/bin/python3 -B
 """The lockfs tool treats all mounts of one daemon as one filesystem, and accepts a path through any of them."""
 
-import ctypes
 import fcntl
 import os
 
 import lockfs_test as t
 
-CLONE_NEWNS = 0x20000
 NOBODY = 65534
 LOCKFS = t.BUILD + "/lockfs"
 
@@ -102,8 +100,4 @@ def test():
     says(["run", app + "/x", "true"], "not running", "in a dead bind mount", (69,))
 
 
-# The tool must not see the daemons of other tests.
-t.check(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS))
-must("mount", "--make-rprivate", "/")
-t.run(["umount", "-lci", "--all", "--types", "fuse.lockfs"])
 t.main(test)

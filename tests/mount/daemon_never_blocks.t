@@ -7,7 +7,6 @@ server hangs, the exit does not wait for it.
 The test has a /dev of its own, with a log socket that it reads or does not read.
 """
 
-import ctypes
 import os
 import re
 import signal
@@ -17,15 +16,11 @@ import tempfile
 
 import lockfs_test as t
 
-CLONE_NEWNS, MS_PRIVATE_ALL, MS_BIND = 0x20000, 1 << 18 | 1 << 14, 4096
 DEVICES = "null zero full random urandom fuse tty ptmx".split()
 
 
 def own_dev():
     """Mounts of this process and its children alone: a /dev with little in it."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    if libc.unshare(CLONE_NEWNS) or libc.mount(None, b"/", None, MS_PRIVATE_ALL, None):
-        raise OSError(ctypes.get_errno(), "no mount namespace of one's own")
     with tempfile.TemporaryDirectory() as made:
         subprocess.run(["mount", "-t", "tmpfs", "none", made], check=True)
         subprocess.run(["cp", "-a", *("/dev/" + name for name in DEVICES), made], check=True)
@@ -287,6 +282,7 @@ def resolver_stands_still():
 
 
 def test():
+    own_dev()
     syslog_stands_still()
     stderr_stands_still()
     start_stands_still()
@@ -295,5 +291,4 @@ def test():
     resolver_stands_still()
 
 
-own_dev()
 t.main(test)

@@ -4,12 +4,10 @@ examples/fixed-paths/lockfs-bind: a program whose lock path is fixed locks in lo
 tests/system/fixed_paths.t has the units.
 """
 
-import ctypes
 import os
 
 import lockfs_test as t
 
-CLONE_NEWNS = 0x20000
 BIND = t.REPOSITORY + "/examples/fixed-paths/lockfs-bind"
 DIRECTORY, FILE = "/var/lock/app", "/var/lock/tool.lock"
 # Ways in which a program may come to think that it has a lock.
@@ -75,14 +73,10 @@ def mistakes(node):
 
 
 def test():
+    t.run(["mount", "-t", "tmpfs", "tmpfs", "/var/lock"]).check_returncode()
     node = t.Node()
     for part in (by_bind_mounts, by_symbolic_link, mistakes):
         part(node)
 
 
-t.check(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS))
-t.run(["mount", "--make-rprivate", "/"]).check_returncode()
-# The copies in this namespace would keep the mounts of other tests alive.
-t.run(["umount", "-lci", "--all", "--types", "fuse.lockfs"])
-t.run(["mount", "-t", "tmpfs", "tmpfs", "/var/lock"]).check_returncode()
 t.main(test)

@@ -1,14 +1,11 @@
 #!/usr/bin/python3 -B
 """mount(8) starts lockfsd, by `-t fuse.lockfs` and by a line of fstab, and umount(8) stops it."""
 
-import ctypes
 import os
 import select
 import signal
 
 import lockfs_test as t
-
-CLONE_NEWNS = 0x20000
 
 
 def install_helper():
@@ -18,11 +15,6 @@ def install_helper():
     script = t.cat(t.REPOSITORY + "/client-tools/mount.fuse.lockfs")
     t.put(sbin + "/mount.fuse.lockfs", script.replace("/usr/local/sbin", os.path.dirname(t.LOCKFSD)), t.PLAIN)
     os.chmod(sbin + "/mount.fuse.lockfs", 0o755)
-    t.check(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS))
-    t.run(["mount", "--make-rprivate", "/"]).check_returncode()
-    # The copies in this namespace would keep the mounts of other tests alive.
-    for path in t.run(["findmnt", "-ln", "-o", "TARGET", "-t", "fuse.lockfs"]).stdout.splitlines():
-        t.run(["umount", "--lazy", "--no-canonicalize", path])
     t.run(["mount", "--bind", sbin, "/sbin"]).check_returncode()
 
 

@@ -11,7 +11,6 @@ import lockfs_test as t
 NOBODY = 65534
 AS_NOBODY = "setpriv --reuid %d --regid %d --clear-groups" % (NOBODY, NOBODY)
 PR_SET_DUMPABLE = 4
-CLONE_NEWNS = 0x20000
 
 
 def with_proc(options):
@@ -19,7 +18,9 @@ def with_proc(options):
 
 
 # The shell stays, so that the tool is not the first process of its namespace, whose end would kill the others.
-FOREIGN = ["unshare", "--pid", "--fork", "--kill-child", "sh", "-c", AS_NOBODY + ' "$@"; exit $?', "sh"]
+# LeakSanitizer cannot work with the /proc of another namespace.
+FOREIGN = ["env", "LSAN_OPTIONS=detect_leaks=0",
+           "unshare", "--pid", "--fork", "--kill-child", "sh", "-c", AS_NOBODY + ' "$@"; exit $?', "sh"]
 VIEWS = {"hidepid=1": with_proc("hidepid=1"), "hidepid=2": with_proc("hidepid=2"),
          "hidepid=ptraceable,subset=pid": with_proc("hidepid=ptraceable,subset=pid"),
          "the /proc of another pid namespace": FOREIGN}
@@ -188,6 +189,4 @@ def test():
     t.separately(the_tool, the_daemon)
 
 
-t.check(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNS))
-subprocess.run(["mount", "--make-rprivate", "/"], check=True)
 t.main(test)

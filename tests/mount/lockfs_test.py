@@ -1,8 +1,11 @@
 """Shared code of the tests on a real mount: TAP output, nodes and agents.
 
 A node is a lockfsd with a mount point and a data directory of its own. An agent is a process that
-makes system calls on the test's orders, so that one test can act as several programs and users. The
-janitor is a separate process that ends and removes everything if the test itself dies or hangs.
+makes system calls on the test's orders, so that one test can act as several programs and users.
+
+main() runs the test in PID and mount namespaces of its own, so a daemon can see every process of the
+test, and none outside it. Process 1 there is the janitor, which ends and removes everything afterwards,
+even if the test dies or hangs.
 
 Environment: LOCKFSD (the daemon; build/gcc/lockfsd), BUILD (the folder that has the helpers), OLD
 (how old clusters are when they begin, see tests/README.md), SLOW (a factor for all timeouts), FULL.
@@ -13,6 +16,7 @@ import errno
 import fcntl
 import glob
 import ipaddress
+import math
 import os
 import pickle
 import pwd
@@ -68,7 +72,9 @@ EXIT_REMOVED = 78
 
 # How old clusters are when they begin: 0, or an age of tests/lib/old_age.h.
 _old = 0
-CLONE_NEWTIME = 0x00000080
+
+CLONE_NEWTIME, CLONE_NEWNS, CLONE_NEWPID = 0x00000080, 0x00020000, 0x20000000
+PR_SET_PDEATHSIG = 1
 
 
 def unfenced():
@@ -394,6 +400,7 @@ def check(result):
 _nodes = []
 _daemons = []
 _base = None
+_test_pid = None
 
 
 def base():
@@ -402,7 +409,7 @@ def base():
 
 
 def own_address():
-    """A loopback address for this process alone. On 127.0.0.1 another test could take a free port."""
+    """A loopback address for this test alone. On 127.0.0.1 another test could take a free port."""
     return str(ipaddress.ip_address(0x7f010000 + os.getpid()))
 
 
@@ -743,7 +750,7 @@ def serve(sock, uid, umask):
             os.setgroups([])
             os.setgid(pwd.getpwuid(uid).pw_gid)
             os.setuid(uid)
-        _libc.prctl(1, signal.SIGKILL)  # PR_SET_PDEATHSIG
+        _libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
         for number in (signal.SIGINT, signal.SIGUSR1):
             signal.signal(number, lambda number, _: _signals_seen.append(number))
         while True:
@@ -931,52 +938,26 @@ class setting:
 # ---- the course of a test
 
 
-def _started(pid):
-    """The start time of a process in ticks, which tells it from a later process with the same pid."""
-    with open("/proc/%d/stat" % pid) as file:
-        return file.read().rpartition(")")[2].split()[19]
-
-
 def list_process(pid):
-    """Lists a process to be killed at the end of the test."""
-    with open(_base + "/.pids", "a") as file:
-        file.write("%d %s\n" % (pid, _started(pid)))
-
-
-def _lives(pid, started):
-    try:
-        return _started(pid) == started
-    except (FileNotFoundError, ProcessLookupError):
-        return False
-
-
-def _end_daemons():
-    """
-    Kills the test's daemons, and returns whether there was none. All processes are stopped first,
-    since supervisor and worker replace each other.
-    """
-    pids = daemon_pids(_base)
-    for number in (signal.SIGSTOP, signal.SIGKILL):
-        for pid in pids:
-            outcome(os.kill, pid, number)
-    return not pids
+    """Does nothing, since all processes of the test's PID namespace are killed at its end."""
 
 
 def _end_processes():
-    """Raises at no timeout, since the rest of the clean-up must follow."""
-    comes_true(_end_daemons, 10)
-    try:
-        with open(_base + "/.pids") as file:
-            listed = [line.split() for line in file]
-    except FileNotFoundError:
-        return
-    left = [(int(pid), started) for pid, started in listed if _lives(int(pid), started)]
-    for pid, _ in left:
-        try:
-            os.kill(pid, signal.SIGKILL)
-        except ProcessLookupError:
-            pass
-    comes_true(lambda: not any(_lives(*one) and _state(one[0]) != "Z" for one in left), 10)
+    """
+    Kills all processes but the janitor and the test. They are stopped first, since a supervisor and its
+    worker replace each other. A timeout raises no exception, because the rest of the clean-up must follow.
+    """
+    if _test_pid is None:
+        raise RuntimeError("outside of main(), this would kill every process of the machine")
+
+    def all_have_ended():
+        others = {int(name) for name in os.listdir("/proc") if name.isdigit()} - {1, _test_pid}
+        have_ended = all(_state(pid) == "Z" for pid in others)
+        for number in (signal.SIGSTOP, signal.SIGKILL):
+            for pid in others:
+                outcome(os.kill, pid, number)
+        return have_ended
+    comes_true(all_have_ended, 10)
 
 
 def _state(pid):
@@ -1018,23 +999,75 @@ def _report_daemon_crashes():
         report_fatal_signal("lockfsd", process.poll())
 
 
-def _janitor(test_pid, limit_s):
-    """Waits for the end of the test, and ends it when it takes too long."""
+def _show_logs():
+    for path in sorted(filter(os.path.isfile, glob.glob(_base + "/node*.log"))):
+        lines = cat(path).splitlines()
+        note("%s, %d lines:" % (os.path.basename(path), len(lines)))
+        for line in lines[-60:]:
+            note("    " + line)
+
+
+def _wait_for_child(child, timeout_s):
+    """
+    Returns the child's exit code, or None at the timeout. Meanwhile it collects orphans, and turns
+    every request to stop, such as Ctrl-C, into a SIGTERM for the child.
+    """
+    signals = {signal.SIGCHLD, signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
+    signal.pthread_sigmask(signal.SIG_BLOCK, signals)
+    end = time.monotonic() + timeout_s
+    while time.monotonic() < end:
+        pid, wait_status = os.waitpid(-1, os.WNOHANG)
+        if pid == child:
+            return os.waitstatus_to_exitcode(wait_status)
+        if pid == 0:
+            received = signal.sigtimedwait(signals, 1)
+            if received and received.si_signo in signals - {signal.SIGCHLD}:
+                os.kill(child, signal.SIGTERM)
+    return None
+
+
+def _enter_namespaces():
+    """Returns in process 1 of new PID and mount namespaces. The caller stays outside, and exits as that process does."""
+    outer_pid = os.getpid()
+    if _libc.unshare(CLONE_NEWPID) != 0:
+        print("Bail out! cannot create a PID namespace, which needs root: " + os.strerror(ctypes.get_errno()))
+        sys.exit(1)
+    sys.stdout.flush()
+    janitor = os.fork()
+    if janitor != 0:
+        os._exit(_wait_for_child(janitor, math.inf))
+    # If somebody kills the caller or its whole process group, the janitor survives and cleans up.
     os.setsid()
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.SIG_IGN)
-    pidfd = os.pidfd_open(test_pid)
-    if not select.select([pidfd], [], [], limit_s)[0]:
-        note("the test has not ended within %d seconds; what it started is killed" % limit_s)
-        _end_processes()
-        _report_daemon_crashes()
-        if not select.select([pidfd], [], [], 60)[0]:
-            os.kill(test_pid, signal.SIGKILL)
-            select.select([pidfd], [], [], 10)
-    if os.path.exists(_base):
+    check(_libc.prctl(PR_SET_PDEATHSIG, signal.SIGTERM))
+    check(_libc.unshare(CLONE_NEWNS))
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    subprocess.run(["mount", "-t", "proc", "proc", "/proc"], check=True)
+    # If the machine runs lockfs, the tool must not find those mounts, nor may our copies keep them alive.
+    run(["umount", "-lci", "--all", "--types", "fuse.lockfs"])
+    # The next process is the test. It gets the caller's PID, which no other running test has, so that
+    # it can derive addresses and ports from it.
+    put("/proc/sys/kernel/ns_last_pid", str(outer_pid - 1))
+
+
+def _janitor(limit_s):
+    """Waits for the test, ends it if it takes too long, and cleans up. Returns the exit code of the whole run."""
+    try:
+        code = _wait_for_child(_test_pid, limit_s)
+        if code is None:
+            note("the test has not ended within %d seconds; what it started is killed" % limit_s)
+            _end_processes()
+            _report_daemon_crashes()
+            if _wait_for_child(_test_pid, 60) is None:
+                os.kill(_test_pid, signal.SIGKILL)
+        elif code < 0:
+            note("the test was killed by signal %d; if it held a lock itself, it may have been fenced" % -code)
+            _report_daemon_crashes()
+        if code != 0:
+            _show_logs()
+    finally:
         _end_processes()
         _remove_all()
-    os._exit(0)
+    return 0 if code == 0 else 1
 
 
 def loop_device(path, size_mib):
@@ -1081,7 +1114,7 @@ def _end_part():
 
 
 def separately(*parts):
-    """Runs parts of a test that share no daemon. The agents, daemons and machines of each end before the next."""
+    """Runs parts of a test that share no daemon. All processes of one part end before the next begins."""
     for part in parts:
         note(part.__name__)
         part()
@@ -1102,21 +1135,23 @@ def main(body, limit_s=240, old=0):
     Runs the test `body`, which calls ok() and its like. The last call of a script. `old` is the
     age of its clusters, unless the environment has OLD.
     """
-    global SLOW, _base, _old
+    global SLOW, _base, _old, _test_pid
     if not os.path.exists(LOCKFSD):
         print("Bail out! there is no %s" % LOCKFSD)
         sys.exit(1)
     SLOW = int(os.environ.get("SLOW") or (4 if _sanitized() else 1))
-    _base = os.path.realpath(tempfile.mkdtemp(prefix="lockfs-test.", 
+    _enter_namespaces()
+    _base = os.path.realpath(tempfile.mkdtemp(prefix="lockfs-test.",
                                               dir=os.environ.get("TMPDIR", "/var/tmp")))
     os.chmod(_base, 0o755)
     os.umask(0o022)
     _old = int(os.environ.get("OLD") or old)
     note("OLD=%d" % _old)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    test_pid = os.getpid()
-    if os.fork() == 0:
-        _janitor(test_pid, min(limit_s * SLOW, TIMEOUT_S - 60))
+    _test_pid = os.fork() or os.getpid()
+    if os.getpid() != _test_pid:
+        sys.exit(_janitor(min(limit_s * SLOW, TIMEOUT_S - 60)))
+    os.setpgid(0, 0)
     try:
         try:
             body()
@@ -1124,18 +1159,11 @@ def main(body, limit_s=240, old=0):
             ok(False, "the test runs to its end")
             note(traceback.format_exc())
         _end_part()
-        if _failed:
-            for node in _nodes:
-                lines = node.log().splitlines()
-                note("the log of %s, %d lines:" % (os.path.basename(node.mount), len(lines)))
-                for line in lines[-60:]:
-                    note("    " + line)
         print("1..%d" % _count, flush=True)
     finally:
-        if os.getpid() == test_pid:
+        if os.getpid() == _test_pid:
             _end_processes()
             _report_daemon_crashes()
-            _remove_all()
     sys.exit(1 if _failed else 0)
 
 

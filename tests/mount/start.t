@@ -255,7 +255,8 @@ def foreign_proc():
     """Where /proc tells of other processes than the kernel means, claims would be theirs."""
     node = t.Node()
     argv = node.argv()
-    node.argv = lambda: ["unshare", "--pid", "--fork", "--kill-child", *argv]
+    # LeakSanitizer needs the right /proc too.
+    node.argv = lambda: ["env", "LSAN_OPTIONS=detect_leaks=0", "unshare", "--pid", "--fork", "--kill-child", *argv]
     result = t.attempt(node)
     t.same(result.returncode, t.EXIT_REFUSED, "in a pid namespace without a /proc of its own: refused")
     t.ok("--mount-proc" in result.stderr, "the refusal of a foreign /proc names --mount-proc")

@@ -2,7 +2,6 @@
 """`holders` names the process of a thread also without pidfds for threads (Linux before 6.9)."""
 
 import os
-import sys
 import threading
 
 import lockfs_test as t
@@ -75,7 +74,4 @@ def test():
            "a thread id that becomes a pid is attributed to that process")
 
 
-# The test chooses the numbers of threads, so it needs a pid namespace of its own.
-if os.getpid() != 1:
-    os.execvp("unshare", ["unshare", "--pid", "--kill-child", "--mount-proc", *sys.argv])
 t.main(test)

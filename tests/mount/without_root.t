@@ -382,7 +382,4 @@ def test():
                  shared_home, renamed_machine, simultaneous_first_starts)
 
 
-# Only this test gets a /dev/fuse that all may open, and it does not see the mounts of other tests.
-if "--inside" not in sys.argv:
-    os.execvp("unshare", ["unshare", "--mount", sys.argv[0], "--inside"])
 t.main(test)
