@@ -267,7 +267,7 @@ def cut_off(cluster):
 
 
 def body():
-    cluster = c.Cluster(*p.TTL).start()
+    cluster = c.Cluster(*p.TTL, *t.unfenced("these processes go on after they have lost their locks")).start()
     one, two = cluster.followers()[0], cluster.leader()
     two.make_unlimited()
     unlocks(one, two)

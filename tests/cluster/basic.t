@@ -138,8 +138,7 @@ def members(cluster):
                [[other.name, "voter", "leader" if other is leader else "follower",
                  "self" if other is node else "up", "%s:%d" % (other.address(), c.PORT)]
                 for other in cluster], "node %d knows the members" % node.number)
-    leader.process.kill()
-    leader.wait()
+    leader.kill()
     new = cluster.leader(*cluster.others(leader))
     for node in cluster.others(leader):
         t.ok(t.comes_true(lambda: ["voter", "follower", "down"] ==

@@ -219,7 +219,8 @@ def steady(seed, meanwhile):
 
 
 def stormy(seed):
-    fleet = machines.Fleet(VOTERS, 2, ("--ttl", str(TTL_S)), (*OPTIONS, "--op-timeout", "2"))
+    unfenced = t.unfenced("the clients record what their calls return after a loss; see fenced_scripts")
+    fleet = machines.Fleet(VOTERS, 2, ("--ttl", str(TTL_S), *unfenced), (*OPTIONS, "--op-timeout", "2"))
     rounds, injector = Rounds(fleet, seed), faults.Faults(fleet, FAULTS, seed, TTL_S)
     end, number = time.monotonic() + FAULTS_S, 0
     while time.monotonic() < end:

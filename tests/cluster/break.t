@@ -19,7 +19,8 @@ def hold(node, name, ttl, delay="0"):
     agent.mkdir(node.path(name))
     node.put(ttl, name, ".ttl")
     node.put(delay, name, ".delay")
-    return agent, agent.flock_file(node.path(name, "x"), t.EXCLUSIVE)
+    agent.flock_file(node.path(name, "x"), t.EXCLUSIVE)
+    return agent
 
 
 def boot_again(node):
@@ -33,14 +34,14 @@ def boot_again(node):
 
 def short_ttl(cluster, one, two):
     """The holder's node is cut off."""
-    holder, fd = hold(two, "short", "5", delay="1")
+    holder = hold(two, "short", "5", delay="1")
     cluster.isolate(two)
     result = sh(one.agent(), "lockfs break " + one.path("short"))
     t.same((result.returncode, one.cat("short", "holders")), (0, ""),
            "under a short TTL break waits until the claim and its delay have ended")
     t.ok("up to 6 s" in result.stderr, "break says how long it waits: " + result.stderr.strip())
     t.ok("the lock is now broken" in result.stderr, "break says that it has succeeded after the wait")
-    t.same(c.held(holder, fd), "ESTALE", "the holder that was cut off knows of its loss")
+    t.ok(holder.is_paused(), "the holder that was cut off is paused by then")
     cluster.heal()
     cluster.wait_ready(two)
 
@@ -81,16 +82,16 @@ def rebooted(cluster, one, two, learner):
 
 
 def living(one, two):
-    holder, fd = hold(two, "living", "1h")
+    holder = hold(two, "living", "1h")
     before = len(one.log())
     t.same(sh(one.agent(), "lockfs break --dead " + one.path("living")).returncode, 0,
            "--dead of a machine that answers succeeds")
-    t.same(c.held(holder, fd), "ESTALE", "the holder on a machine that answers is told")
+    t.ok(holder.is_killed(), "the holder on a machine that answers is killed")
     t.ok("declared" not in one.said(before), "a machine that answers is not declared dead")
 
 
 def wrongly_declared(cluster, one, two):
-    holder, fd = hold(two, "wrong", "1h")
+    holder = hold(two, "wrong", "1h")
     waiter = two.agent()
     waiter.begin("flock_file", two.path("wrong", "y"), t.EXCLUSIVE)
     t.wait_until(lambda: one.rows("wrong", "waiters"))
@@ -99,8 +100,7 @@ def wrongly_declared(cluster, one, two):
             one.cat("wrong", "holders")), (0, ""),
            "--dead does not pass the lock to a waiter on the dead machine")
     cluster.heal()
-    t.ok(t.comes_true(lambda: c.held(holder, fd) == "ESTALE"),
-         "a machine that was declared dead and comes back tells its holder")
+    t.ok(holder.is_killed(), "a machine that was declared dead and comes back kills its holder")
     cluster.wait_ready(two)
 
 

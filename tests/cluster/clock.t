@@ -75,10 +75,10 @@ def leaps(cluster, rng):
     set_clock(other.number, -HOUR)
     name = "kept-%d" % victim.number
     got, took = c.acquires_within(b, other.unlimited(name), c.FAILOVER_S)
-    said = c.held(agents[victim.number - 1], fds[victim.number - 1])
+    was_paused = agents[victim.number - 1].is_paused()
     t.ok(isinstance(got, int) and took >= c.TTL_S / 2,
          "a lease runs out as ever while clocks leap: %.2f s" % took)
-    t.same(said, "ESTALE", "the cut-off holder gets ESTALE before the next grant, although clocks leap")
+    t.ok(was_paused, "the cut-off holder is paused before the next grant, although clocks leap")
     cluster.heal()
 
 
@@ -97,9 +97,9 @@ def slewed(cluster):
     t.ok(ahead_s < -0.1, "the clock of node %d is slow: %.3f s" % (victim.number, ahead_s))
     cluster.isolate(victim)
     got, took = c.acquires_within(b, cluster.others(victim)[0].unlimited("slewed"), c.FAILOVER_S)
-    said = c.held(a, fd)
+    was_paused = a.is_paused()
     t.ok(isinstance(got, int), "another node gets a cut-off holder's lock under slewed clocks, after %.2f s" % took)
-    t.same(said, "ESTALE", "the cut-off holder gets ESTALE before the next grant, although its clock is slow")
+    t.ok(was_paused, "the cut-off holder is paused before the next grant, although its clock is slow")
 
 
 def leases():

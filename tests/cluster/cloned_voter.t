@@ -79,7 +79,7 @@ def with_later_entries(cluster, leader, victim):
 def start_clone(machine, copy):
     """On the machine of a node, beside whatever runs there."""
     os.makedirs(copy + ".mnt", exist_ok=True)
-    argv = [t.LOCKFSD, "-f", "--alone", "--data", copy,
+    argv = [t.LOCKFSD, "-f", "--data", copy,
             "--listen", "%s:%d" % (machine.address(), c.PORT + 1), copy + ".mnt"]
     process = c.Process(machine.init, argv, copy + ".log", machine.environment)
     t.list_process(process.pid)

@@ -181,10 +181,6 @@ class Process:
 class ClusterNode(t.Node):
     """A node whose mount is visible only on its own machine: through agent(), cat() and the like."""
 
-    # Tests of clusters stop and kill `process` in the place of a machine. supervised_test.py and
-    # blackbox/machines.py add the supervisor.
-    alone = ["--alone"]
-
     def __init__(self, cluster, number, options, **named):
         super().__init__(*options, **named)
         self.cluster = cluster
@@ -204,8 +200,8 @@ class ClusterNode(t.Node):
         return self.init.child()
 
     def eye(self):
-        """A shared agent for short calls. If it hangs in a call, a new one replaces it."""
-        if self._eye is None or self._eye.busy or not self._eye.lives:
+        """A shared agent for short calls. If it hangs in a call or has ended, a new one replaces it."""
+        if self._eye is None or self._eye.busy or not self._eye.lives or self._eye.is_dead():
             self._eye = self.agent()
         return self._eye
 
@@ -257,7 +253,7 @@ class ClusterNode(t.Node):
         return [] if self.number == 1 else ["--join", self.cluster.join_token()]
 
     def argv(self, *options):
-        return [self.program, *self.foreground, *self.alone, *t.unfenced(), "--data", self.data,
+        return [self.program, *self.foreground, *self.alone, "--data", self.data,
                 "--drain-timeout", "3", *options, self.mount]
 
     @contextlib.contextmanager
@@ -321,24 +317,23 @@ class ClusterNode(t.Node):
 
     def server(self):
         """The pid of the present or last worker, in the node's pid namespace."""
-        return int(t.cat(self.data + "/lock"))
+        return int(t.cat("/proc/%d/root%s/lock" % (self.init.pid_here, self.data)))
 
     def worker_pid(self):
         return self.process.pid if self.alone else t.pid_here(self.process.pid, self.server())
 
     def stop_clock(self):
-        """Stops the daemon by SIGSTOP, until go_on()."""
+        """Stops the supervisor and the worker by SIGSTOP, until go_on()."""
         self.stopped = True
-        t.suspend(self.process.pid)
+        self.pause()
 
     def go_on(self):
         self.stopped = False
-        self.process.send_signal(signal.SIGCONT)
+        self.resume()
 
     def kill(self):
         self.stopped = False
-        self.process.kill()
-        self.process.wait()
+        super().kill()
 
     def die(self):
         """Kills the machine with all its processes."""
@@ -492,6 +487,9 @@ class Cluster:
 
     def followers(self):
         return self.others(self.leader())
+
+    def set_fence(self, value):
+        self.leader().set_fence(value)
 
     # the network
 

@@ -21,6 +21,7 @@ def holder_killed(cluster):
     fw = waiter.plain(leader.path("job2", "x"))
     waiter.begin("flock", fw, t.EXCLUSIVE)
     t.wait_until(lambda: other.rows("job2", "waiters"))
+    a.lease_of(fd)  # returns when the holder is recorded on disk, where the next daemon finds it
     victim.kill()
     got, took = c.acquires_within(b, other.path("job", "x"), c.FAILOVER_S)
     t.ok(isinstance(got, int), "the holder's daemon is killed: another node gets the lock")
@@ -36,7 +37,7 @@ def holder_killed(cluster):
     cluster.wait_ready()
     t.same([row.node for row in victim.rows("job", "holders")], [other.name],
            "the restarted daemon lists the new holder")
-    t.ok(c.held(a, fd) in ("ENOTCONN", "ECONNABORTED"), "a handle of a killed daemon still fails after the restart")
+    t.ok(a.is_killed(), "the restarted daemon kills the old holder")
     for agent in (a, b, waiter):
         agent.kill()
 
@@ -81,6 +82,7 @@ def leader_killed(cluster):
         agent.kill()
 
 
+@t.without_fencing("the old holder must live to report the answers that it gets")
 def holder_stopped(cluster):
     """B3: whatever the daemon slept through, no answer says "held" afterwards."""
     victim, other = cluster.followers()
@@ -112,6 +114,7 @@ def holder_stopped(cluster):
     cluster.wait_ready()
 
 
+@t.without_fencing("the old holder must live to report the answers that it gets")
 def leader_stopped(cluster):
     """A read that reaches the old leader while it is stopped is not answered from its old state."""
     leader = cluster.leader()
@@ -173,7 +176,8 @@ def all_at_once(cluster):
         numbers = []
         for agent, node in zip(agents, cluster):
             numbers.append(agent.token_of(agent.acquire(node.unlimited("of-%d" % node.number))))
-            agent.put(node.path(node.name + ".lock"), str(agent.pid), t.CLAIM)
+            # The next daemon kills the holder of a claim, and its lockfiles would end with it.
+            node.eye().put(node.path(node.name + ".lock"), str(node.eye().pid), t.CLAIM)
         waiter = one.agent()
         waiter.begin("flock_file", one.unlimited("of-2"), t.EXCLUSIVE)
         t.ok(t.comes_true(lambda: one.rows(t.UNLIMITED, "waiters")),
@@ -183,9 +187,9 @@ def all_at_once(cluster):
         order = list(cluster)
         rng.shuffle(order)
         for node in order:
-            node.process.kill()
+            node.stop_clock()
         for node in order:
-            node.wait()
+            node.kill()
         t.ok(t.outcome(waiter.finish) in ("ENOTCONN", "ECONNABORTED"),
              name + ": the waiter gets an error when all daemons are killed")
         for node in order:

@@ -64,7 +64,7 @@ def check_lockfiles(cluster, restarted, cut, ended):
     cluster.wait_ready(restarted.node)
     abort(ended.node)
     cluster.isolate(cut.node)
-    f.kill_daemon(cut.node)
+    cut.node.kill()
     cut.node.start()
     t.ok(f.become("paused", cut, timeout_s=60), "a daemon that starts during a cut pauses the holder of a lockfile")
     worked = cut.worked_at()

@@ -37,17 +37,18 @@ def check_during_pause(cluster):
     for one in cluster:
         cluster.isolate(one)
     s.send(node, node.server(), signal.SIGSTOP)
-    deserted.node.stop_clock()
+    t.suspend(deserted.node.process.pid)
     t.ok(f.become("paused", *jobs), "holders are paused, also if their worker or their supervisor hangs")
     t.wait_until(lambda: all(job.is_reported("paused") for job in jobs))
     s.send(killed.node, *f.fencers(killed.node), signal.SIGKILL)
     s.send(stopped.node, *f.fencers(stopped.node), signal.SIGSTOP)
-    f.kill_daemon(deserted.node)
+    deserted.node.kill()
 
     t.wait_until(lambda: s.starts(node) > 1)
     s.crash(node)
     t.same(s.reload(node), 0, "a reload during a pause succeeds")
-    node.kill()
+    node.process.kill()
+    node.process.wait()
     node.says("takes its place")
     t.same(replaced.state(), "paused", "a holder stays paused through a crash, a reload and the supervisor's death")
     t.ok(f.become("ended", killed) and killed.is_reported("killed", "fencer"), "a holder dies with its fencer")
@@ -66,7 +67,7 @@ def check_next_daemon(cluster):
     unlocked = f.Job(node, "unlocked", "exec 9>>$F; flock 9; sleep 0.3; flock -u 9; $WORK")
     job = f.Job(node, "outlives")
     wait_until_saved(job)
-    f.kill_daemon(node)
+    node.kill()
     node.start()
     t.ok(f.become("ended", job) and job.is_reported("killed", "ended with lockfsd"),
          "the next daemon kills the holder of one that was killed")
@@ -81,7 +82,7 @@ def check_next_daemon(cluster):
 
 
 def check_full_disk():
-    node = s.Lone(*f.ON, *OPTIONS)
+    node = s.Lone(*OPTIONS)
     node.init.run("mount", "-t", "tmpfs", "-o", "mode=700,size=40m", "none", node.data)
     job = f.Job(node.start(), "full")
     node.init.run("sh", "-c", "until grep -q full %s/holders; do sleep 0.1; done" % node.data)
@@ -90,9 +91,6 @@ def check_full_disk():
     for _ in range(40):
         agent.plain(node.path("full"))
     agent.lease_of(agent.flock_file(node.path("other"), t.EXCLUSIVE))  # this waits for a save
-    node.stop_clock()
-    for pid in sorted(node.processes(), reverse=True):  # the supervisor is the oldest
-        s.send(node, pid, signal.SIGKILL)
     node.kill()
     node.init.run("rm", node.data + "/filler")
     node.start()
@@ -102,7 +100,7 @@ def check_full_disk():
 
 def test():
     check_full_disk()
-    lone = s.Lone(*f.ON, *OPTIONS).start()
+    lone = s.Lone(*OPTIONS).start()
     job = f.Job(lone, "alone")
     wait_until_saved(job)
     subprocess.run(["cp", "-a", lone.data, lone.data + ".copy"], check=True)
@@ -110,11 +108,9 @@ def test():
         t.LOCKFSD, lone.mount, lone.data)).stderr
     t.ok("is a clone" in said and job.state() == "runs", "a daemon on a copy of the data kills no holder of the original")
     lone.stop_clock()
-    s.send(lone, lone.server(), signal.SIGSTOP)
 
     cluster = f.cluster(*OPTIONS, learners=1)
     check_during_pause(cluster)
-    s.send(lone, lone.server(), signal.SIGCONT)
     lone.go_on()
     check_next_daemon(cluster)
     now = time.monotonic()

@@ -1,4 +1,4 @@
-"""Clusters with fencing on, and scripts that hold locks in them. Each node has its own PID namespace, so its fencer
+"""Scripts that hold locks in a cluster, for tests of fencing. Each node has its own PID namespace, so its fencer
 cannot see the test or any other outside process. An agent that holds a lock is fenced too, and answers no call while
 it is paused.
 """
@@ -10,8 +10,6 @@ import sys
 
 import supervised_test as s
 from cluster_test import t
-
-ON = ("--fence", "on")
 
 # $WORK notes its pid and the time in the file $N, twenty times a second.
 WORK = """import os, time
@@ -27,8 +25,7 @@ LOCKFILE = "set -C; echo $$ >$F && $WORK"
 _numbers = itertools.count()
 
 
-def cluster(*options, learners=0):
-    return s.cluster(*ON, *options, learners=learners)
+cluster = s.cluster
 
 
 def proc(node, *names):
@@ -44,13 +41,6 @@ def state(node, pid):
 def fencers(node):
     return [int(pid) for pid in os.listdir(proc(node))
             if pid.isdigit() and t.outcome(t.cat, proc(node, pid, "cmdline")) == "lockfsd: fencer\0"]
-
-
-def kill_daemon(node):
-    """Kills the worker and the supervisor, so that neither replaces the other."""
-    node.stop_clock()
-    s.send(node, node.server(), signal.SIGKILL)
-    node.kill()
 
 
 def give_up_mount(node):

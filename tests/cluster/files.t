@@ -147,6 +147,7 @@ def hammering(cluster):
     t.same([agent.finish() for agent in agents], [set()] * 3, "no error comes of races for a name")
 
 
+@t.without_fencing("a process writes after its lock was broken")
 def control_files(one, two):
     a = inside(one)
     fd = a.open("d/pid", CREATE)
@@ -263,6 +264,7 @@ def moved_cwd(one, two):
     t.fails("ENOENT", "mkdir in a working directory that another node has removed", a.mkdir, "again")
 
 
+@t.without_fencing("a process writes after it has lost its lock")
 def cut_off(cluster):
     victim, other = cluster.followers()
     a, b = inside(victim), inside(other)

@@ -26,10 +26,16 @@ MACHINES_OF_A_HOST = """
     for n in $(seq "$1" "$2"); do
         data=$DISKS/$n
         mkdir "$data"
-        "$LOCKFSD" -f --alone --data "$data" --name "vm$n" --join-file "$JOIN_TOKEN" "$MOUNT" &
+        "$LOCKFSD" -f --data "$data" --name "vm$n" --join-file "$JOIN_TOKEN" "$MOUNT" &
         until findmnt -t fuse.lockfs "$MOUNT" >/dev/null; do kill -0 $!; sleep 0.02; done
         %s "vm$n"
-        if [ $((n %% 8)) = 0 ]; then kill -KILL $!; wait $! || true; else kill $!; wait $!; fi
+        if [ $((n %% 8)) = 0 ]; then
+            for signal in STOP KILL; do kill -$signal "$(cat "$data/lock")" $!; done
+            wait $! || true
+        else
+            kill $!
+            wait $!
+        fi
         while umount -l "$MOUNT" 2>/dev/null; do :; done
         "$LOCKFSD" --remove-guard "$MOUNT"
         rm -r "$data"

@@ -4,6 +4,7 @@
 import concurrent.futures
 import itertools
 import os
+import signal
 import time
 
 import cluster_test as c
@@ -64,6 +65,7 @@ def full(cluster, victim, name):
     number = keeper.token_of(kept)
     own = victim.agent()
     own_fd = own.acquire(victim.unlimited("own"))
+    own.on_loss(own_fd, signal.SIGUSR1)  # or it would be paused, and could not close the file
     filler = victim.agent()
     filling = filler.begin("fill", victim.data + "/filler")
     t.ok(t.comes_true(lambda: victim.eye().is_full(victim.data)), name + ": the disk is filled")

@@ -63,7 +63,7 @@ def breaks(one, two, three):
         t.ok(node.says("of user 0 on node1 broke it"), "the log of %s has the break" % node.name)
     t.ok(two.says("on node1 revoked the claim " + token) and "broke it" not in two.log(),
          "the log of the holder's node has the break once")
-    holder.put(two.path("a b.pid"), "77", t.CLAIM)
+    two.agent().put(two.path("a b.pid"), "77", t.CLAIM)
     breaker.break_lockfile(one.mount, one.path("a b.pid"))
     t.ok(has(history(three), event="lockfile_removed", path="/a\\040b.pid", mode="lockfile",
              node="node2", by_node="node1"), "a broken lockfile is told, with its name escaped")
@@ -140,10 +140,7 @@ def reading(one, two):
 def reboot(cluster, *nodes):
     """The next daemons cannot prove that the last ones are dead."""
     for node in nodes:
-        if node.alone:
-            node.kill()
-        else:
-            node.stop()
+        node.kill()
     for node in nodes:
         lock = node.data + "/lock"
         os.link(lock, "%s/lock.%d" % (t.base(), os.stat(lock).st_ino))  # the new one has another inode
@@ -172,7 +169,6 @@ def reboots(cluster, one, two, three):
 def test():
     cluster = c.Cluster(*c.QUICK, count=4, always=("--op-timeout", "60"))
     one, two, three, learner = cluster
-    two.alone = []
     cluster.start(one, two, three)
     breaks(one, two, three)
     jobs_and_manual_claims(one, two, three)

@@ -52,7 +52,7 @@ def guarded(voter):
 
 
 def resident_kib(node):
-    return int(t.cat("/proc/%d/status" % node.process.pid).split("VmRSS:")[1].split()[0])
+    return int(t.cat("/proc/%d/status" % node.worker_pid()).split("VmRSS:")[1].split()[0])
 
 
 def hostile(voters, learner, holder, fds):

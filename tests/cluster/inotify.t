@@ -145,7 +145,7 @@ def claims(pair):
             watch = watcher.watch(here.unlimited(where + how))
             holder.close(fd)
             pair.hears(watch, REMOVED, "the end of a claim by %s on %s machine" % (how, where))
-    pair.other.acquire(pair.there.unlimited("broken"))
+    pair.there.agent().acquire(pair.there.unlimited("broken"))
     watch = watcher.watch(here.unlimited("broken"))
     watcher.force(here.unlimited("broken"))
     pair.hears(watch, REMOVED, "the end of a claim that is broken")
@@ -239,8 +239,6 @@ def dead_machine(pair):
 
 def test():
     cluster = c.Cluster(count=4, always=("--op-timeout", "60s", "--snapshot-log-bytes", str(LOG_BYTES)))
-    for node in cluster:
-        node.alone = []
     cluster.start()
     leader = cluster.leader().make_unlimited()
     learner = next(node for node in cluster if node.name not in leader.voters())

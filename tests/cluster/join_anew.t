@@ -88,7 +88,7 @@ def alone(voter):
     node = ephemeral(voter, "alone", voter.invite("add", "--ephemeral", "--uses", "9"))
     node.stop()
     t.wait_until(lambda: "alone" not in roles(voter))
-    node.alone = ["--alone"]
+    node.alone = t.unsupervised("such a daemon has to start over by itself")
     t.run([os.path.basename(word) if word == node.data else word for word in node.argv() if word != "-f"],
           cwd=t.base())
     t.wait_until(lambda: "alone" in roles(voter))

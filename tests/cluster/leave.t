@@ -29,7 +29,6 @@ def starts_over(node, why):
 
 def ephemeral(cluster, voter, node):
     join = ("--join", cluster.join_token("--ephemeral", "--uses", "9"))
-    node.alone = []
     node.start(*join)
     cluster.wait_ready(node)
     listed = {row["name"]: row for row in json.loads(voter.member("--json")[1])}
@@ -120,7 +119,6 @@ def test():
     one, two, three, learner, spare = cluster.nodes
     cluster.start(one, two, three)
     one.make_unlimited()
-    learner.alone = []
     learner.start("--join", cluster.join_token("--learner"))
     cluster.wait_ready(learner)
     rolled_back(cluster, one, learner, spare)

@@ -156,7 +156,7 @@ def wrong_options_and_no_worker():
     files = "/proc/%d/fd/" % node.process.pid
     record = next(name for name in os.listdir(files) if "supervision" in t.outcome(os.readlink, files + name))
     start = "LISTEN_PID=$$ LISTEN_FDNAMES=record exec %s --nonsense 3<>/proc/%d/fd/%s" % (t.LOCKFSD, supervisor, record)
-    node.stop_clock()
+    t.suspend(node.process.pid)
     node.eye().shell(start)
     t.ok(agent.token_of(fd), "a restart with wrong options ends no lock while the worker lives")
     s.send(node, node.server(), signal.SIGKILL)

@@ -101,7 +101,7 @@ def groups():
 
 
 def what_callers_wait_for():
-    node = s.Lone().start().make_unlimited()
+    node = s.Lone(*t.unfenced("a holder learns of its loss from poll(2)")).start().make_unlimited()
     holder, interrupted, killed, patient, reader = (node.agent() for _ in range(5))
     holder.mkdir(node.path("lock"))
     fd = holder.acquire(node.path("lock", "held"))
@@ -147,48 +147,47 @@ def spoil(node, offset):
         file.write(b"\xee")
 
 
-def starts_over(node, agent, fd, why):
+def starts_over(node, agent, why):
     t.ok(s.crash(node) and node.says(why), "the next worker starts over, and the log says: " + why)
-    t.fails("ENOTCONN", "the holder's call after the next worker has started over", agent.token_of, fd)
-    t.ok(agent.acquire(node.unlimited("held")), "the holder can take the lock again after the worker has started over")
+    t.ok(agent.is_killed(), "the holder is killed when the next worker starts over")
+    t.ok(node.agent().acquire(node.unlimited("held")), "locks are granted after the worker has started over")
 
 
 def cannot_take_over():
     node = s.Lone().start().make_unlimited()
     agent = node.agent()
-    fd = agent.acquire(node.unlimited("other"))
+    agent.acquire(node.unlimited("other"))
     spoil(node, UNUSED_WORD)
-    starts_over(node, agent, fd, "is damaged")
+    starts_over(node, agent, "is damaged")
 
+    agent = node.agent()
     fd = agent.acquire(node.unlimited("other"))
     spoil(node, 0)
     t.ok(s.reload(node) != 0 and agent.token_of(fd), "a build that cannot read the state is not started")
-    starts_over(node, agent, fd, "this version cannot read")
+    starts_over(node, agent, "this version cannot read")
 
     node = s.Lone(environment=dict(t.preload("die_at"), LOCKFS_TEST_ACCEPTS_TWICE="1")).start()
     node.make_unlimited()
     agent = node.agent()
-    starts_over(node, agent, agent.acquire(node.unlimited("other")), "this kernel does not refuse a repeated reply")
+    agent.acquire(node.unlimited("other"))
+    starts_over(node, agent, "this kernel does not refuse a repeated reply")
 
 
 def shared_file_in_use():
     node = s.Lone(environment=s.stallable("in_use")).start().make_unlimited()
     agent = node.agent()
-    fd = agent.acquire(node.unlimited("held"))
+    agent.acquire(node.unlimited("held"))
     with open_shared(node) as file:
         s.stall(node)()
         fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-        t.fails(("ECONNABORTED", "ENOTCONN"), "no worker takes over while another process has locked the shared file",
-                agent.token_of, fd)
+        t.ok(agent.is_killed(), "no worker takes over while another process has locked the shared file, so the holder is killed")
     t.ok(node.says("the previous worker is still running") and t.comes_true(lambda: s.starts(node) == 2),
          "a worker starts over if the shared file stays locked")
 
 
 def without_majority():
     cluster = c.Cluster("--ttl", "120s", always=("--op-timeout", "2s"))
-    for node in cluster:
-        node.alone = []
     node = cluster.start().followers()[0]
     agent = node.agent()
     t.eventually(node.make_unlimited)

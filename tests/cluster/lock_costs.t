@@ -189,7 +189,7 @@ def start_node(number, *options):
     libraries = [t.preload(name)["LD_PRELOAD"] for name in ("lasting_attributes", "note_costs")]
     environment = dict(t.preload("note_costs"), LD_PRELOAD=" ".join([os.environ.get("LD_PRELOAD", ""), *libraries]),
                        LOCKFS_TEST_NOTES="%s/costs%d" % (t.base(), number))
-    return t.Node("--fence", "on", "--drain-timeout", "1", "--listen", "%s:%d" % (t.own_address(), 7100 + number),
+    return t.Node("--drain-timeout", "1", "--listen", "%s:%d" % (t.own_address(), 7100 + number),
                   *options, environment=environment).start()
 
 

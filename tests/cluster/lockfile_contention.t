@@ -17,7 +17,6 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import cluster_test as c
-import fenced_test as f
 import supervised_test as s
 from cluster_test import t
 
@@ -368,7 +367,7 @@ def test():
     os.chmod(local(), 0o777)
     delay = t.preload("delay_fdatasync")
     delay["LD_PRELOAD"] += " %s %s" % (os.environ.get("LD_PRELOAD", ""), t.preload("note_costs")["LD_PRELOAD"])
-    cluster = s.cluster(*f.ON, "--ttl", "60", slow=True, environment=lambda number: dict(
+    cluster = s.cluster("--ttl", "60", slow=True, environment=lambda number: dict(
         delay, LOCKFS_TEST_DELAY=local("delay", number), LOCKFS_TEST_NOTES=local("requests", number)))
     leader = cluster.leader()
     agent_on(leader).chmod(leader.path("files"), 0o1777)

@@ -241,7 +241,7 @@ def work(cluster):
 
 
 def system_calls():
-    cluster = s.c.Cluster("--fence", "on", "--ttl", "60",
+    cluster = s.c.Cluster("--ttl", "60",
                           always=("--op-timeout", "5", "--snapshot-log-bytes", "200000")).start()
     calls = []
     with traced(cluster.nodes, calls):

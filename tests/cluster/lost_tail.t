@@ -46,8 +46,10 @@ def lose_writes(node, first=-1):
 
 
 def grant(node, name):
-    fd, _ = c.acquires_within(node.eye(), node.unlimited(name), 30)
-    return fd, node.eye().token_of(fd)
+    """Returns a new holder of the lock, and its token."""
+    holder = node.agent()
+    fd, _ = c.acquires_within(holder, node.unlimited(name), 30)
+    return holder, holder.token_of(fd)
 
 
 def says(node, since, text):
@@ -129,7 +131,7 @@ def rolled_back(cluster):
     grant(victim, "seen")
     time.sleep(2.5)  # for a ping of the victim
     cluster.isolate(witness)
-    fd, first = grant(leader, "unseen")
+    holder, first = grant(leader, "unseen")
     victim.kill()
     cluster.isolate(leader)
     witness.stop()
@@ -143,13 +145,15 @@ def rolled_back(cluster):
     t.ok(says(victim, since, HAS_AGAIN), "the rolled-back voter catches up when the third one is reached")
     cluster.wait_ready()
     t.ok(grant(victim, "later")[1] > first, "the token of the hidden grant is not given again")
-    leader.eye().close(fd)
+    holder.kill()
 
 
 def rolled_back_undetected(cluster):
     leader = cluster.leader()
     victim, other = cluster.others(leader)
     cluster.isolate(other)
+    # A ping that waits in the old connection would reveal the later position when the cut ends.
+    t.wait_until(lambda: "down" in victim.members()[other.name])
     saved = save_disk(victim)
     grant(leader, "forgotten")
     victim.kill()
@@ -173,15 +177,14 @@ def alone():
     learner.start("--join", node.member("add", "--learner", "--print-only")[1].strip())
     cluster.wait_ready()
     kept = len(batches(node)[1])
-    forgotten, token = [grant(learner, "job%d" % i) for i in range(5)][-1]
+    holder, token = [grant(learner, "job%d" % i) for i in range(5)][-1]
     node.kill()
     lose_writes(node, kept)
     since = len(node.log())
     node.start()
     t.ok(says(node, since, "no other voter"), "the only voter reports what it may have lost")
     t.ok(grant(node, "job4")[1] > token, "the only voter comes back by itself, and repeats no token")
-    t.ok(t.comes_true(lambda: c.held(learner.eye(), forgotten) != token),
-         "the holder of a grant that the only voter has forgotten is told")
+    t.ok(holder.is_killed(), "the holder of a grant that the only voter has forgotten is killed")
     t.ok(learner.wait() and "the voters have lost" in learner.log(),
          "a learner that has applied what the voters have lost stops, and says why")
     learner.start()

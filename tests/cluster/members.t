@@ -129,7 +129,7 @@ def holder_is_cut_off(cluster, one, four, five, holder, fd):
     cluster.isolate(one)
     t.same(four.member("remove", "--force", "node1")[0], 0, "a holder that is cut off is removed")
     other, _ = c.acquires_within(four.eye(), four.unlimited("held"), 30)
-    t.same(c.held(holder, fd), "ESTALE", "the holder on a removed member gets ESTALE before the next grant")
+    t.ok(holder.is_paused(), "the holder on a removed member is paused before the next grant")
     t.ok(isinstance(other, int) and four.eye().token_of(other) > number,
          "the holder after a removed member gets a larger token")
     events = [json.loads(line) for line in four.cat(".lockfs", "events").splitlines()]

@@ -23,7 +23,6 @@ def test():
     hidden.spawn("--join", for_voter)
 
     join_token = cluster.join_token("--learner", "--uses", "2")
-    one.alone = []
     for node in (one, two):
         node.start("--join", join_token)
     cluster.wait_ready(one, two)

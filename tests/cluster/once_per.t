@@ -36,6 +36,7 @@ def start(node, line):
     return lambda: (process.wait(120 * t.SLOW), t.cat(log))
 
 
+@t.without_fencing("the job has to end in the last second of its lease, when it would be paused")
 def success_in_doubt(cluster, node):
     """The job ends between the last second of its lease and SIGTERM. Its unlock is then answered soon, by the loss."""
     job = start(node, "%s/lockfs run --once-per day --attempts 1 /locks/doubt -c "
@@ -81,8 +82,10 @@ def dying_machine():
     t.same(t.cat(t.base() + "/ran"), "\n\n", "the job was started twice")
     t.same(re.findall(r'"end":"(\w+)', leader.cat(".lockfs", "jobs")), ["node_lost", "exit"],
            "`jobs` records a lost machine and then an exit")
-    t.ok(t.comes_true(lambda: "short.lock" not in leader.cat("holders")), "the claim with --ttl has expired")
-    t.ok("long.lock" in leader.cat("holders"), "a claim without --ttl keeps the TTL that the cluster had at its grant")
+    t.same(leader.eye().shell("flock -w 30 %s true" % leader.path("short.lock")).returncode, 0,
+           "the claim with --ttl has expired")
+    t.same(t.outcome(leader.eye().flock_file, leader.path("long.lock"), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
+           "a claim without --ttl keeps the TTL that the cluster had at its grant")
     success_in_doubt(cluster, other)
 
 

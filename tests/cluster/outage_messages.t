@@ -114,6 +114,7 @@ def elections(cluster):
     restart(cluster, node, OP_TIMEOUT)
 
 
+@t.without_fencing("`lockfs run` ends its command in an outage only if nothing pauses it")
 def no_majority(cluster):
     node, *dead = cluster
     holder = node.agent()

@@ -58,6 +58,7 @@ def environment(node):
            ["1\n", "none\n", "none\n"], "a plain run gets its own number or none, and never an inherited one")
 
 
+@t.without_fencing("a paused command would keep the flock that stands for its device")
 def failures(cluster):
     first, second = cluster.followers()
     third = cluster.leader()
@@ -89,7 +90,7 @@ def failures(cluster):
 
 
 def test():
-    cluster = s.cluster("--ttl", "5", "--fence", "off")
+    cluster = s.cluster("--ttl", "5")
     crowd(cluster)
     made_and_removed(cluster)
     environment(cluster.leader())

@@ -180,9 +180,7 @@ def separate_pids(cluster):
 
 def body():
     rows = read_table()
-    cluster = c.Cluster(*p.TTL, "--fence", "on")
-    for node in cluster:
-        node.alone = []
+    cluster = c.Cluster(*p.TTL)
     cluster.start()
     (one, victim), two = cluster.followers(), cluster.leader()
     separate_pids(cluster)

@@ -21,11 +21,7 @@ t.ACTS.update(convert_in_thread=_convert_in_thread)
 
 
 def die_and_start(node):
-    pids = sorted({node.server(), node.process.number})
-    for number in (signal.SIGSTOP, signal.SIGKILL):
-        for pid in pids:
-            s.send(node, pid, number)
-    node.wait()
+    node.kill()
     node.start()
     t.wait_until(node.serves)
 
@@ -71,7 +67,7 @@ def converted(node, other):
 
 
 def test():
-    cluster = s.cluster("--ttl", "600s")
+    cluster = s.cluster("--ttl", "600s", *t.unfenced("the next daemon would kill the holders, which ends their promises"))
     node, other = cluster.followers()
     node.eye().mkdir(node.path("short"))
     node.put("%ds\n" % (6 * t.SLOW), "short", ".ttl")
@@ -81,8 +77,7 @@ def test():
     asker.lease_of(fd)
     dead.lease_of(dead_fd)
     promised_until = time.monotonic() + short.lease_of(short_fd) / 1000
-    s.send(node, node.process.number, signal.SIGSTOP)
-    s.send(node, node.server(), signal.SIGSTOP)
+    node.pause()
     dead.signal(signal.SIGKILL)
     die_and_start(node)
     t.ok(not is_free(other, "promised"), "a claim whose lease was promised outlasts the restart")

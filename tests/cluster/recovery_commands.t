@@ -51,9 +51,9 @@ def holder(node):
 
 def lost_quorum():
     """Two of three voters die. The voters keep the old cluster's join token in their options."""
-    first = new_node("--fence", "on").start()
+    first = new_node().start()
     lost = new_node("--join", first.invite()).start()
-    voter = new_node("--fence", "on", "--join", first.invite()).start()
+    voter = new_node("--join", first.invite()).start()
     learner = new_node("--name", "learner").start("--join", first.invite("add", "--learner")).restart()
     t.wait_until(lambda: voter.cat(".lockfs", "members").count(" voter ") == 3)
     os.mkdir(voter.path("db"))
@@ -141,7 +141,8 @@ def restore():
     lockfs(node, *words, "--ignore-clock")
     t.ok(token(node) > ahead, "with --ignore-clock, tokens stay above those of the replaced data")
 
-    node = new_node("--alone", "--restore", backup, "--others-stopped")
+    node = new_node(*t.unsupervised("such a daemon starts over with its own options"),
+                    "--restore", backup, "--others-stopped")
     node.is_new = False
     t.same((lockfs(node.start(), "recover", "--yes", "--ignore-clock")[0], t.status(node)["state"]), (0, "quarantined"),
            "--restore and --others-stopped in the daemon's own options do not count for a later recovery")
@@ -149,7 +150,7 @@ def restore():
 
 def crashed_daemon():
     """The daemon is killed with a holder, and the next one never sees the old data."""
-    node = new_node("--fence", "on").start()
+    node = new_node().start()
     held = holder(node)
     t.wait_until(lambda: os.path.exists(node.data + "/holders") and
                  held.pid.to_bytes(4, sys.byteorder) in pathlib.Path(node.data, "holders").read_bytes())

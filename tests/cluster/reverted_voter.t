@@ -33,8 +33,9 @@ def is_refused(old, new):
         os.unlink(os.path.join(old.data, name))
     shutil.copytree(old.data + ".saved", old.data, ignore=shutil.ignore_patterns("identity"), dirs_exist_ok=True)
     new.make_unlimited()
-    fd = t.acquire(new.unlimited("held"))
-    token = t.token_of(fd)
+    holder = t.Agent()
+    fd = holder.acquire(new.unlimited("held"))
+    token = holder.token_of(fd)
     new.pause()  # meanwhile the log of the other one gets longer than it has ever been
     old.start()
     for number in range(100):
@@ -42,8 +43,8 @@ def is_refused(old, new):
     new.resume()
     stops = t.ok((old.wait(10), "must not vote again" in old.log()) == (t.EXIT_REFUSED, True),
                  "the reverted machine stops, and says why")
-    t.same(t.outcome(t.token_of, fd), token, "the other one keeps its lock")
-    os.close(fd)
+    t.same(t.outcome(holder.token_of, fd), token, "the other one keeps its lock")
+    holder.close(fd)
     t.ok(stops and t.attempt(old).returncode == t.EXIT_REFUSED, "the reverted machine does not start again")
 
 

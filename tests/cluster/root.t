@@ -121,6 +121,7 @@ def contention(one, two, place, manner):
 
 
 def with_its_machine(cluster, dying, living):
+    removed_before = living.cat(".lockfs", "events").count('"lockfile_removed"')
     made = sh(dying, "set -e -C; echo $$ >a.lock; mkdir files/d.lock; "
               "echo $$ >files/d.lock/pid; echo $$ >t; ln t hard.lck; ln -s $$ files/soft.PID; "
               "echo $$ >LCK..tty; exec 9>flocked.lock; flock 9; : >moved.lock; ln t LOCK; echo $$ >files/pid; "
@@ -152,7 +153,7 @@ def with_its_machine(cluster, dying, living):
          "the lockfiles of a dead machine stay for the TTL and 15 seconds")
     t.same(existing(living, ordinary), ordinary, "ordinary files of a dead machine stay")
     t.same(existing(living, ["living.lock"]), ["living.lock"], "the lockfiles of a living machine stay")
-    t.same(living.cat(".lockfs", "events").count('"lockfile_removed"'), len(LOCKFILES),
+    t.same(living.cat(".lockfs", "events").count('"lockfile_removed"') - removed_before, len(LOCKFILES),
            "an event reports each removed lockfile")
     aside = says(living, "grep -lx host .lost-*").strip()
     t.ok('"value":"%s"' % aside in living.cat(".lockfs", "events"), "the event names the file that is set aside")

@@ -123,7 +123,7 @@ def for_long(cluster, commands):
 
 def test():
     rng = random.Random(c.seed())
-    cluster = c.Cluster("--ttl", str(TTL_S)).start()
+    cluster = c.Cluster("--ttl", str(TTL_S), *t.unfenced("the keeper has to end its command by itself; see run_fenced.t")).start()
     commands = begin(cluster, rng)
     shortly(cluster, commands, rng)
     for_long(cluster, commands)

@@ -103,7 +103,7 @@ def work_for(agent, node, seconds):
 
 def restart_in_outage():
     """The worker dies while its state is ahead of its log, and its successor finds no leader for a long time."""
-    cluster = s.cluster(*c.QUICK, *f.ON, environment=lambda number: dict(
+    cluster = s.cluster(*c.QUICK, environment=lambda number: dict(
         t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=hang_flag(number)))
     leader = cluster.leader().make_unlimited()
     node = cluster.others(leader)[0]

@@ -78,7 +78,7 @@ def test():
 
     before = {node: len(node.log()) for node in cluster}
     t.provoked.append("node %s %s" % (victim.name, DIFFERS))
-    count = overwrite(victim.process.pid, RIGHT.encode(), WRONG.encode())
+    count = overwrite(victim.worker_pid(), RIGHT.encode(), WRONG.encode())
     t.note("copies of the content that are overwritten in %s: %d" % (victim.name, count))
     if not t.same(contents([victim]), [WRONG], "the damaged follower returns wrong data"):
         return

@@ -1,4 +1,4 @@
-"""Helpers for daemons that run with their supervisor. Each has its own simulated machine, so that the supervisor and
+"""Helpers that crash, stall and reload daemons. Each daemon has its own simulated machine, so that the supervisor and
 the worker can be killed together. Killed one at a time, they would restart each other.
 """
 
@@ -35,7 +35,7 @@ class Lone(c.ClusterNode):
 
     def argv(self, *options):
         return [*self.prefix, "env", "-C", self.home, self.program, "--config", "conf", "--data", self.data,
-                *t.unfenced(), *self.options, *options, self.mount]
+                *self.options, *options, self.mount]
 
     def spawn(self, *options):
         self.process = c.Process(self.init, self.argv("-f", *options), self.log_path, self.environment)
@@ -57,7 +57,6 @@ def cluster(*options, program=t.LOCKFSD, learners=0, **named):
     """Three voters that serve, and then the learners. No call times out because a busy machine is slow to start a worker."""
     made = c.Cluster(*options, count=3 + learners, always=("--op-timeout", "60s"), **named)
     for node in made:
-        node.alone = []
         install(node, program)
     made.start(*made.nodes[:3])
     for node in made.nodes[3:]:

@@ -24,11 +24,13 @@ def story(one, two):
     sh(one, "lockfs create %s" % one.path("db"))
     holder = one.agent()
     holder.flock_file(one.path("db", "x"), t.EXCLUSIVE)
-    sh(two, "lockfs break {0} && rmdir {0}; mkdir {0}2".format(two.path("db")))
+    sh(two, "lockfs break " + two.path("db"))
+    t.wait_until(lambda: "KILLED" in log(two, "db").stdout)
+    sh(two, "rmdir {0}; mkdir {0}2".format(two.path("db")))
     said = log(two, "db").stdout
     t.note(said)
     t.same([line.split()[3] for line in said.splitlines()],
-           ["created", "granted", "BROKEN", "LOST", "removed"], "a removed lock has its story, and no other")
+           ["created", "granted", "BROKEN", "LOST", "KILLED", "removed"], "a removed lock has its story, and no other")
     t.ok("db by root on %s, " % two.name in said.splitlines()[2],
          "the log says who broke it, and from which machine")
     t.same(log(one, one.path("db")).stdout, said, "another node tells the same, by an absolute path")
@@ -82,7 +84,6 @@ def on_a_cluster():
     """`lockfs log` tells what has happened on any node, and follows it across live restarts and restarts."""
     cluster = c.Cluster()
     one, two = cluster.nodes[:2]
-    two.alone = []  # a reload needs the supervisor
     cluster.start()
     story(one, two)
     following(cluster, one, two)

@@ -35,7 +35,7 @@ class Machine(t.Node):
 
     def argv(self, *options):
         return [t.LOCKFSD, "--config", self.etc + "/lockfsd.conf", "--wait-for-cluster", "--foreground",
-                *self.alone, *t.unfenced(), *options]
+                *self.alone, *options]
 
     def configure(self, line):
         write(self.etc + "/conf.d/join.conf", line + "\n")
@@ -105,7 +105,7 @@ def removed(first, node):
     t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED),
            "a running member that is removed stays away, although it has a join token")
     t.ok(grants(node.start()), "a removed member joins anew at its next start")
-    for node.alone in ([], ["--alone"]):
+    for node.alone in ([], t.unsupervised("such a daemon has to start over by itself")):
         t.wait_until(lambda: not name_of(node).isdigit() and name_of(node) in names(first))
         name = name_of(node)
         node.stop()

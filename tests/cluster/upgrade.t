@@ -15,7 +15,7 @@ def test():
     t.ok(t.comes_true(lambda: one.state()["format"] != "0"), "a new cluster has a format")
     old = int(one.state()["format"])
     holder = one.agent()
-    holder.put(one.path("job.lock"), str(holder.pid), t.CLAIM)
+    holder.put(one.path("job.lock"), "", t.CLAIM)  # without a PID, or the stop of its node would kill the holder
 
     for node in nodes:
         t.same([each.state()["format"] for each in nodes], [str(old)] * 3,

@@ -332,9 +332,8 @@ def servers(one, page, server):
 def body():
     if not b.is_installed():
         return t.skip("chromium and chromium-driver are not installed")
-    cluster = c.Cluster(*c.QUICK, "--fence", "on", always=("--op-timeout", "2"))
+    cluster = c.Cluster(*c.QUICK, always=("--op-timeout", "2"))
     for node in cluster:
-        node.alone = []
         node.options = (*node.options, "--zone", "z%d" % node.number)
     one = cluster.start().nodes[0]
     first, address = b.serve(one)

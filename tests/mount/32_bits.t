@@ -87,7 +87,7 @@ def test():
     def old(*arguments):
         return t.code_and_output([program, *arguments])
 
-    node = t.Node("--fence", "on").start().make_unlimited()
+    node = t.Node().start().make_unlimited()
     trees(node, old)
     locks(node, old, program)
     sendfile(node, program)

@@ -36,8 +36,7 @@ def smoke(part):
         t.note(result.stderr)
     for title in TABLES[part]:
         t.ok("\n" + title in result.stdout, "the benchmark prints the table: " + title)
-    t.same(os.listdir(t.base()), [".pids"] if os.path.exists(t.base() + "/.pids") else [],
-           "the benchmark leaves no file behind")
+    t.same(os.listdir(t.base()), [], "the benchmark leaves no file behind")
 
 
 def test():

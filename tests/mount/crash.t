@@ -48,6 +48,7 @@ def elsewhere(node):
     node.argv = argv
 
 
+@t.without_fencing("a fenced holder keeps its lock while the only voter stands still")
 def silence(node):
     """The daemon stands still for longer than its lease."""
     path = make(node, "silent")

@@ -100,6 +100,7 @@ def revoke(node, count):
         if not agent.ready(20):
             break
         fd = agent.finish()
+        agent.on_loss(fd, signal.SIGUSR1)  # in place of being killed
         agent.begin("force", node.path("long", LONG, LONG, "claim%d" % n))
         if not agent.ready(20):
             break
@@ -228,7 +229,7 @@ def journal():
     with open(path, "w") as file:
         status = os.fstat(file.fileno())
         stream = "%d:%d" % (status.st_dev, status.st_ino)
-        result = subprocess.run([t.LOCKFSD, *t.unfenced(), "--data", node.data, "--ttl", "7", node.mount],
+        result = subprocess.run([t.LOCKFSD, "--data", node.data, "--ttl", "7", node.mount],
                                 stderr=file, env=dict(os.environ, JOURNAL_STREAM=stream),
                                 check=False, timeout=60 * t.SLOW)
     with open(path) as file:
@@ -236,7 +237,7 @@ def journal():
              "under systemd the reason for a refused start is on stderr once")
     t.same([line for line in log.read() if "--ttl" in line], [],
            "under systemd the reason for a refused start is not repeated in syslog")
-    t.run([t.LOCKFSD, *t.unfenced(), "--data", node.data, "--ttl", "7", node.mount])
+    t.run([t.LOCKFSD, "--data", node.data, "--ttl", "7", node.mount])
     t.ok(log.has("--ttl"), "without systemd the reason for a refused start goes to syslog")
 
 

@@ -80,6 +80,7 @@ def trap_rm(node):
     holder.kill()
 
 
+@t.without_fencing("a script goes on after it has lost its lock")
 def after_a_loss(node):
     """rm is refused to a process that has lost a claim or a lockfile."""
     script = '%s; echo; read line; rm -r "$F" 2>/dev/null; echo $?; read line'

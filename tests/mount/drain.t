@@ -51,7 +51,7 @@ def impatient(node):
     a, b, c, fd = begin(node)
     t.same(node.wait(), 0, "--drain-timeout 1: the daemon ends although a claim is held")
     t.ok(0.9 <= time.monotonic() - started, "a draining daemon waits for the whole --drain-timeout")
-    t.fails(("ENOTCONN", "ESTALE"), "the ioctl for the token after --drain-timeout", a.token_of, fd)
+    t.ok(a.is_killed(), "a holder is killed after --drain-timeout")
     for agent in (a, b, c):
         agent.kill()
 
@@ -62,7 +62,7 @@ def twice(node):
     t.same(t.outcome(b.finish), "ENOLCK", "the first SIGTERM begins a drain")
     node.process.terminate()
     t.same(node.wait(30), 0, "a second SIGTERM ends the daemon at once")
-    t.fails(("ENOTCONN", "ESTALE"), "the ioctl for the token after a second SIGTERM", a.token_of, fd)
+    t.ok(a.is_killed(), "a holder is killed after a second SIGTERM")
     node.start()
     t.same(t.cat(node.path("lock", "holders")), "",
            "a claim that a second SIGTERM has ended is gone after the next start")

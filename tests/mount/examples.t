@@ -155,6 +155,7 @@ def fence():
            "write.py: the database has what was accepted, and nothing else")
 
 
+@t.without_fencing("the example shows how a token protects against a holder that nobody has stopped")
 def paused_holder(node, title, break_lock):
     lock, db = node.path("paused"), t.base() + "/paused.db"
     os.mkdir(lock)

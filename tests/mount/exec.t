@@ -22,7 +22,7 @@ os.execv("/bin/echo", ["echo", "executed"])
 
 
 def test():
-    node = t.Node("--fence", "on").start().make_unlimited()
+    node = t.Node().start().make_unlimited()
     server = node.worker_pid()
     bystander = subprocess.Popen(["flock", "--no-fork", node.path("other"), "sh", "-c", "echo held; exec cat"],
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)

@@ -18,7 +18,7 @@ def failed_sync():
     os.mkdir(node.path("lock"))
     node.make_unlimited()
     a, b, c, d = t.Agent(), t.Agent(), t.Agent(), t.Agent()
-    held = a.acquire(node.unlimited("held"))
+    a.acquire(node.unlimited("held"))
     fd = t.acquire(node.path("lock", "x"))
     first = t.token_of(fd)
     os.close(fd)
@@ -38,7 +38,7 @@ def failed_sync():
     t.ok(node.data in node.log(), "the log names the file whose fdatasync has failed")
     t.note("it says: " + [line for line in node.log().splitlines() if "Input/output" in line][-1])
     t.fails(("EROFS", "ENOTCONN"), "creating a file after the daemon has failed", t.plain, node.path("x"))
-    t.fails("ENOTCONN", "the ioctl for the token after the daemon has failed", a.token_of, held)
+    t.ok(a.is_killed(), "a holder is killed when the daemon fails")
 
     os.unlink(flag)
     node.start()

@@ -115,6 +115,7 @@ def _force_directory(path):
         os.close(fd)
 
 
+@t.without_fencing("the holder of a revoked claim makes further calls")
 def who(node):
     lock = Lock(node, "who")
     os.chmod(lock.path, 0o777)
@@ -149,6 +150,7 @@ def who(node):
         agent.kill()
 
 
+@t.without_fencing("the holder of a revoked claim makes further calls")
 def own_file(node):
     """The directory of these files belongs to root."""
     user, other = t.Agent(uid=NOBODY), t.Agent(uid=DAEMON)
@@ -177,6 +179,7 @@ def own_file(node):
         agent.kill()
 
 
+@t.without_fencing("the holder of a revoked claim makes further calls")
 def several(node):
     """Force revokes one token of several, or all claims of a file. Other files of a semaphore stay."""
     lock = Lock(node, "several")
@@ -226,6 +229,7 @@ def several(node):
     b.kill()
 
 
+@t.without_fencing("the holder of a revoked claim makes further calls")
 def waits_of_the_lost(node):
     """A process that waits through a handle which loses its claim gets ESTALE."""
     lock = Lock(node, "lostwait")
@@ -240,6 +244,7 @@ def waits_of_the_lost(node):
     b.kill()
 
 
+@t.without_fencing("the holder of a revoked claim makes further calls")
 def of_token(node):
     """What `token` says after a claim was revoked."""
     lock = Lock(node, "numbers")

@@ -115,7 +115,7 @@ def forecast(node):
 
 
 def the_tool():
-    node = t.Node("--fence", "on", "--election-ms", "300", "--ttl", "3").start()
+    node = t.Node("--election-ms", "300", "--ttl", "3").start()
     for part in (run, killed_run, overtime, forecast):
         part(node)
 
@@ -141,7 +141,7 @@ def end_flock_blockers(device):
 
 
 def the_daemon():
-    node = Blind("--fence", "on").start()
+    node = Blind().start()
     os.mkdir(node.path("job"))
     visible = ["setpriv", "--bounding-set", "-sys_ptrace"]
     t.ok("busy" in t.run([*visible, "flock", "-n", node.path("job"), "true"]).stderr and node.says("cannot inspect"),

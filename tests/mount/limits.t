@@ -154,7 +154,7 @@ def file_size():
     t.same((result.returncode, "ulimit -f" in result.stderr), (t.EXIT_REFUSED, True),
            "a file size limit that is too low for the supervisor is named")
     resource.setrlimit(resource.RLIMIT_FSIZE, (8 << 20, hard))
-    node.alone = ["--alone"]  # the state that is kept for a live restart is larger than this limit
+    node.alone = t.unsupervised("the state that is kept for a live restart is larger than this limit")
     node.start().make_unlimited()
     resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     user = t.Agent()

@@ -45,6 +45,7 @@ def some(node, **wanted):
 
 
 def modes(node):
+    node.put("away 300", ".lockfs", "settings")  # so that the history is not empty
     user = t.Agent(uid=NOBODY)
     t.same(stat.S_IMODE(os.stat(file(node, "jobs")).st_mode), 0o666, "everybody may open jobs")
     for name in sorted(set(FILES) - {"jobs"}):
@@ -83,7 +84,7 @@ def modes(node):
 
 def cluster(node):
     path = file(node, "settings")
-    t.same(t.cat(path), "ttl 10\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\nfence off\n",
+    t.same(t.cat(path), "ttl 10\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\nfence on\n",
            ".lockfs/settings shows the default settings")
     for line in ("ttl 4.9\n", "ttl 3601\n", "ttl\n", "election_ms 300\n", "20\n"):
         t.fails("EINVAL", "writing %r to .lockfs/settings" % line, t.put, path, line)
@@ -163,7 +164,8 @@ def story(node):
     t.same([(event["pid"], event["token"]) for event in
             some(node, lock=shown, event="lost", cause="forced")],
            [(event["pid"], event["token"]) for event in revoked], "the loss by a force is an event, with its token")
-    a.close(fa)
+    t.ok(a.is_killed(), "the holder of a forced claim is killed")
+    a = t.Agent()
 
     held = a.open(path + b"/g", t.CLAIM)
     os.unlink(path + b"/g")

@@ -14,6 +14,7 @@ Environment: LOCKFSD (the daemon; build/gcc/lockfsd), BUILD (the folder that has
 import ctypes
 import errno
 import fcntl
+import functools
 import glob
 import ipaddress
 import math
@@ -77,9 +78,33 @@ CLONE_NEWTIME, CLONE_NEWNS, CLONE_NEWPID = 0x00000080, 0x00020000, 0x20000000
 PR_SET_PDEATHSIG = 1
 
 
-def unfenced():
-    """The options that keep a new cluster from killing the test, which holds locks itself. A later --fence wins."""
+def without_fencing(reason):
+    """
+    Decorates a part of a test whose first argument is a running node or cluster. Fencing is off in that
+    cluster until the part returns.
+    """
+    def decorate(part):
+        @functools.wraps(part)
+        def unfenced_part(where, *args):
+            note("fencing is off in %s(): %s" % (part.__name__, reason))
+            where.set_fence("off")
+            result = part(where, *args)
+            where.set_fence("on")
+            return result
+        return unfenced_part
+    return decorate
+
+
+def unfenced(reason):
+    """The options for a new cluster that has no fencing from its start."""
+    note("fencing is off: " + reason)
     return ["--fence", "off"]
+
+
+def unsupervised(reason):
+    """The options for a daemon without a supervisor."""
+    note("there is no supervisor: " + reason)
+    return ["--alone"]
 
 
 def _sanitized():
@@ -414,9 +439,9 @@ def own_address():
 
 
 class Node:
-    """A daemon as users run it. `process` is its supervisor."""
+    """A daemon with the defaults that users get, so it fences. `process` is its supervisor."""
 
-    # A test that needs a daemon without a supervisor sets this to ["--alone"], and says why.
+    # A test that needs a daemon without a supervisor sets this to unsupervised(reason).
     alone = []
 
     def __init__(self, *options, data=None, mount=None, environment=None):
@@ -440,6 +465,12 @@ class Node:
     def cat(self, *names):
         return cat(self.path(*names))
 
+    def put(self, text, *names):
+        return put(self.path(*names), text)
+
+    def set_fence(self, value):
+        eventually(self.put, "fence %s\n" % value, ".lockfs", "settings")
+
     def unlimited(self, *names):
         return self.path(UNLIMITED, *names)
 
@@ -461,7 +492,7 @@ class Node:
         return True
 
     def argv(self, *options):
-        return [LOCKFSD, "-f", *self.alone, *unfenced(), "--data", self.data, *self.options, *options, self.mount]
+        return [LOCKFSD, "-f", *self.alone, "--data", self.data, *self.options, *options, self.mount]
 
     def spawn(self, *options):
         """Starts the daemon, and waits for nothing."""
@@ -663,7 +694,7 @@ class Agent:
 
     def finish(self, timeout_s=60):
         if not self.ready(timeout_s):
-            raise TimeoutError("an agent does not answer")
+            raise WaitTimeout("an agent does not answer" + (", since it is paused" if self.is_paused() else ""))
         self.busy = False
         kind, value = pickle.loads(_receive(self.socket))
         if kind == "errno":
@@ -677,6 +708,17 @@ class Agent:
 
     def signal(self, number):
         os.kill(self.pid_here, number)
+
+    def is_paused(self):
+        """Whether the fencer has paused the agent by now. A paused agent answers no call."""
+        return _state(self.pid_here) == "t"
+
+    def is_dead(self):
+        return _state(self.pid_here) == "Z"
+
+    def is_killed(self):
+        """Waits for somebody else, such as the fencer, to kill the agent. Returns whether that has happened."""
+        return comes_true(self.is_dead)
 
     def kill(self):
         """Kills the agent by SIGKILL, and waits until it has ended."""

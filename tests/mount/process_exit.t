@@ -166,6 +166,7 @@ def claim_many(prefix, count):
     return count
 
 
+@t.without_fencing("with fencing, each close waits for the daemon, so no RELEASEs queue up")
 def row_21_killed_with_many_claims(node):
     """The RELEASEs of a killed process must not wait in the kernel while a LOOKUP overtakes them."""
     os.mkdir(node.path("many"))

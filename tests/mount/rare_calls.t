@@ -174,7 +174,7 @@ def strange_paths():
     node = t.Node()
     os.symlink(node.mount, t.base() + "/link")
     real, node.argv = node.argv, lambda *options: [
-        t.LOCKFSD, "-f", *t.unfenced(), "--data", "relative.data", "link"]
+        t.LOCKFSD, "-f", "--data", "relative.data", "link"]
     os.chdir(t.base())
     node.start()
     t.ok(node.is_up(), "the mount point may be a relative path through a symbolic link")

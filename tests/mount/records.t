@@ -94,6 +94,7 @@ def periods(node):
     t.same(t.outcome(run, path), None, "a job that is forgotten runs again")
 
 
+@t.without_fencing("the test tries to end a run whose lock it has lost")
 def ways_to_end(node):
     os.mkdir(node.path("db"))
     run(node.path("db", "one"), None)

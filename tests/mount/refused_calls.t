@@ -73,7 +73,8 @@ def needed_calls():
          "the daemon says that a kernel without mount ids is too old")
 
     node.wrapper = refusing("pidfd_open", errno.ENOSYS)
-    t.ok("pidfd_open(2) is refused" in node.start("--alone").log(), "a daemon without a supervisor warns of pidfd_open")
+    t.ok("pidfd_open(2) is refused" in node.start(*t.unsupervised("the supervisor needs that call")).log(),
+         "a daemon without a supervisor warns of pidfd_open")
     node.stop()
 
 

@@ -1,9 +1,11 @@
 #!/usr/bin/python3 -B
-"""Tests the test runner: it retries only failures that bad timing can explain and hides none, and no wait can time
-out unnoticed."""
+"""Tests the test runner: it retries only failures that bad timing can explain and hides none, no wait can time
+out unnoticed, and no test leaves anything behind."""
 
+import glob
 import os
 import shutil
+import signal
 import subprocess
 import tempfile
 
@@ -79,13 +81,33 @@ def crashes():
     assertion = logs % "stopping: a bug in lockfs 1.0, please report it"
     for what, body in {
             "a failed assertion early in a log": assertion,
-            "a crash that the supervisor reports": logs % "the worker, process 7, has died (Aborted)",
+            "a crash that the supervisor repairs": "node = t.Node().start(); os.kill(node.worker_pid(), t.signal.SIGILL); "
+                                                   "node.says('takes over'); t.eventually(t.status, node)",
             "a silent crash of a daemon": "node = t.Node(); node.argv = lambda: ['sh', '-c', 'ulimit -c 0; kill -SEGV $$']; "
                                           "node.spawn(); node.wait()",
             "ASan's report in captured output": "t.shell('echo ==7==ERROR: AddressSanitizer: overflow >&2')",
             "UBSan's report on stderr": "print('a.c:1:2: runtime error: overflow', file=sys.stderr)"}.items():
         t.same(verdict(body + "; " + FAILS_FIRST), (1, 1, False), "a test is not repeated after " + what)
     t.same(verdict(assertion + "; t.ok(True, 'x')"), (1, 1, False), "a crash fails a test whose checks all pass")
+
+
+def leftovers():
+    """The test starts a daemon and a detached process, and then meets its end."""
+    begin = ("node = t.Node().start(); t.shell('setsid sleep 987 >/dev/null 2>&1 &'); "
+             "t.put(t.BUILD + '/begun', '', t.PLAIN); ")
+    for what, end, number in (("has passed", "t.ok(True, 'x')", 0),
+                              ("was fenced", "t.flock_file(node.path('x'), t.EXCLUSIVE); t.force(node.path('x')); "
+                                             "t.signal.pause()", 0),
+                              ("was interrupted", "t.signal.pause()", signal.SIGINT),
+                              ("was killed", "t.signal.pause()", signal.SIGKILL)):
+        tree = Tree(begin + end)
+        tree.start(tree.argv[1])
+        t.wait_until(lambda: os.path.exists(tree.build + "/begun"))
+        tree.process.send_signal(number)
+        t.same(tree.finish()[0] == 0, what == "has passed", "the exit status is right for a test that " + what)
+        t.same((t.run(["pgrep", "-f", "sleep 987"]).stdout, t.daemon_pids(t.base()), glob.glob(t.base() + "/lockfs-test.*"),
+                t.base() in t.cat("/proc/self/mountinfo")), ("", [], [], False),
+               "no process, file or mount is left of a test that " + what)
 
 
 def turns():
@@ -144,7 +166,7 @@ def waits():
 
 
 def test():
-    for part in (repetitions, crashes, turns, ci, waits):
+    for part in (repetitions, crashes, leftovers, turns, ci, waits):
         part()
 
 

@@ -165,6 +165,7 @@ def largest(node):
         agent.kill()
 
 
+@t.without_fencing("a former holder reads `token`")
 def after_loss(node, how):
     lock = Lock(node, "loss-" + how)
     a, b, stranger = t.Agent(), t.Agent(), t.Agent()
@@ -195,6 +196,7 @@ def after_loss(node, how):
         agent.kill()
 
 
+@t.without_fencing("a former holder reads `token`")
 def several_losses(node):
     """Two shared holders lose their locks. One of them has left its descriptor to an orphan."""
     for ends in (0, 1):
@@ -362,6 +364,7 @@ def increase(node):
     t.same(numbers, sorted(set(numbers)), "tokens increase over rmdir, mkdir and restarts")
 
 
+@t.without_fencing("a holder uses its descriptor after the daemon has ended")
 def outlive(node):
     """A holder that outlives its daemon."""
     lock = Lock(node, "outlive")
@@ -391,6 +394,7 @@ def outlive(node):
         stranger.kill()
 
 
+@t.without_fencing("a former holder reads `token`")
 def locked_by_child(node):
     """`exec 9>>FILE; flock 9`: one process has the file open, and another one locks it."""
     lock = Lock(node, "script")

@@ -353,6 +353,7 @@ def set_settings(node):
     t.same([script.returncode for script in scripts], [0, 0], "both runs in the semaphore end with 0")
 
 
+@t.without_fencing("the holder of a broken lock asks for its token")
 def release(node):
     lock = node.path("broken")
     os.mkdir(lock)
@@ -399,6 +400,7 @@ def release(node):
         agent.kill()
 
 
+@t.without_fencing("the test breaks locks that it holds itself")
 def break_lock(node):
     """The name that people look for."""
     fd = t.acquire(node.unlimited("held"))
@@ -535,6 +537,7 @@ def living_holder(node):
     holder.kill()
 
 
+@t.without_fencing("the test breaks locks that it holds itself")
 def lockfiles(node):
     """Each kind of lockfile is held, in the root and at any depth in `files`."""
     deep = node.path("files", "deep")

@@ -189,6 +189,7 @@ def while_mounting():
     user = User("moment")
     user.does(takes_lock + "; test ! -e taken")
     user.stop()
+    # --alone, because this is about the death of the whole daemon.
     t.same(user.run("MEANWHILE='kill -9 $PPID; exit 1' lockfsd --alone ~/locks")[0], t.EXIT_REFUSED,
            "a daemon is killed while it mounts")
     t.ok(t.comes_true(lambda: sorted(os.listdir(user.home)) == [".local", "locks"]), "the directory is back in its place")

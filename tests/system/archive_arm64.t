@@ -40,7 +40,6 @@ def test():
     arm, first, second = cluster
     for node in cluster:
         node.program = folders["arm64" if node is arm else "amd64"] + "/sbin/lockfsd"
-        node.alone = []
     cluster.start()
     t.ok(cluster.leader() is arm and "qemu" in os.readlink("/proc/%d/exe" % arm.worker_pid()), "the emulated node leads")
 

@@ -43,7 +43,6 @@ class Machine:
     def __init__(self, node):
         self.node, self.number = node, node.number
         self.init_lock = threading.RLock()
-        node.alone = []
         # The daemon has a copy of its own, so that a build does not disturb a long run.
         supervised_test.install(node, t.LOCKFSD)
         self.disk, node.data = node.data, node.data + "/data"
