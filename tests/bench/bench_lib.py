@@ -241,10 +241,10 @@ def base():
 
 
 def fence_options(daemon=LOCKFSD):
-    """Fencing would kill clients whose node a benchmark stops, so it is off unless FENCE is on or all.
+    """Fencing is on unless FENCE says otherwise, also for older versions with another default.
     Release 0.9.0 has no such option."""
     with open(daemon, "rb") as file:
-        return ["--fence", os.environ.get("FENCE", "off")] if b"--fence" in file.read() else []
+        return ["--fence", os.environ.get("FENCE", "on")] if b"--fence" in file.read() else []
 
 
 def lockfsd(name, *wrapper, **named):
@@ -253,6 +253,7 @@ def lockfsd(name, *wrapper, **named):
     os.makedirs(data)
     argv = [LOCKFSD, "-f", "--unguarded", "--drain-timeout", "1", "--data", data, *fence_options()]
     mount = "%s/%s.mnt" % (base(), name)
+    # A wrapper, such as strace or valgrind, is meant to measure the worker and not its supervisor.
     return Server([*argv, *(["--alone"] if wrapper else []), mount], mount, wrapper).wait_mounted(**named)
 
 

@@ -18,7 +18,7 @@ JOINING_MAX = 10  # learners that are started at a time
 
 def own_address():
     """Of this process alone: a free port of 127.0.0.1 may be taken before a daemon has it."""
-    return str(ipaddress.ip_address(0x7f010000 + os.getpid()))
+    return str(ipaddress.ip_address(0x7f800000 + os.getpid()))  # tests use the lower half
 
 
 def make_network(count):
