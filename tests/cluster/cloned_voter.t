@@ -81,9 +81,7 @@ def start_clone(machine, copy):
     os.makedirs(copy + ".mnt", exist_ok=True)
     argv = [t.LOCKFSD, "-f", "--data", copy,
             "--listen", "%s:%d" % (machine.address(), c.PORT + 1), copy + ".mnt"]
-    process = c.Process(machine.init, argv, copy + ".log", machine.environment)
-    t.list_process(process.pid)
-    return process
+    return c.Process(machine.init, argv, copy + ".log", machine.environment)
 
 
 def remove_copy(machine, copy):

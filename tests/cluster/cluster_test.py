@@ -72,10 +72,8 @@ class Init(t.Agent):
         os.close(write_end)
         self._become(mine, None)
         t.forget_agent(self)  # an init must outlive its daemons
-        t.list_process(self.pid)
         with os.fdopen(read_end) as file:
             self.pid_here = int(file.read())
-        t.list_process(self.pid_here)
         self.getpid()
 
     def run(self, *argv):
@@ -275,7 +273,6 @@ class ClusterNode(t.Node):
         self.begun = True
         self.process = Process(self.init, self.argv(*options, *self.cluster.always), self.log_path,
                                self.environment)
-        t.list_process(self.process.pid)
 
     def is_up(self):
         # A program of the node would wait for a daemon that does not answer.

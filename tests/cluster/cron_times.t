@@ -55,7 +55,6 @@ def starts_of_cron(zone, begin, end, lines):
         cd "$1" && mount --rbind /usr usr && mount --rbind /dev dev
         exec chroot . env -i LD_PRELOAD=/still_clock.so:/note_starts.so LOCKFS_TEST_CLOCK=/run/clock \\
             LOCKFS_TEST_ALARM=/run/alarm /usr/sbin/cron -f""", "sh", root])
-    t.list_process(cron.pid)
 
     def has_lived_until(now):
         return int(t.cat(root + "/run/alarm") or 0) > now and not t.cat("/proc/%d/task/%d/children" % (cron.pid, cron.pid))

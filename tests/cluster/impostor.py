@@ -101,7 +101,6 @@ class Connection:
             ["openssl", "s_client", "-quiet", "-tls1_3", "-bind", source, "-connect", address,
              "-psk_identity", identity, "-psk", psk.hex(), "-ciphersuites", "TLS_CHACHA20_POLY1305_SHA256"],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0)
-        t.list_process(self.process.pid)
         self.received = b""
         self.is_open = True
         self.welcome = self.refusal = None

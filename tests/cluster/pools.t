@@ -20,7 +20,6 @@ class Holder:
         self.log_path = "%s/holder-%d.log" % (t.base(), Holder.count)
         self.process = c.Process(node.init, [LOCKFS, "run", *options, node.path("pool"), "-c", USE % seconds],
                                  self.log_path, {"BASE": t.base()})
-        t.list_process(self.process.pid)
 
     def slot(self):
         """Waits for the command. Returns its number, or all that was said if the device was not its own."""

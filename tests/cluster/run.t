@@ -25,7 +25,6 @@ class Command:
         self.log_path = "%s/%s.log" % (t.base(), name)
         self.process = c.Process(node.init, [t.BUILD + "/lockfs", "run", self.path, "--",
                                              "sleep", "1000"], self.log_path, {})
-        t.list_process(self.process.pid)
         self.pids = {}
 
     def begun(self):

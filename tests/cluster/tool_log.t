@@ -113,7 +113,6 @@ class Follower:
         self.program = [t.for_all_users(t.BUILD + "/lockfs"), "log", "--json", "--mount", mount]
         with open(self.out, "w") as out, open(self.err, "w") as err:
             self.process = subprocess.Popen([*self.program, "-f"], stdout=out, stderr=err, user=uid)
-        t.list_process(self.process.pid)
         self.wanted = ""
 
     def shows_history(self, label):

@@ -53,7 +53,6 @@ def locks(node, old, program):
     for path in (node.path("range"), node.path("job", "range")):
         place = path[len(node.mount):] + ": "
         holder = subprocess.Popen([program, "hold", path], stdout=subprocess.PIPE, text=True)
-        t.list_process(holder.pid)
         token = holder.stdout.readline().strip()
         t.same([str(row.token) for row in t.rows(os.path.dirname(path) + "/holders") if row.pid == holder.pid], [token],
                place + "a 32-bit program locks, and gets all 64 bits of its token")

@@ -62,10 +62,8 @@ def test():
     # Without this directory fish reads all manual pages in the background.
     os.makedirs(t.base() + "/.local/share/fish/generated_completions")
     tmux("new-session", "-d", "-x", "200", "cat")
-    t.list_process(int(tmux("display-message", "-p", "#{pid}")))
     for shell, load in SHELLS.items():
         tmux("new-window", *shell.split())
-        t.list_process(int(tmux("display-message", "-p", "#{pane_pid}")))
         tmux("send-keys", load + "; echo load''ed", "Enter")
         shows("loaded")
         for typed, added in CASES:

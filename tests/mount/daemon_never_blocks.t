@@ -148,7 +148,6 @@ def stderr_stands_still():
     node = t.Node()
     with open(node.log_path, "a"):
         node.process = subprocess.Popen(node.argv(), stdin=subprocess.DEVNULL, stderr=write)
-    t.list_process(node.process.pid)
     t.wait_until(node.is_up)
     size = 0
     try:

@@ -12,10 +12,8 @@ USER, GROUP = 4101, 4102
 
 def hold(path, *options):
     """flock(1) with a command that ends when its input does."""
-    process = subprocess.Popen(["flock", *options, path, "sh", "-c", "echo held; read line"],
-                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    t.list_process(process.pid)
-    return process
+    return subprocess.Popen(["flock", *options, path, "sh", "-c", "echo held; read line"],
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
 
 def holding(path, *options):

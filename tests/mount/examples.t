@@ -209,12 +209,11 @@ def members(mount):
 
 
 def pids_of_cluster(directory):
-    """Returns the pids of the daemons, and lists them for the janitor."""
+    """Returns the pids of the daemons."""
     pids = []
     for number in "123":
         with open("%s/%s.data/lock" % (directory, number)) as file:
             pids.append(int(file.read()))
-        t.list_process(pids[-1])
     return pids
 
 
@@ -376,9 +375,6 @@ def shown(node):
         return t.run(["tmux", "-S", socket, *args], env=dict(os.environ, LC_ALL="C.UTF-8")).stdout
     tmux("-f", "/dev/null", "new-session", "-d", "-x", "150", "-y", "50",
          "exec %s --host 127.0.0.1 --http 14318 --grpc 14317" % os.environ["OTEL_TUI"])
-    # The collector outlives its terminal.
-    for pid in tmux("display-message", "-p", "#{pid} #{pane_pid}").split():
-        t.list_process(int(pid))
     command = [TRACE, "--once", "--to", "http://127.0.0.1:14318", node.mount]
     t.ok(t.comes_true(lambda: t.run(command).returncode == 0), "a real collector accepts the spans")
     t.ok(t.comes_true(lambda: "hold /a.lock" in tmux("capture-pane", "-p")), "a real collector shows the spans")
@@ -403,7 +399,6 @@ def tracing():
            "lockfs-trace refuses an address that is no URL")
     Collector.status, Collector.refused = None, 0
     follower = subprocess.Popen(command, stderr=subprocess.DEVNULL)
-    t.list_process(follower.pid)
     t.wait_until(lambda: Collector.refused)
     Collector.status = 200
     t.ok(t.comes_true(lambda: Collector.requests), "lockfs-trace retries a collector that answers nonsense")

@@ -26,7 +26,6 @@ def test():
     server = node.worker_pid()
     bystander = subprocess.Popen(["flock", "--no-fork", node.path("other"), "sh", "-c", "echo held; exec cat"],
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    t.list_process(bystander.pid)
     bystander.stdout.readline()
 
     for kind, path in (("an ordinary file", node.path("file")), ("a file in a lock", node.unlimited("file"))):

@@ -504,7 +504,6 @@ class Node:
                                             stdout=log, stderr=log,
                                             env=dict(os.environ, **self.environment),
                                             preexec_fn=lambda: enter_uptime(self.ahead_s))
-        list_process(self.process.pid)
         _daemons.append(self.process)
 
     def member_argv(self, *words):
@@ -978,10 +977,6 @@ class setting:
 
 
 # ---- the course of a test
-
-
-def list_process(pid):
-    """Does nothing, since all processes of the test's PID namespace are killed at its end."""
 
 
 def _end_processes():

@@ -214,9 +214,7 @@ def without_blocker():
 def many_locks():
     node = t.Node(environment=t.preload("endless_locks")).start()
     fd = os.open(node.mount, DIRECTORY)
-    keeper, twin = both_keepers(node)
-    t.list_process(twin)
-    t.list_process(keeper)
+    keeper, _ = both_keepers(node)
     t.wait_until(lambda: int(t.cat("/proc/%d/io" % keeper).split()[1]) > 1 << 19)  # it has begun with /proc/locks
     t.same(t.outcome(try_flock, node.path("files")), "EAGAIN", "a long /proc/locks does not keep directories from opening")
     os.close(fd)

@@ -42,7 +42,6 @@ def leader(node):
     for name in "abc":
         candidates[name] = subprocess.Popen([EXAMPLES + "/leader.sh", lock, "sh", "-c", script, name],
                                             stderr=subprocess.DEVNULL, start_new_session=True)
-        t.list_process(candidates[name].pid)
         if name == "a":
             t.wait_until(lambda: lines_of(log))
         t.wait_until(lambda: len(t.rows(node.path("waiters"))) == "abc".index(name))
@@ -103,7 +102,6 @@ class Postgres:
         self.server = subprocess.Popen(self.user(self.bin + "/postgres", "-D", self.data, "-k", self.data,
                                                  "-c", "listen_addresses="),
                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        t.list_process(self.server.pid)
         self.psql = ["psql", "-qAt", "-v", "ON_ERROR_STOP=1", "-h", self.data, "-U", "postgres"]
         t.ok(t.comes_true(lambda: self.ask("SELECT 1").stdout == "1\n"), "PostgreSQL runs")
 
@@ -150,7 +148,6 @@ def from_redis(node):
     path = t.base() + "/redis"
     server = subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", t.base()],
                               stdout=subprocess.DEVNULL)
-    t.list_process(server.pid)
     t.wait_until(lambda: os.path.exists(path))
     environment = dict(os.environ, REDIS_CLI="redis-cli -s " + path)
 

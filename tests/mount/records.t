@@ -294,7 +294,6 @@ def listing(node):
 
     busy = subprocess.Popen([t.BUILD + "/lockfs", "run", "--record", node.path("a b"), "--", "cat"],
                             stdin=subprocess.PIPE)
-    t.list_process(busy.pid)
     t.ok(t.comes_true(lambda: " running " in line_of(node, "a b")), "a job is shown while it runs")
     t.same(jobs(node, "--forget", "a b").returncode, 75, "--forget of a running job exits with 75")
     busy.communicate()

@@ -35,7 +35,6 @@ class Started:
         self.log = "%s/said-%d" % (t.base(), len(os.listdir(t.base())))
         with open(self.log, "w") as log:
             self.process = subprocess.Popen(argv(*words), stdout=subprocess.PIPE, stderr=log, text=True, **named)
-        t.list_process(self.process.pid)
 
     def says(self, text):
         return t.comes_true(lambda: text in t.cat(self.log))

@@ -22,7 +22,6 @@ NOBODY = 65534
 class Web:
     def __init__(self, *argv, **named):
         self.process = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **named)
-        t.list_process(self.process.pid)
         self.address = self.process.stdout.readline().strip()
         self.parts = urllib.parse.urlsplit(self.address)
 

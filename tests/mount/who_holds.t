@@ -146,7 +146,6 @@ class Screen:
         self.socket = "%s/tmux-%d" % (t.base(), width)
         self.tmux("-f", "/dev/null", "new-session", "-d", "-x", str(width), "-y", str(height),
                   "TERM=screen exec '%s' top --mount '%s'" % (LOCKFS, node.mount))
-        t.list_process(int(self.tmux("display-message", "-p", "#{pid}")))
 
     def tmux(self, *args):
         return subprocess.run(["tmux", "-S", self.socket, *args], stdout=subprocess.PIPE, encoding="utf-8",

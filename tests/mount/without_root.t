@@ -61,7 +61,6 @@ class User:
 
     def begin(self, script):
         process = subprocess.Popen(self.argv(script), stdout=subprocess.PIPE, start_new_session=True)
-        t.list_process(process.pid)
         process.stdout.readline()
         return process
 
@@ -107,12 +106,11 @@ class Machine(User):
         boot = str(uuid.uuid4())
         self.init = subprocess.Popen(["unshare", "--mount", "--uts", "sh", "-ec", script, t.base() + "/dev/" + boot,
                                       name, machine_id * 32, boot], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        t.list_process(self.init.pid)
         self.init.stdout.readline()
         self.enter = ["nsenter", "--mount", "--uts", "--target", str(self.init.pid)]
         if remote:
-            t.list_process(subprocess.Popen([*self.enter, "bindfs", "-f", "--multithreaded", "--enable-lock-forwarding",
-                                             "-o", "attr_timeout=0", self.home, self.home]).pid)
+            subprocess.Popen([*self.enter, "bindfs", "-f", "--multithreaded", "--enable-lock-forwarding",
+                              "-o", "attr_timeout=0", self.home, self.home])
             t.wait_until(lambda: " %s " % self.home in t.cat("/proc/%d/mountinfo" % self.init.pid))
 
     def argv(self, script):
@@ -255,7 +253,6 @@ def daily_use():
     fd = who.open(user.home + "/second", DIRECTORY)
     keepers = flock_blockers(user.home + "/second")
     for pid in keepers:
-        t.list_process(pid)
         t.suspend(pid)
     who.close(fd)
     t.ok(keepers and t.comes_true(lambda: user.run("fusermount3 -u second")[0] == 0), "a blocking flock does not keep the mount busy")
