@@ -31,10 +31,9 @@ void loop__arm_timer(const struct daemon *daemon)
     const int64_t left_ns = (int64_t)(daemon->timer_at_ms * 1000000 - clock_ns());
     const int64_t wait_ns = left_ns > whole_ns ? left_ns / 10 * 9
                             : left_ns > 0      ? left_ns + left_ns / 1000
-                                               : 0;
-    /* One nanosecond is added, because 0 would disarm the timer. */
+                                               : 1; /* 0 would disarm the timer */
     struct itimerspec when = {
-        .it_value = {.tv_sec = wait_ns / 1000000000, .tv_nsec = wait_ns % 1000000000 + 1}};
+        .it_value = {.tv_sec = wait_ns / 1000000000, .tv_nsec = wait_ns % 1000000000}};
     int error = timerfd_settime(daemon->timer_file, 0, &when, NULL);
     assert(!error);
 }
