@@ -636,7 +636,7 @@ def _unmount_below(directory):
     with open("/proc/self/mountinfo") as file:
         found = [_unescape(line.split()[4]) for line in file]
     for path in reversed([path for path in found if path.startswith(directory + "/")]):
-        subprocess.run(["umount", "-l", path], stderr=subprocess.DEVNULL, check=False)
+        _unmount_all(path)
     for name in os.listdir(directory):
         if name.endswith(".mnt"):
             subprocess.run(["chattr", "-i", os.path.join(directory, name)],

@@ -93,7 +93,7 @@ def crashes():
 
 def leftovers():
     """The test starts a daemon and a detached process, and then meets its end."""
-    begin = ("node = t.Node().start(); t.shell('setsid sleep 987 >/dev/null 2>&1 &'); "
+    begin = ("node = t.Node(mount=t.base() + '/srv/locks').start(); t.shell('setsid sleep 987 >/dev/null 2>&1 &'); "
              "t.put(t.BUILD + '/begun', '', t.PLAIN); ")
     for what, end, number in (("has passed", "t.ok(True, 'x')", 0),
                               ("was fenced", "t.flock_file(node.path('x'), t.EXCLUSIVE); t.force(node.path('x')); "
