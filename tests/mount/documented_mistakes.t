@@ -113,9 +113,9 @@ def by_ssh(node):
     read = 'cat "$D"/token'
     t.same(remote.shell('D="%s"; %s' % (names["D"], read)).stdout, "%d\n" % number,
            "an unrelated process reads the holder's token")
-    t.run(["rm", names["F"]])
+    t.force(names["F"])
+    holder.kill()
     next_fd = other.acquire(names["F"])
-    holder.close(fd)
     t.same(remote.cat(names["D"] + "/token"), "%d\n" % other.token_of(next_fd),
            "an unrelated process reads the next holder's token after a loss")
     t.fails("ESTALE", "writing the token of a lost claim to `token`", remote.put,

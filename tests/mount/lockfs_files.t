@@ -168,12 +168,6 @@ def story(node):
     a = t.Agent()
 
     held = a.open(path + b"/g", t.CLAIM)
-    os.unlink(path + b"/g")
-    lost = some(node, lock=shown, event="lost", cause="unlinked")
-    t.same([(event["pid"], event["by_pid"]) for event in lost], [(a.pid, os.getpid())],
-           "unlink by another process is an event of loss")
-    a.close(held)
-    held = a.open(path + b"/g", t.CLAIM)
     a.unlink(path + b"/g")
     a.close(held)
     t.same([event["cause"] for event in some(node, lock=shown, file="g", event="released")],

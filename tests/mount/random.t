@@ -16,7 +16,6 @@ class Handle:
         self.agent, self.fd, self.lock, self.name = agent, fd, lock, name
         self.claims = {}  # "create" or "flock" -> "exclusive" or "shared"
         self.stale = False  # unlinked
-        self.lost = False  # unlinked by somebody else
 
     def __repr__(self):
         return "%d:%d %s/%s %s%s" % (self.agent.pid, self.fd, self.lock, self.name, self.claims,
@@ -30,7 +29,7 @@ class World:
         self.node, self.rng = node, rng
         self.agents = [t.Agent() for _ in range(AGENTS)]
         self.handles = []
-        self.closed = set()  # (agent, lock, name) of claims that ended by their close
+        self.closed = set()  # (agent, lock, name) of claims that their holder has closed or unlinked
         self.contents = {}
         self.opens = collections.Counter()
         self.locks = {""}
@@ -138,13 +137,9 @@ class World:
             return
         handle = self.handles.pop(self.rng.randrange(len(self.handles)))
         self.expect("close", t.outcome(handle.agent.close, handle.fd), None)
-        if "create" in handle.claims or handle.lost:
+        if "create" in handle.claims:
             self.closed.add((handle.agent, handle.lock, handle.name))
         self.tidy(handle.lock, handle.name)
-
-    def lost_by(self, agent, lock, name):
-        return [handle for handle in self.handles if handle.lost
-                and (handle.agent, handle.lock, handle.name) == (agent, lock, name)]
 
     def unlink(self):
         lock, name = self.place()
@@ -153,20 +148,20 @@ class World:
         agent = self.rng.choice(self.agents)
         owners = [handle.agent for handle in holders if "create" in handle.claims]
         has_closed = agent not in owners and (agent, lock, name) in self.closed
-        if owners and agent not in owners and not has_closed and self.lost_by(agent, lock, name):
-            wanted = "ESTALE"
+        if owners and agent not in owners and not has_closed:
+            wanted = "EBUSY"
         got = t.outcome(agent.unlink, self.path(lock, name))
         # If the kernel has cached a free name, its lookup does not fail before the unlink.
         if (got, wanted) == (None, "ENOENT") and has_closed and self.opens[lock, name] >= OPENED_OFTEN:
             wanted = None
         self.expect("unlink", got, wanted)
-        if wanted == "ESTALE" or has_closed:
+        if wanted == "EBUSY" or has_closed:
             return
         for handle in holders:
             if "create" in handle.claims:
                 handle.claims = {}
                 handle.stale = True
-                handle.lost = handle.agent is not agent
+                self.closed.add((agent, lock, name))
         self.tidy(lock, name)
 
     def write(self):

@@ -14,7 +14,7 @@ PROCESSES, ROUNDS = 200, 10
 AGENTS, SECONDS, KILLS = 12, 6, 30
 LOCKS, NAMES = ("a", "b", "a/c"), ("x", "y")
 # What a call may say while others unlink and remove. Anything else is wrong.
-EXPECTED = {"EEXIST", "ENOENT", "EAGAIN", "EINTR", "ESTALE", "EPERM", "ENOTEMPTY", "ENODATA"}
+EXPECTED = {"EBUSY", "EEXIST", "ENOENT", "EAGAIN", "EINTR", "ESTALE", "EPERM", "ENOTEMPTY", "ENODATA"}
 
 
 def count(lock, name):

@@ -173,7 +173,7 @@ def after_loss(node, how):
     number = a.token_of(fd)
     transferee, child = a.child(), a.child()
     child.close(fd)
-    os.unlink(lock.file)
+    t.force(lock.file)
     t.same([read_token(agent, lock) for agent in (a, transferee, child)], ["ESTALE"] * 3,
            "the loser and its children read ESTALE")
     t.same(read_token(stranger, lock), "ENODATA", "a bystander sees a free lock while the lost handle is open")
@@ -301,6 +301,7 @@ def columns(node):
     t.note(t.outcome(t.cat, node.path(".lockfs", "status")))
 
 
+@t.without_fencing("a holder that has cancelled ON_LOSS polls for its loss")
 def ioctls(node):
     lock = Lock(node, "ioctls")
     a, b = t.Agent(), t.Agent()
@@ -320,7 +321,7 @@ def ioctls(node):
     t.fails("EINVAL", "ON_LOSS with no signal of that number", a.on_loss, fd, 1000)
     a.on_loss(fd, signal.SIGUSR1)
     t.same(a.poll_loss(fd, 0), 0, "poll sees no loss")
-    b.unlink(lock.file)
+    t.force(lock.file)
     t.ok(t.comes_true(lambda: a.signals_seen() == [signal.SIGUSR1]), "ON_LOSS: the signal comes")
     t.fails("ESTALE", "TOKEN after the loss", a.token_of, fd)
     t.fails("ESTALE", "LEASE after the loss", a.lease_of, fd)
@@ -329,7 +330,7 @@ def ioctls(node):
     fd = a.acquire(lock.file)
     a.on_loss(fd, signal.SIGUSR1)
     a.on_loss(fd, 0)
-    b.unlink(lock.file)
+    t.force(lock.file)
     t.same(a.poll_loss(fd, 20000) & LOSS, LOSS, "poll reports the loss after ON_LOSS was cancelled")
     t.same(a.signals_seen(), [signal.SIGUSR1], "no signal where it was cancelled")
     a.close(fd)

@@ -64,10 +64,10 @@ def claims(node):
     a.close(fd)
 
     fd = a.acquire(path)
-    os.unlink(path)
-    t.same(t.outcome(a.getxattr, fd, NAMES[0]), "ENODATA", "a lost claim has no attributes")
+    a.unlink(path)
+    t.same(t.outcome(a.getxattr, fd, NAMES[0]), "ENODATA", "an unlinked claim has no attributes")
     fb = b.acquire(path)
-    t.same(described(path)[0], str(b.token_of(fb)), "the attributes show the claim after a lost one")
+    t.same(described(path)[0], str(b.token_of(fb)), "the attributes show the claim after an unlinked one")
     a.kill()
     b.kill()
     os.rmdir(node.path("l"))
