@@ -20,7 +20,6 @@ cleanup()
         kill -KILL "$a"
         wait "$a"
     fi 2>/dev/null
-    # Takes the lock away also from a holder that is still there.
     [ -z "$lock" ] || rm -rf "$lock" || status=1
     [ -z "$dir" ] || rm -rf "$dir"
     exit "$status"
@@ -53,15 +52,17 @@ trap 'exit 143' TERM HUP
 dir=$(mktemp -d) || exit 1
 lock=$(mktemp -d "$mount/fenced-write.XXXXXX") || exit 1
 db=$dir/db
+# Fencing would kill A when its lock is broken. A stands for a holder that fencing cannot reach.
+echo off >"$lock/.fence" || exit 1
 
 PAUSE=1 "$here/holder.sh" "$lock" A "$db" "A's line" &
 a=$!
 await_stop_of_a || fail "A did not come to its write"
 echo "A: paused right before its write"
 
-# As an operator would who takes A for dead. `lockfs break $lock` would also kill A.
-rm "$lock/A" || exit 1
-echo "A's lock is broken: rm $lock/A"
+# This is what an operator does who takes A for dead.
+said=$(lockfs break "$lock" 2>&1) || fail "$said"
+echo "A's lock is broken: lockfs break $lock"
 
 "$here/holder.sh" "$lock" B "$db" "B's line" || fail "B could not write"
 

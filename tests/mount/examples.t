@@ -277,7 +277,7 @@ def jobs_and_fencing():
     cron_codes(node)
     timer(node)
     fence()
-    paused_holder(node, "rm: ", ["rm"])
+    paused_holder(node, "lockfs break: ", ["lockfs", "break"])
     paused_holder(node, "lockfs release --force: ", ["lockfs", "release", "--force"])
     demo(node)
     t.same(node.stop(), 0, "the daemon stops")
