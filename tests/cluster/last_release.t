@@ -193,6 +193,25 @@ def upgrade_while_stopped(old_daemon):
            "this tree reads the snapshot and the log of the release")
 
 
+def unlink_after_upgrade(old_daemon):
+    """Release 0.11.0 did not record who may unlink a claim, so its claims keep their old rule."""
+    node = s.Lone()
+    s.install(node, old_daemon)
+    node.start()
+    if node.state()["format"] != "15":
+        return
+    holder, other, path = node.agent(), node.agent(), node.path("lock", "mine")
+    holder.mkdir(node.path("lock"))
+    holder.acquire(path)
+    s.install(node, t.LOCKFSD)
+    s.reload(node)
+    t.same(t.outcome(other.unlink, path), None, "any process can remove a claim from before the upgrade")
+    t.ok(t.comes_true(lambda: "which has lost it" in node.log()), "the daemon logs that removal as a loss")
+    holder.acquire(path)
+    t.fails("EBUSY", "another process's unlink of a claim from after the upgrade", other.unlink, path)
+    holder.kill()
+
+
 def upgrade_with_stops(old_tool, old_daemon):
     """An upgraded voter must win an election with a voter of the release, whose log is shorter."""
     cluster = s.cluster("--ttl", "60s", program=old_daemon)
@@ -282,6 +301,7 @@ def test():
         refusals(old_daemon)
         old_tool, old_daemon = NEW_TOOL, t.LOCKFSD
     upgrade_while_stopped(old_daemon)
+    unlink_after_upgrade(old_daemon)
     upgrade_with_stops(old_tool, old_daemon)
 
     cluster = s.cluster("--fence", "on", program=old_daemon, learners=1)
