@@ -2,14 +2,17 @@
 #include "claim_relation.h"
 
 #include <fcntl.h>
+#include <linux/kcmp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "fs/io/os/compat.h"
+#include "fs/io/proc/ability.h"
 #include "fs/io/proc/proc.h"
 
 /* PIDs are assigned in ascending order, and wrap around at kernel.pid_max, which is 32,768 or more
@@ -52,8 +55,9 @@ static const struct process *child_of_creator(const struct node_request *request
 struct descriptor_search {
     uint32_t thread;
     uint64_t device;
-    struct claim_origin claim;
+    struct node_needs needs;
     char name[LIMIT_NAME_BYTES + 1];
+    unsigned long candidate; /* the caller's descriptor that is being examined */
     bool is_found;
 };
 
@@ -68,11 +72,11 @@ static bool has_claims_name(const struct descriptor_search *search, const char *
     if (!slash || strncmp(slash + 1, search->name, len) != 0)
         return false;
     const char *mark = slash + 1 + len;
-    return !*mark || (!search->claim.has_earlier_files && strcmp(mark, " (deleted)") == 0);
+    return !*mark || (!search->needs.claim.has_earlier_files && strcmp(mark, " (deleted)") == 0);
 }
 
 /* Compares the name first, because statx(2) of a file on another filesystem might block. */
-static bool is_claims_descriptor(void *context, uint32_t thread, const char *descriptor)
+static bool looks_like_claim(void *context, uint32_t thread, const char *descriptor)
 {
     const struct descriptor_search *search = context;
     char path[PROC_PATH_BYTES];
@@ -85,35 +89,76 @@ static bool is_claims_descriptor(void *context, uint32_t thread, const char *des
         lstat(path, &link) != 0)
         return false;
     /* The link's mode shows the descriptor's access mode. With O_PATH it has neither bit. */
-    if (search->claim.is_writable ? !(link.st_mode & S_IWUSR)
-                                  : (link.st_mode & (S_IRUSR | S_IWUSR)) != S_IRUSR)
+    if (search->needs.claim.is_writable ? !(link.st_mode & S_IWUSR)
+                                        : (link.st_mode & (S_IRUSR | S_IWUSR)) != S_IRUSR)
         return false;
     return sys_statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &file) == 0 &&
            makedev(file.stx_dev_major, file.stx_dev_minor) == search->device &&
-           file.stx_ino == search->claim.ino;
+           file.stx_ino == search->needs.claim.ino;
 }
 
+static unsigned long number_of(const char *descriptor)
+{
+    return strtoul(descriptor + strlen("fd/"), NULL, 10);
+}
+
+static bool take_as_candidate(void *context, uint32_t thread, const char *descriptor)
+{
+    struct descriptor_search *search = context;
+
+    search->candidate = number_of(descriptor);
+    return looks_like_claim(search, thread, descriptor);
+}
+
+/* Whether a descriptor of `pid` is the same open file as the candidate, or cannot be compared. */
+static bool may_be_candidate(void *context, uint32_t pid, const char *descriptor)
+{
+    const struct descriptor_search *search = context;
+
+    return looks_like_claim(context, pid, descriptor) &&
+           syscall(SYS_kcmp, pid, search->thread, KCMP_FILE, number_of(descriptor),
+                   search->candidate) <= 0;
+}
+
+/* A descriptor that looks right is the claim's if every other opener, such as a standby that waits
+ * for a PID file, still has the file open, and shares no open file with the caller. */
 static void search_descriptors(void *data)
 {
     struct descriptor_search *search = data;
+    const size_t most = LIMIT_UNLINKER_DESCRIPTORS;
 
-    search->is_found = proc_has_descriptor(search->thread, LIMIT_UNLINKER_DESCRIPTORS,
-                                           is_claims_descriptor, search);
+    search->is_found = proc_has_descriptor(search->thread, most, take_as_candidate, search);
+    for (size_t i = 0; search->is_found && i < search->needs.openers_count; i++) {
+        const uint32_t pid = search->needs.openers[i].pid;
+        search->is_found = !proc_has_descriptor(pid, most, may_be_candidate, search) &&
+                           proc_has_descriptor(pid, most, looks_like_claim, search);
+    }
+}
+
+/* Asks only once, because under a seccomp filter the answer costs a fork. */
+static bool has_kcmp(void)
+{
+    static int answer = -1;
+
+    if (answer < 0)
+        answer = ability_has_call(SYS_kcmp);
+    return answer;
 }
 
 enum claim_relation claim_relation_of(const struct node_request *request,
-                                      const struct claim_origin *claim, uint64_t device)
+                                      const struct node_needs *needs, uint64_t device)
 {
+    const struct claim_origin *claim = &needs->claim;
     const struct process *child = child_of_creator(request, claim);
     struct descriptor_search search = {
-        .thread = request->thread, .device = device, .claim = *claim};
+        .thread = request->thread, .device = device, .needs = *needs};
 
     if (child && fork_moment_precedes(claim->moment, child))
         return proc_is_child_of_thread(claim->creator.pid, claim->thread, child->pid)
                    ? RELATION_ACQUIRING_THREAD
                    : RELATION_OTHER_THREAD;
     snprintf(search.name, sizeof search.name, "%.*s", (int)request->name.len, request->name.data);
-    if (claim->ino)
+    if (claim->ino && !request->opener_ended && (!needs->openers_count || has_kcmp()))
         proc_run_read(request->process.pid, search_descriptors, &search, sizeof search);
     return search.is_found ? RELATION_HAS_DESCRIPTOR : RELATION_NONE;
 }

@@ -14,9 +14,9 @@ struct fork_moment fork_moment_now(void);
  * the moment has no `last_pid`, the answer is yes. */
 bool fork_moment_precedes(struct fork_moment moment, const struct process *process);
 
-/* Returns the relation between the caller of an UNLINK and a claim that another process has
- * created. The request must have its ancestors. `device` is the st_dev of the mount. */
+/* Returns the relation between the caller of an UNLINK and `needs->claim`, which another process
+ * has created. The request must have its ancestors. `device` is the st_dev of the mount. */
 enum claim_relation claim_relation_of(const struct node_request *request,
-                                      const struct claim_origin *claim, uint64_t device);
+                                      const struct node_needs *needs, uint64_t device);
 
 #endif

@@ -153,7 +153,7 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
         asked->moment = fork_moment_now();
     if (needs->claim.thread != 0 && asked->process.pid != 0) {
         asked->unlink.token = needs->claim.token;
-        asked->unlink.relation = claim_relation_of(asked, &needs->claim, io->device);
+        asked->unlink.relation = claim_relation_of(asked, needs, io->device);
     }
     if (needs->pid_namespace) {
         asked->pid_namespace =

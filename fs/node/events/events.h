@@ -350,8 +350,8 @@ struct claim_origin {
     struct process_id creator;
     uint32_t thread;
     struct fork_moment moment;
-    /* The st_ino of the claim's file. It is 0 if the file is also open in another way that /proc
-     * does not distinguish from the claim's descriptor. */
+    /* The st_ino of the claim's file. It is 0 if the file is open so many times that the claim's
+     * descriptor cannot be told from the others. */
     uint64_t ino;
     bool has_earlier_files; /* an earlier file of that name, with the same st_ino, may be open */
     bool is_writable;

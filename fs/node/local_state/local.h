@@ -181,10 +181,10 @@ void local__note_closed_claim(struct requests *requests, const struct handle *ha
  * not remove the next holder's claim. Call it when the holder unlinks the claim. */
 void local__note_unlinked_claim(struct requests *requests, const struct node_request *request,
                                 const struct handle *handle);
-/* Describes the handle's O_EXCL claim, so that the I/O layer can find out how a caller is related
- * to it. */
-struct claim_origin local__claim_origin(const struct requests *requests,
-                                        const struct handle *handle);
+/* Describes the handle's O_EXCL claim in `needs`, so that the I/O layer can find out how a caller
+ * is related to it. `needs->openers` gets the processes that have opened its file again. */
+void local__describe_claim(const struct requests *requests, const struct handle *handle,
+                           struct node_needs *needs);
 
 /* Who unlinks a name in a lock directory. */
 enum unlinker {

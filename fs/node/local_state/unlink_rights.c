@@ -10,6 +10,8 @@
  * next holder, which can even be another thread of the same process. The node therefore remembers
  * the former holders of each name. Their unlink is *late*: it succeeds, and ends no claim.
  */
+#include <assert.h>
+
 #include "local.h"
 
 /* Former holders */
@@ -55,22 +57,43 @@ static bool has_former_holder(const struct requests *requests, const struct node
 
 /* The current holder */
 
-/* A descriptor in /proc shows its file and whether it is writable, but not which open(2) it comes
- * from. It is therefore known to be the claim's only if no other open file looks the same. */
-struct claim_origin local__claim_origin(const struct requests *requests,
-                                        const struct handle *handle)
+/* Lists who has opened the claim's file again in the same mode. /proc shows a descriptor's file and
+ * mode, but not which open(2) it comes from, so the I/O layer has to rule these out. Returns false
+ * if there are too many. */
+static bool list_other_openers(const struct requests *requests, const struct handle *handle,
+                               struct node_needs *needs)
+{
+    const struct kernel_inode *file = tree_at(&requests->tree, handle->file);
+    const uint32_t others = (handle->is_writable ? file->writers : file->opens - file->writers) - 1;
+    if (others > LIMIT_LOST_OPENERS)
+        return false;
+    for (uint32_t slot = 1; needs->openers_count < others; slot++) {
+        assert(slot <= requests->handles.touched);
+        const struct handle *other = local__handle_at(requests, slot);
+        if (other != handle && handle_is_open(other) && other->file == handle->file &&
+            other->is_writable == handle->is_writable)
+            needs->openers[needs->openers_count++] = process_id_of(&other->opener);
+    }
+    return true;
+}
+
+void local__describe_claim(const struct requests *requests, const struct handle *handle,
+                           struct node_needs *needs)
 {
     const struct kernel_inode *file = tree_at(&requests->tree, handle->file);
     const struct kernel_inode *name = tree_at(&requests->tree, handle->inode);
-    const uint32_t alike = handle->is_writable ? file->writers : file->opens - file->writers;
-    return (struct claim_origin){.token = handle->create.token,
-                                 .creator = process_id_of(&handle->opener),
-                                 .thread = handle->create.thread,
-                                 .moment = handle->create.moment,
-                                 .ino = alike == 1 ? name->ino : 0,
-                                 /* Each file and each handle pins its name. */
-                                 .has_earlier_files = name->pins > file->pins + 1,
-                                 .is_writable = handle->is_writable};
+    assert(!needs->openers_count);
+    if (!handle->create.thread)
+        return;
+    needs->claim =
+        (struct claim_origin){.token = handle->create.token,
+                              .creator = process_id_of(&handle->opener),
+                              .thread = handle->create.thread,
+                              .moment = handle->create.moment,
+                              .ino = list_other_openers(requests, handle, needs) ? name->ino : 0,
+                              /* Each file and each handle pins its name. */
+                              .has_earlier_files = name->pins > file->pins + 1,
+                              .is_writable = handle->is_writable};
 }
 
 static enum claim_relation relation_to(const struct node_request *request,

@@ -82,7 +82,7 @@ static void describe_unlinked_claim(const struct requests *requests,
 {
     struct file_view file;
     if (request->op == NODE_OP_UNLINK && find_claim(requests, request, &file))
-        needs->claim = local__claim_origin(requests, local__own_handle(requests, &file));
+        local__describe_claim(requests, local__own_handle(requests, &file), needs);
 }
 
 static bool needs_ancestors(const struct requests *requests, const struct node_request *request)
