@@ -153,8 +153,8 @@ struct fuse_io {
     struct lineage lineage;
     char *mount_point; /* resolved path, without symlinks */
     char source[32];   /* the mount's source name in /proc/self/mountinfo */
-    int mount_id;      /* ID in the mount table, or FUSE_NO_MOUNT */
     uint64_t device;   /* device number of the mount; 0 if unknown */
+    int mount_id;      /* ID in the mount table, or FUSE_NO_MOUNT */
     bool mounted;
 
     bool init_seen;    /* the kernel's FUSE_INIT has been processed */
@@ -180,6 +180,8 @@ struct fuse_io {
     bool in_step;        /* currently inside `handler->event` */
     bool unmount_wanted; /* unmount as soon as `working` becomes false */
     uint64_t requests_read;
+    /* libfuse may be keeping up to this many interrupts of requests that were already answered. */
+    uint32_t late_interrupts;
     uint32_t late_replies; /* replies sent in this loop iteration to requests that had to wait */
     /* The last slot visited by the periodic scan for interrupted and deferred requests. The next
      * scan continues after it. */

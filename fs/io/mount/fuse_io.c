@@ -326,6 +326,10 @@ static void handle_request(struct fuse_io *io)
 {
     io->in_group = true;
     io->requests_handled++;
+    if (((const struct fuse_in_header *)io->buffer.mem)->opcode == FUSE_INTERRUPT)
+        io->late_interrupts++;
+    else if (io->late_interrupts > 0)
+        io->late_interrupts--;
     fuse_session_process_buf(io->session, &io->buffer);
     fuse_io__serve_due_slots(io);
 }

@@ -1,6 +1,7 @@
 /* Unmounts the filesystem, closes the FUSE session, and frees the I/O layer's state. */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <stdlib.h>
 #include <sys/mount.h>
 #include <unistd.h>
@@ -72,6 +73,24 @@ static void on_closed(uv_handle_t *handle)
         fuse_io__deallocate(io);
 }
 
+/* libfuse keeps an interrupt whose request is already answered, as happens with the FLUSH of a
+ * killed holder. It frees one such interrupt at each later request, but none when the session ends.
+ * So this feeds it fake STATFS requests, which op_statfs() only stores in `reviving`. */
+static void free_late_interrupts(struct fuse_io *io)
+{
+    for (; io->late_interrupts > 0; io->late_interrupts--) {
+        struct fuse_in_header request = {.len = sizeof request, .opcode = FUSE_STATFS};
+        struct fuse_slot slot = {.request = NULL};
+
+        io->reviving = &slot;
+        fuse_session_process_buf(io->session,
+                                 &(struct fuse_buf){.mem = &request, .size = sizeof request});
+        io->reviving = NULL;
+        if (slot.request)
+            fuse_reply_none(slot.request);
+    }
+}
+
 void fuse_io__unmount_now(struct fuse_io *io)
 {
     fuse_io__end_sharing(io);
@@ -87,6 +106,7 @@ void fuse_io__unmount_now(struct fuse_io *io)
         if (fuse_io__is_unanswered(&io->slots[i]))
             fuse_reply_err(io->slots[i].request, ECONNABORTED);
     }
+    free_late_interrupts(io);
     uv_close((uv_handle_t *)&io->readable, on_closed);
     uv_close((uv_handle_t *)&io->continuing, on_closed);
     uv_close((uv_handle_t *)&io->giving_back, on_closed);
