@@ -52,7 +52,7 @@ struct inflight_part {
     uint32_t run_ends_count;
     /* How many FORCE, DECLARE_DEAD and GIVE_BACK commands are in flight. */
     uint32_t forces;
-    uint64_t last_unlink_seq; /* the `seq` of this node's last UNLINK */
+    uint64_t last_unlink_seq; /* unused, but part of the checkpoint of release 0.11.0 */
     struct slab saved_chunks; /* storage for waiting read requests and the data of long writes */
     uint64_t ender_node;      /* the node on which `ender` runs */
     /* If the command being applied unlinks or revokes claims, this is the process that asked for

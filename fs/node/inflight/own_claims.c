@@ -8,7 +8,6 @@ static bool is_surely_own(const struct requests *requests, const struct claim_vi
     const struct handle *handle =
         claim->node == requests->step->config.id ? local__handle(requests, claim->handle) : NULL;
     return handle && !handle->commands && !local__may_be_releasing(requests, handle) &&
-           requests->inflight->last_unlink_seq <= session_applied_seq(requests->session) &&
            local__has_claim(requests, claim) &&
            session_lease_covers(requests->session, claim->ttl_ms);
 }

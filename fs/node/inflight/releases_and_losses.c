@@ -364,7 +364,6 @@ void inflight__forget_commands(struct requests *requests)
         local__handle_drop_unused(requests, handle);
     }
     requests->fcntl_requests = requests->inflight->forces = 0;
-    requests->inflight->last_unlink_seq = 0;
     local__recount_commands(requests);
 }
 

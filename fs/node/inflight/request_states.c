@@ -120,14 +120,6 @@ struct handle *inflight__count_command(struct requests *requests, const struct c
     return handle;
 }
 
-/* Records the sequence number of this node's latest UNLINK command. Other nodes may apply the
- * command before this node does, and so see earlier that the unlinked claim has ended. */
-static void note_unlink(struct requests *requests, const struct command *command)
-{
-    if (command->type == COMMAND_UNLINK)
-        requests->inflight->last_unlink_seq = command->seq;
-}
-
 int inflight__propose_when(struct requests *requests, struct command *command, bool is_release,
                            bool urgent)
 {
@@ -141,7 +133,6 @@ int inflight__propose_when(struct requests *requests, struct command *command, b
     }
     if (error)
         return error;
-    note_unlink(requests, command);
     struct handle *handle = inflight__count_command(requests, command, 1);
     if (handle)
         handle->commands++;

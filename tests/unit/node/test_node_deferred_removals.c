@@ -279,6 +279,20 @@ static void test_locked_by_holder(const char *text, bool closes_first, uint64_t 
               "the lock ends by a close or an expiry, but not by the removal");
 }
 
+static void test_locked_beside_unlinked_claim(void)
+{
+    const uint64_t inode = begin_held("7\n");
+    lock_file(N, inode);
+    nodes_mkdir(nodes, N, "other");
+    const uint64_t other = nodes_lock(nodes, N, "other");
+    ask(N, (struct node_request){
+               .op = NODE_OP_CREATE, .inode = other, .name = span_of("f"), .open.exclusive = true});
+    cut(N, 0);
+    tap_ok(!in(N, NODE_OP_UNLINK, other, "f"), "an O_EXCL claim is unlinked without a quorum");
+    tap_ok(shows_identity(N, inode) && !read_file(N, inode),
+           "a holder can check its locked lockfile while another claim is being unlinked");
+}
+
 static void test_locked_by_successor(const char *text)
 {
     const uint64_t inode = begin_held(text);
@@ -613,6 +627,7 @@ int main(void)
     test_both_write("host\ndate\n");
     for (int manner = 0; manner < 8; manner++)
         test_locked_by_holder(manner & 1 ? "7\n" : "", manner & 2, manner & 4 ? NODES_TTL_MS : 0);
+    test_locked_beside_unlinked_claim();
     test_locked_by_successor("7\n");
     test_locked_by_successor("");
     test_locked_in_root();
