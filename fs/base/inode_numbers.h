@@ -1,6 +1,7 @@
 /*
  * The inode numbers that stat(2) reports in st_ino. They are limited to 32 bits, because larger
- * numbers make stat(2) and readdir(3) fail in 32-bit programs without large-file support.
+ * numbers make stat(2) and readdir(3) fail in 32-bit programs without large-file support. Only the
+ * fake numbers of ino_fake() are larger.
  */
 #ifndef FS_BASE_INODE_NUMBERS_H
 #define FS_BASE_INODE_NUMBERS_H
@@ -13,13 +14,8 @@
 #define INO_FOLDED   UINT64_C(0x40000000) /* locks and ordinary files with large IDs */
 #define INO_NAMES    UINT64_C(0x80000000) /* files in lock directories */
 #define INO_CONTROLS UINT64_C(0xc0000000) /* control files */
-/* Files in lock directories that have been replaced: the file's name now refers to another
- * claim. */
-#define INO_REPLACED UINT64_C(0xe0000000)
-/* Fake inode numbers that are reported for lockfiles while there is no quorum. They keep a program
- * from concluding that a lockfile is still the one that it created. */
-#define INO_MASKED UINT64_C(0xf0000000)
-#define INO_END    UINT64_C(0xffffffff)
+#define INO_FAKE     UINT64_C(0xe0000000) /* the lower half of a fake number */
+#define INO_END      UINT64_C(0xffffffff)
 
 /* Maps `value` into the range from `first` to just below `end`. */
 static inline uint64_t ino_within(uint64_t first, uint64_t end, uint64_t value)
@@ -32,6 +28,24 @@ static inline uint64_t ino_within(uint64_t first, uint64_t end, uint64_t value)
 static inline uint64_t ino_of_id(uint64_t id)
 {
     return id < INO_FOLDED ? id : ino_within(INO_FOLDED, INO_NAMES, id);
+}
+
+/*
+ * Returns a fake number for the file whose true number is `ino`. It keeps a program that compares
+ * inode numbers from concluding that it still has its lock. Each `variant` gives a different one.
+ *
+ * The kernel remembers the last number that it was given, and shows that in /proc, where the fencer
+ * looks for the holders of a file. The upper half therefore contains the true number.
+ */
+static inline uint64_t ino_fake(uint64_t ino, uint64_t variant)
+{
+    return ino << 32 | ino_within(INO_FAKE, INO_END, variant);
+}
+
+/* Returns the true number of a lockfs file for which the kernel shows the number `shown`. */
+static inline uint64_t ino_true(uint64_t shown)
+{
+    return shown >> 32 ? shown >> 32 : shown;
 }
 
 #endif

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "fs/base/hash.h"
+#include "fs/base/inode_numbers.h"
 #include "fs/io/mount/process.h"
 #include "fs/io/os/compat.h"
 
@@ -225,7 +226,7 @@ static bool drop_claims_if_reused(void *context, uint32_t pid, const char *name)
         return false;
     for (uint32_t row = 1; row < table->rows_end; row++)
         if (fence_table_get(table, row, &fence) && fence.kind != FENCE_LOCKFILE &&
-            fence.inode == file.stx_ino && statfs(path, &status) == 0)
+            fence.inode == ino_true(file.stx_ino) && statfs(path, &status) == 0)
             fence_table_put(table, row, &(struct fence){0});
     return false; /* continue with the next descriptor */
 }

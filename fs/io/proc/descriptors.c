@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "finder_internal.h"
+#include "fs/base/inode_numbers.h"
 #include "fs/io/os/compat.h"
 
 static bool is_about_file(const struct fence *fence)
@@ -115,13 +116,15 @@ static uint64_t wanted_inode(const struct finder *finder, uint32_t task, uint32_
     const char *flags = strstr(text, "\nflags:");
     const char *inode = sizeof(long) < sizeof(uint64_t) ? NULL : strstr(text, "\nino:");
     if ((flags && (strtoul(flags + strlen("\nflags:"), NULL, 8) & O_PATH)) ||
-        (inode && !finder__is_wanted(finder, strtoull(inode + strlen("\nino:"), NULL, 10))))
+        (inode &&
+         !finder__is_wanted(finder, ino_true(strtoull(inode + strlen("\nino:"), NULL, 10)))))
         return 0;
     snprintf(path, sizeof path, "/proc/%u/fd/%u", task, fd);
     if (sys_statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &file) != 0 ||
         makedev(file.stx_dev_major, file.stx_dev_minor) != finder->device)
         return 0;
-    return finder__is_wanted(finder, file.stx_ino) ? file.stx_ino : 0;
+    const uint64_t number = ino_true(file.stx_ino);
+    return finder__is_wanted(finder, number) ? number : 0;
 }
 
 bool finder__is_still_open(const struct finder *finder, const struct descriptor *descriptor)

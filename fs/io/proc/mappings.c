@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "finder_internal.h"
+#include "fs/base/inode_numbers.h"
 
 struct finding {
     uint64_t pid;
@@ -46,7 +47,7 @@ static uint64_t inode_in(const char *line, uint64_t device)
         return 0;
     const unsigned high = (unsigned)strtoul(line, &end, 16);
     const unsigned low = *end == ':' ? (unsigned)strtoul(end + 1, &end, 16) : 0;
-    return makedev(high, low) == device ? strtoull(end, NULL, 10) : 0;
+    return makedev(high, low) == device ? ino_true(strtoull(end, NULL, 10)) : 0;
 }
 
 static void scan_process(const struct finder *finder, const struct entry *entry, int pipe)

@@ -72,8 +72,8 @@ static void reply_masked(struct requests *requests, const struct node_request *r
     struct node_reply reply = {.slot = request->slot, .type = NODE_REPLY_ATTR};
     struct node_attr *attr = &reply.attr;
     local__ordinary_attr(requests, id, attr);
-    attr->ino = ino_within(INO_MASKED, INO_END,
-                           attr->type == NODE_DIRECTORY ? id : ++requests->lockfiles->masked);
+    attr->ino =
+        ino_fake(attr->ino, attr->type == NODE_DIRECTORY ? id : ++requests->lockfiles->masked);
     attr->nlink = 1;
     attr->set_mtime_ns = 0;
     attr->mtime_ms = attr->ctime_ms = requests->step->own_wall_ms;
