@@ -317,6 +317,9 @@ void fuse_io__notify(struct fuse_io *io, int code, void *notice, size_t len);
 
 /* fuse_live_restart.c */
 
+/* Makes libfuse create a request object without involving the kernel, and stores it in
+ * `slot->request`, which stays unchanged if libfuse refuses. The caller must end the request. */
+void fuse_io__make_request(struct fuse_io *io, struct fuse_slot *slot);
 void fuse_io__checkpoint(struct fuse_io *io, struct checkpoint *checkpoint);
 void fuse_io__use_shared(struct fuse_io *io, struct shared_file *shared);
 /* Sends the replies that were held back, and stops using the shared file. From now on replies go

@@ -283,11 +283,9 @@ void fuse_io_commit(struct fuse_io *io)
 
 /* Taking over */
 
-/* Recreates libfuse's object for a request that the previous worker left unanswered, since libfuse
- * reports interrupts only for requests that it has seen. Only the request ID and the thread ID
- * matter, so this feeds libfuse a fake STATFS with the same two IDs. op_statfs() stores the new
- * object in the slot. */
-static void revive(struct fuse_io *io, struct fuse_slot *slot)
+/* Only the request ID and the thread ID matter, so this feeds libfuse a fake STATFS with the slot's
+ * two IDs. op_statfs() stores the new object in the slot. */
+void fuse_io__make_request(struct fuse_io *io, struct fuse_slot *slot)
 {
     struct fuse_in_header request = {
         .len = sizeof request, .opcode = FUSE_STATFS, .unique = slot->unique, .pid = slot->tid};
@@ -295,6 +293,13 @@ static void revive(struct fuse_io *io, struct fuse_slot *slot)
     fuse_session_process_buf(io->session,
                              &(struct fuse_buf){.mem = &request, .size = sizeof request});
     io->reviving = NULL;
+}
+
+/* Recreates libfuse's object for a request that the previous worker left unanswered, since libfuse
+ * reports interrupts only for requests that it has seen. */
+static void revive(struct fuse_io *io, struct fuse_slot *slot)
+{
+    fuse_io__make_request(io, slot);
     assert(slot->request);
     fuse_req_interrupt_func(slot->request, fuse_io__on_interrupt, slot);
     io->slots_used++;

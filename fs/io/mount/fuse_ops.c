@@ -264,7 +264,7 @@ static void op_statfs(fuse_req_t request, fuse_ino_t inode)
     struct node_event event = request_event(request, NODE_OP_STATFS, inode);
     const struct fuse_io *io = fuse_req_userdata(request);
 
-    /* A fake STATFS that recreates libfuse's request object after a live restart. */
+    /* A fake STATFS from fuse_io__make_request(), which only wants the request object. */
     if (io->reviving)
         io->reviving->request = request;
     else

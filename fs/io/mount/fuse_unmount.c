@@ -1,7 +1,6 @@
 /* Unmounts the filesystem, closes the FUSE session, and frees the I/O layer's state. */
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/fuse.h>
 #include <stdlib.h>
 #include <sys/mount.h>
 #include <unistd.h>
@@ -75,17 +74,13 @@ static void on_closed(uv_handle_t *handle)
 
 /* libfuse keeps an interrupt whose request is already answered, as happens with the FLUSH of a
  * killed holder. It frees one such interrupt at each later request, but none when the session ends.
- * So this feeds it fake STATFS requests, which op_statfs() only stores in `reviving`. */
+ * So this feeds it one fake request for each. */
 static void free_late_interrupts(struct fuse_io *io)
 {
     for (; io->late_interrupts > 0; io->late_interrupts--) {
-        struct fuse_in_header request = {.len = sizeof request, .opcode = FUSE_STATFS};
         struct fuse_slot slot = {.request = NULL};
 
-        io->reviving = &slot;
-        fuse_session_process_buf(io->session,
-                                 &(struct fuse_buf){.mem = &request, .size = sizeof request});
-        io->reviving = NULL;
+        fuse_io__make_request(io, &slot);
         if (slot.request)
             fuse_reply_none(slot.request);
     }
