@@ -101,7 +101,8 @@ void membership__own_key_stored(struct membership *membership, int error)
     step_node(membership, (struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
                                               .member_command = &withdraw_join_tokens});
     membership->rekey.stage = REKEY_OFFERS_KEY;
-    membership->rekey.end_ms = read_clock_ms(membership) + CONFIRM_MS;
+    membership->rekey.checked_ms = read_clock_ms(membership);
+    membership->rekey.end_ms = membership->rekey.checked_ms + CONFIRM_MS;
 }
 
 static bool has_confirmed(const struct membership *membership, const struct member *member)
@@ -186,6 +187,11 @@ void membership__advance_rekey(struct membership *membership)
     if (membership->rekey.stage != REKEY_OFFERS_KEY || is_stopping(membership))
         return;
     const uint64_t now_ms = read_clock_ms(membership);
+    /* The timer calls this once a second. After a longer gap this daemon was paused, and the
+     * silence of the others proves nothing, so the deadline is now. */
+    if (now_ms >= membership->rekey.checked_ms + 2 * (uint64_t)LIMIT_PING_MS)
+        membership->rekey.end_ms = now_ms;
+    membership->rekey.checked_ms = now_ms;
     if (!is_confirmed(membership, now_ms)) {
         if (now_ms >= membership->rekey.end_ms)
             finish(membership, true);

@@ -142,17 +142,17 @@ static void test_silent_members(void)
     site_close(site);
 }
 
-static void test_pause(void)
+static void test_pause(unsigned ms)
 {
     struct site *site = site_open_running(3, 0, 0);
     struct machine **m = site->machines;
     rekey(m[1]);
     machine_ping(m[1], m[2]);
     machine_ping(m[2], m[1]);
-    nodes_pass_at(site->nodes, 1, CONFIRM_MS);
+    nodes_pass_at(site->nodes, 1, ms);
     membership_timer(m[1]->run.membership);
     tap_equal(m[1]->run.task, TASK_FAILED,
-              "a voter that was paused does not take the others for silent");
+              "a voter that was paused for %u ms does not take the others for silent", ms);
     site_close(site);
 }
 
@@ -252,7 +252,8 @@ int main(void)
     test_member_that_cannot_store();
     test_switch_that_cannot_be_stored();
     test_silent_members();
-    test_pause();
+    test_pause(CONFIRM_MS);
+    test_pause(LIMIT_SILENT_MS);
     test_lying_learner();
     test_overlapping_changes(false);
     test_overlapping_changes(true);
