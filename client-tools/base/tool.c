@@ -132,7 +132,9 @@ const char *explain(int error)
     case EROFS:
         return "lockfsd is not running; start it, or run 'lockfs doctor' to find out why";
     case NO_CLUSTER_ERROR:
-        return NO_CLUSTER_REASON;
+        return "this machine belongs to no cluster, or waits to rejoin one, so it grants no locks. "
+               "On a new machine, run 'lockfs init' or 'lockfs join JOIN_TOKEN' as root. Otherwise "
+               "see 'lockfs doctor'";
     case ENOTTY:
         return "not on a lockfs filesystem";
     case PART_ONLY_ERROR:

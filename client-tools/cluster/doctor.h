@@ -159,7 +159,7 @@ enum severity {
     SEVERITY_FAULT,   /* locks fail or are unsafe, or a voter is missing */
 };
 
-enum { VERDICTS_MAX = 96, VERDICT_BYTES = 640 };
+enum { VERDICTS_MAX = 96, VERDICT_BYTES = 1024 };
 
 struct verdict {
     enum area area;

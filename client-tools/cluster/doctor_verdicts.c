@@ -113,6 +113,7 @@ static bool require_cluster(struct judge *judge)
         return true;
     add(judge, SEVERITY_UNCHECKED, "%s",
         facts->status.state == NODE_NO_CLUSTER   ? "there is no cluster yet"
+        : facts->status.state == NODE_RETIRED    ? "this node is retired"
         : facts->mount.state == MOUNT_NOT_WANTED ? "needs a mount: run this on another machine"
                                                  : "needs an answer from lockfsd");
     return false;
@@ -199,6 +200,24 @@ static const char *explain_no_cluster(const struct facts *facts)
     return "\non the first machine: lockfs init; on the others: lockfs join JOIN_TOKEN";
 }
 
+static void judge_retirement(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const struct retirement_text *text = retirement_text(facts->status.retirement);
+
+    if (facts->status.join == NODE_JOIN_REFUSED)
+        add(judge, SEVERITY_FAULT,
+            "%s refuses every lock: this node is retired because %s, and could not "
+            "rejoin\n" REJOIN_ADVICE "; for the reason, see: " READ_LOG,
+            facts->mount.point, text->reason);
+    else
+        add(judge, SEVERITY_FAULT,
+            "%s refuses every lock: this node is retired because %s\n"
+            "it rejoins once it reaches a quorum of other voters; if all of them have new "
+            "addresses, " REJOIN_ADVICE ". If there is no such quorum, %s",
+            facts->mount.point, text->reason, text->advice);
+}
+
 static void judge_answering_mount(struct judge *judge)
 {
     const struct facts *facts = judge->facts;
@@ -208,6 +227,8 @@ static void judge_answering_mount(struct judge *judge)
         add(judge, SEVERITY_FAULT,
             "%s refuses every lock, because this machine belongs to no cluster%s", point,
             explain_no_cluster(facts));
+    else if (facts->status.retirement)
+        judge_retirement(judge);
     else if (facts->status.state == NODE_DRAINING)
         add(judge, SEVERITY_FAULT,
             "%s grants no locks, because this node is being stopped or removed\n"

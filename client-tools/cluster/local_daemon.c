@@ -261,9 +261,9 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
     }
     resolve(mount ? mount : service.mount, daemon->mount);
     await_status(daemon->mount, &status);
-    daemon->state = status.state == NODE_UNREAD       ? DAEMON_ABSENT
-                    : status.state == NODE_NO_CLUSTER ? DAEMON_WAITS
-                                                      : DAEMON_SERVES;
+    daemon->state = status.state == NODE_UNREAD    ? DAEMON_ABSENT
+                    : is_placeholder(status.state) ? DAEMON_WAITS
+                                                   : DAEMON_SERVES;
     daemon->pid = (pid_t)status.pid;
     return daemon->state == DAEMON_ABSENT ? find_absent(daemon, ret_failure)
                                           : find_running(daemon, ret_failure);
@@ -372,7 +372,7 @@ static bool stop_worker(const struct local_daemon *daemon)
 
     for (; now_ms() - seen_ms < EXECUTE_MS; pause_for(DAEMON_POLL_MS)) {
         read_state(daemon, &status);
-        if (status.state == NODE_NO_CLUSTER)
+        if (is_placeholder(status.state))
             return true;
         if (status.pid <= 0)
             continue;
@@ -422,8 +422,7 @@ bool local_daemon_reaches_leader(const struct local_daemon *daemon, int64_t time
             return true;
         /* If the daemon still waits for a cluster, it was started with outdated options, so reload
          * it. */
-        if (!has_reloaded && now_ms() - began_ms > DAEMON_NOTICE_MS &&
-            status.state == NODE_NO_CLUSTER)
+        if (!has_reloaded && now_ms() - began_ms > DAEMON_NOTICE_MS && is_placeholder(status.state))
             has_reloaded = reload(status.pid);
         pause_for(DAEMON_POLL_MS);
     }

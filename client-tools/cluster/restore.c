@@ -128,7 +128,8 @@ static int print_next_steps(const struct local_daemon *daemon, bool was_done)
     else
         printf("It grants locks in %s.\n", daemon->mount);
     puts("For each other node, run 'lockfs member add' here, with --learner for a learner.\n"
-         "Then run 'lockfs join --force JOIN_TOKEN' on that node.");
+         "Then run 'lockfs join --force JOIN_TOKEN' on that node. If its lockfsd was started\n"
+         "by hand and has stopped as removed, start it again with '--join JOIN_TOKEN' instead.");
     return finish_output();
 }
 

@@ -49,14 +49,23 @@ static int choice_of(const char *text, const char *key, const char *words)
     return word_position(value, words);
 }
 
+static enum retirement retirement_of(const char *text)
+{
+    for (enum retirement cause = RETIREMENT_NONE + 1; cause < RETIREMENTS; cause++)
+        if (choice_of(text, "cause", retirement_text(cause)->name))
+            return cause;
+    return RETIREMENT_NONE;
+}
+
 void node_status_parse(const char *text, struct node_status *ret_status)
 {
     *ret_status = (struct node_status){
         .state = choice_of(text, "state",
                            "serving stalled full disk_full voters_full quarantined draining "
-                           "failed " NO_CLUSTER_STATE),
+                           "failed " NO_CLUSTER_STATE " " RETIRED_STATE),
         .join = choice_of(text, "join",
                           JOIN_TRYING " " JOIN_REFUSED " " JOIN_UNFINISHED " " JOIN_REPLACING),
+        .retirement = retirement_of(text),
         .date = choice_of(text, "date", "unknown right wrong disputed"),
         .zone_loss = choice_of(text, "zone_loss", "survived fatal"),
         .leads = choice_of(text, "role", "leader") != 0,
@@ -111,6 +120,7 @@ const char *explain_state(enum node_state state)
         [NODE_DRAINING] = "this node is being stopped or removed, and waits for holders",
         [NODE_FAILED] = "lockfsd has failed: see its log",
         [NODE_NO_CLUSTER] = "there is no cluster yet: run 'lockfs init' or 'lockfs join'",
+        [NODE_RETIRED] = "this node is retired, and waits to rejoin: run 'lockfs doctor'",
     };
 
     return texts[state];

@@ -9,6 +9,7 @@
 
 #include "fs/base/limits.h"
 #include "fs/base/machine_tags.h"
+#include "fs/base/retirement.h"
 
 /* The order of the enums in this file must match the lists of words in node_status.c. */
 enum node_state {
@@ -22,6 +23,7 @@ enum node_state {
     NODE_DRAINING,
     NODE_FAILED,
     NODE_NO_CLUSTER,
+    NODE_RETIRED,
     NODE_OTHER, /* a state that this version of the tool does not know */
 };
 
@@ -48,6 +50,7 @@ struct node_status {
     enum node_state state;
     char state_name[16];
     enum node_join join;
+    enum retirement retirement; /* why the state is NODE_RETIRED */
     char version[64];
     char node[LIMIT_MEMBER_NAME_BYTES + 1];
     char leader[LIMIT_MEMBER_NAME_BYTES + 1];
@@ -88,6 +91,12 @@ void node_status_parse(const char *text, struct node_status *ret_status);
 int node_status_read(const char *mount, struct node_status *ret_status);
 /* Why a node in this state grants no locks, and what to do. Returns NULL if it grants them. */
 const char *explain_state(enum node_state state);
+
+/* Whether the daemon serves only its placeholder mount, and waits to become a member. */
+static inline bool is_placeholder(enum node_state state)
+{
+    return state == NODE_NO_CLUSTER || state == NODE_RETIRED;
+}
 
 enum fence_setting { FENCE_SETTING_NONE, FENCE_SETTING_OFF, FENCE_SETTING_ON, FENCE_SETTING_ALL };
 

@@ -291,6 +291,10 @@ int status_main(int argc, char *argv[])
         node_status_parse(text, &status);
         code = show_node(given, text, options.as_json ? NULL : &summary, options.verbose);
         free(text);
+        if (status.retirement)
+            return print_fatal(EXIT_UNAVAILABLE, RETIRED_FORMAT,
+                               retirement_text(status.retirement)->reason,
+                               retirement_text(status.retirement)->advice);
         if (status.state != NODE_NO_CLUSTER)
             return code;
         return print_fatal(EXIT_UNAVAILABLE, NO_CLUSTER_REASON);

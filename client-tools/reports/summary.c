@@ -130,7 +130,7 @@ void summary_read(const char *mount, char **status_text, struct summary *ret_sum
     char *later;
 
     node_status_parse(*status_text, &status);
-    const bool may_ask = status.state != NODE_STALLED && status.state != NODE_NO_CLUSTER;
+    const bool may_ask = status.state != NODE_STALLED && !is_placeholder(status.state);
     /* An idle node only notices that it has no quorum when a read like this times out. The status
      * is then read again. */
     const int holders = may_ask ? count_holders(mount) : -ENOTCONN;

@@ -11,6 +11,7 @@ enum exit_code {
     EXIT_WARNINGS = 1,       /* `lockfs doctor` found warnings, but no faults */
     EXIT_JOB_FAILED = 1,     /* `lockfs jobs NAME`: the job is overdue, or has failed */
     EXIT_CLUSTER_KEPT = 2,   /* `lockfsd --prepare`: the node continues with its present data */
+    EXIT_RETIRED = 3,        /* from a worker to its daemon, which then waits for a new id */
     EXIT_USAGE = 64,         /* wrong command line */
     EXIT_DAMAGED = 65,       /* a record of jobs or of the history is damaged */
     EXIT_NO_LOCK = 66,       /* the lock does not exist, or its name is invalid */

@@ -11,7 +11,7 @@
 #include "fs/daemon/config/config.h"
 
 /* An exit status that asks for another attempt. loop_run() returns it if the node was removed or
- * its data was rolled back, and starting again can solve the problem. loop_prepare() returns it if
+ * has just retired, and starting again can solve the problem. loop_prepare() returns it if
  * no member has answered an attempt to join (CONFIG_STEP_TRY). */
 #define LOOP_TRY_AGAIN EXIT_NOT_ACQUIRED
 

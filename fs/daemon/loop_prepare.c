@@ -3,7 +3,6 @@
  * data directory.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <string.h>
 #include <unistd.h>
@@ -16,14 +15,9 @@
  * or a negative errno. */
 static int peek_at_data(struct daemon *daemon)
 {
-    const int directory = open(daemon->config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (directory < 0)
-        return -errno;
-    daemon->data_dir = (struct data_dir){.directory = directory,
-                                         .lock_file = -1,
-                                         .is_invited = data_dir_is_invited(directory),
-                                         .is_replacing = data_dir_is_replacing(directory)};
-    return 0;
+    const int error = data_dir_peek(daemon->config->data, daemon->message, sizeof daemon->message,
+                                    &daemon->data_dir);
+    return !error && daemon->data_dir.directory < 0 ? -ENOENT : error;
 }
 
 /* Whether the node can still go back to its previous cluster: a replacement of its data has begun,
@@ -76,7 +70,7 @@ static int prepare_leave(struct daemon *daemon)
         error = loop__start_membership(daemon, MEMBERSHIP_LEAVE);
         data_dir_close(&daemon->data_dir);
     } else if (error != -ENOENT) {
-        report_answer("%s: %s", data, strerror(-error));
+        report_answer("%s", daemon->message);
     }
     if (error != -ENOENT)
         return error;

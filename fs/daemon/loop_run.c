@@ -95,8 +95,10 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
         if (daemon.inherits && !daemon.stopping)
             supervised_starts_over();
         const bool was_asked = daemon.stopping && daemon.exit_code == EXIT_DONE;
-        return end(&daemon, was_asked || daemon.exit_code == EXIT_REMOVED ? daemon.exit_code
-                                                                          : EXIT_UNAVAILABLE);
+        return end(&daemon,
+                   was_asked || daemon.exit_code == EXIT_REMOVED || daemon.exit_code == EXIT_RETIRED
+                       ? daemon.exit_code
+                       : EXIT_UNAVAILABLE);
     }
     daemon.serves = true;
     supervised_next_step(daemon.timer_at_ms);

@@ -43,7 +43,7 @@ enum peer_refusal {
     PEER_REFUSED_KEY = 7,        /* the keys seem to differ; local only, and not authenticated */
     PEER_REFUSED_REMOVED = 8,    /* the sender is no longer a member */
     PEER_REFUSED_YET = 9,        /* the sender is being admitted, and should retry */
-    PEER_REFUSED_CLONE = 10,     /* the sender is a clone of a running member */
+    PEER_REFUSED_CLONE = 10,     /* the sender's id is in use on another machine */
     /* The sender wants to join as a possible voter, but no probe has reached its port yet
      * (fs/io/net/peer_probe.h). The reason text is the address being probed, or empty if the hello
      * names none. */

@@ -10,8 +10,8 @@
 struct member_view {
     uint64_t id;
     uint64_t identity; /* random number that identifies the member's data directory */
-    /* Tells copies of that directory apart. It is 0 at first, and rises whenever a copy has
-     * replaced its original, as when a node is moved to another machine. */
+    /* Only release 0.11.0 sets and reads this. It is kept so that the nodes of both releases have
+     * the same state. */
     uint64_t generation;
     bool leaves;  /* the member is marked for removal */
     bool drains;  /* removal waits until its claims have ended or its heartbeats stop */
@@ -21,6 +21,9 @@ struct member_view {
     bool expired;        /* it is being removed because its heartbeats stopped, not on request */
     uint64_t replaces;   /* id of the member that this one replaces; 0: none */
     uint64_t join_token; /* number of the join token that it used; 0: none */
+    /* If it has replaced itself, the join token that its first predecessor used, and otherwise 0.
+     * It stays in the quota of that join token. */
+    uint64_t first_join_token;
     char address[LIMIT_ADDRESS_BYTES + 1];  /* empty if it listens on no port */
     char name[LIMIT_MEMBER_NAME_BYTES + 1]; /* unique; empty if not known yet */
     char version[LIMIT_VERSION_BYTES + 1];
@@ -30,6 +33,12 @@ struct member_view {
     char zone[LIMIT_ZONE_BYTES + 1]; /* empty if the member has reported no zone */
     bool stops;                      /* its daemon is stopping or has stopped */
 };
+
+/* The number of the join token to whose quota a learner's usage is charged. */
+static inline uint64_t member_charged_join_token(const struct member_view *member)
+{
+    return member->first_join_token ? member->first_join_token : member->join_token;
+}
 
 /* What a join token allows. The token's secret is not stored in the table (fs/io/net/join_token.h).
  */
@@ -67,6 +76,14 @@ bool lock_table_next_member(const struct lock_table *table, uint64_t after,
 /* Returns the highest id that a member has ever had. A node whose id is not above this one, and
  * which has no record, has left the cluster. */
 uint64_t lock_table_last_member(const struct lock_table *table);
+/*
+ * Checks whether the member `id` may replace itself with a new member (fs/base/own_join_token.h).
+ * Returns 0, or:
+ *   -EIDRM   it was removed, is leaving, or already has such a successor
+ *   -EBUSY   its own predecessor has not left yet; a learner could otherwise collect ids and quotas
+ *   -ENOENT  the id was never assigned, as far as this table knows
+ */
+int lock_table_check_self_replacement(const struct lock_table *table, uint64_t id);
 /* Returns the join token at index `place`, oldest first, or NULL after the last one. The token may
  * be used up or expired. */
 const struct join_token_terms *lock_table_join_token(const struct lock_table *table,

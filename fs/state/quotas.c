@@ -111,10 +111,10 @@ struct charged_user lock_table__sender_as(const struct applying *applying, uint3
     const struct member_view *learner = applying->learner;
     if (!learner)
         return (struct charged_user){.account = account};
-    return (struct charged_user){.account = account,
-                                 .learner = (uint16_t)(1 + learner->id % LIMIT_LEARNER_QUOTAS),
-                                 .join_token =
-                                     (uint16_t)(1 + learner->join_token % LIMIT_LEARNER_QUOTAS)};
+    return (struct charged_user){
+        .account = account,
+        .learner = (uint16_t)(1 + learner->id % LIMIT_LEARNER_QUOTAS),
+        .join_token = (uint16_t)(1 + member_charged_join_token(learner) % LIMIT_LEARNER_QUOTAS)};
 }
 
 struct charged_user lock_table__sender(const struct applying *applying)

@@ -1,139 +1,153 @@
 #!/usr/bin/python3 -B
-"""Tests a voter that starts from a copy of its data directory. Such a clone is dangerous, because it lacks the votes
-and acknowledgements that the voter has given since the copy was made."""
+"""A copy of a data directory never serves under the id of its original. It replaces the original if that is gone, and
+gives way if that still runs (rule C15)."""
 
+import glob
 import os
-import shutil
 
 import cluster_test as c
-import lockfs_test as t
+import fenced_test as f
+import supervised_test as s
+import virtual_machines as v
+from cluster_test import t
 
 
-def refused(cluster, victim, copy, what, why):
-    victim.kill()
-    shutil.rmtree(victim.data)
-    shutil.move(copy, victim.data)
-    cluster.isolate(victim)
-    for _ in range(3):  # which nobody hears of, and so do not make it a later one
-        victim.start()
-        victim.kill()
+def beside_the_original():
+    cluster = v.cluster(learners=1, unused=3)
+    _, _, voter, learner, of_voter, of_learner, backup = cluster
+    jobs = [f.Job(node, node.name) for node in (voter, learner)]
+    ids = [v.member_id(node) for node in (voter, learner)]
+    v.revert(of_voter, v.snapshot(voter))
+    v.revert(of_learner, v.snapshot(learner))
+    v.copy_files(v.snapshot(voter), backup)
+    of_voter.spawn()
+    of_learner.spawn("--join", voter.invite("add", "--learner"))
+    with backup.without_f():
+        code, said = backup.refused(timeout_s=60)
+    t.same((code, "still running on another machine" in said), (t.EXIT_REMOVED, True),
+           "a backup of a running voter is refused before it goes to the background")
+    t.same(of_voter.wait(), t.EXIT_REMOVED, "a clone of a running voter's machine gives way")
+    t.ok(v.serves(of_learner), "a clone of a running learner's machine joins as a new node with its join token")
+    t.same([job.state() for job in jobs], ["runs"] * 2, "the jobs of the originals keep running")
+    t.same([v.member_id(node) for node in (voter, learner)], ids, "the originals keep their ids")
+    t.ok(v.has_members(voter, *cluster.nodes[:4], of_learner), "the refused clones leave no member behind")
+
+
+def of_a_sole_voter():
+    cluster = v.cluster(voters=2, unused=1)
+    voter, spare, clone = cluster
+    image = v.snapshot(voter)
+    v.copy_files(image, clone)
+    t.same(clone.refused(timeout_s=60)[0], t.EXIT_REMOVED, "a spare refuses the copy of a voter that it hears")
+    v.revert(clone, image)
+    clone.spawn()
+    clone.says("still connected from another machine")
+    cluster.isolate(clone)
+    t.ok(not t.comes_true(lambda: s.starts(clone), 5), "a refused clone of the only voter does not serve when the spare falls silent")
     cluster.heal()
-    for turn in ("first", "second"):
-        code, said = victim.refused()
-        t.same((code, why in said, "must not vote again" in said), (t.EXIT_REFUSED, True, True),
-               "%s: refused, the %s time" % (what, turn))
+    t.same(clone.wait(), t.EXIT_REMOVED, "a clone of the only voter gives way")
+    t.ok(v.serves(voter) and v.serves(spare), "the only voter outlasts its clones")
 
 
-def with_a_later_start(cluster, victim):
-    copy = victim.data + ".copy"
-    last = victim.data + ".last"
-    victim.stop()
-    shutil.copytree(victim.data, copy)
-    victim.start()
-    cluster.wait_ready(victim)
-    victim.stop()
-    shutil.move(victim.data, last)
-    shutil.copytree(copy, victim.data)
-    with victim.without_f():
-        code, said = victim.refused()
-    t.same((code, "older copy" in said), (t.EXIT_REFUSED, True),
-           "a start without -f is told of a refusal before it goes to the background")
-    refused(cluster, victim, copy, "a copy from before the last start", "older copy")
-    t.ok(t.comes_true(lambda: any("older copy" in node.log() for node in cluster.others(victim))),
-         "another node logs that it has refused an older copy")
-    shutil.rmtree(victim.data)
-    shutil.move(last, victim.data)
-    victim.start()
-    cluster.wait_ready(victim)
-    t.ok(True, "the last data directory is taken back")
+def behind_one_broken_link():
+    """One voter does not hear the original, and it is the only one that the clone reaches."""
+    cluster = v.cluster(learners=1, unused=1)
+    *voters, original, clone = cluster
+    deaf = next(node for node in voters if node is not cluster.leader())
+    job, before = f.Job(original, "job"), v.member_id(original)
+    v.copy_files(v.snapshot(original), clone)
+    cluster.isolate(clone)
+    cluster.mend(clone, deaf)
+    cluster.cut(original, deaf)
+    clone.spawn()
+    t.wait_until(lambda: original.name in deaf.member("join-tokens")[1] or v.member_id(clone) != before, 60)
+    t.ok(not t.comes_true(lambda: v.member_id(clone) != before, 3), "a copy does not replace a node that the leader hears")
+    cluster.heal()
+    t.same((clone.wait(), job.state()), (t.EXIT_REMOVED, "runs"), "the copy gives way when the link is repaired")
 
 
-def clone_of_running(cluster, victim):
-    copy = victim.data + ".copy"
-    victim.stop_clock()
-    shutil.copytree(victim.data, copy)
-    victim.go_on()
-    cluster.wait_ready(victim)
-    return copy
+def moved():
+    cluster = v.cluster(unused=1)
+    first, second, old, new = cluster
+    old.stop()
+    cluster.wait_ready(old.start("--listen", "0.0.0.0:7222"))
+    v.lockfs(old, "lock", "--reason", "freeze", old.path("by-hand"))
+    v.reboot(old)
+    v.copy_files(old.data, new)
+    new.name = old.name
+    new.spawn()
+    t.ok(v.serves(new) and v.has_members(first, first, second, new), "a moved voter serves and votes under its name")
+    t.ok(v.member_id(new) > v.member_id(old), "a moved voter has a new id")
+    t.same(first.members()[new.name][3], new.address() + ":7222", "a moved voter keeps its port")
+    t.same(v.lockfs(new, "unlock", new.path("by-hand"))[0], 0, "a moved voter keeps its manual locks")
+    t.same(old.refused()[0], t.EXIT_REMOVED, "the old machine stops when it is switched on again")
+
+    job = f.Job(new, "job.lock", f.LOCKFILE)
+    f.wait_until_saved(job)
+    new.kill()
+    for name in glob.glob(new.data + "/log-*"):
+        os.unlink(name)
+    new.unmount()
+    new.spawn()
+    t.ok(v.serves(new), "a voter whose log is gone replaces itself")
+    t.wait_until(lambda: isinstance(c.tries(first.eye(), first.path("job.lock")), int), 90)
+    t.ok(job.state() != "runs", "the holder of a lockfile of the old id does not work once the lockfile has ended")
+    t.ok(f.become("ended", job), "the holder of a lockfile of the old id is killed")
+    first.eye().unlink(first.path("job.lock"))
 
 
-def with_later_entries(cluster, leader, victim):
-    """If a ping has reported the entry, a peer has recorded it, and the clone catches up. Otherwise it is refused."""
-    copy = clone_of_running(cluster, victim)
-    leader.eye().mkdir(leader.path("later"))
-    t.ok(t.comes_true(lambda: "later" in victim.ls()), "the voter has applied an entry since the copy was made")
-    victim.stop()
-    shutil.rmtree(victim.data)
-    shutil.move(copy, victim.data)
-    before = len(victim.log())
-    victim.spawn()
-    t.ok(t.comes_true(lambda: any(words in victim.said(before) for words in ("was rolled back", "must not vote again")), 60),
-         "a copy of the last start says that it lacks entries")
-    if "was rolled back" in victim.said(before):
-        t.ok(t.comes_true(lambda: t.outcome(victim.serves) is True and "later" in victim.ls(), 60),
-             "a copy that lacks entries serves once it has them again")
-    else:
-        t.same((victim.wait(), victim.refused()[0]), (t.EXIT_REFUSED,) * 2, "a copy that lacks entries stops for good")
-
-
-def start_clone(machine, copy):
-    """On the machine of a node, beside whatever runs there."""
-    os.makedirs(copy + ".mnt", exist_ok=True)
-    argv = [t.LOCKFSD, "-f", "--data", copy,
-            "--listen", "%s:%d" % (machine.address(), c.PORT + 1), copy + ".mnt"]
-    return c.Process(machine.init, argv, copy + ".log", machine.environment)
-
-
-def remove_copy(machine, copy):
-    machine.init.run_program(["umount", "-l", copy + ".mnt"])
-    shutil.rmtree(copy)
-
-
-def beside_the_node(cluster, victim):
-    """Somebody tries a backup, and it reaches the others."""
-    copy = clone_of_running(cluster, victim)
-    t.same((start_clone(victim, copy).wait(), "is still running" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
-           "a clone of a node that runs is refused, and stops")
-    t.ok(t.comes_true(lambda: any("is still running" in node.log() for node in cluster.others(victim))),
-         "another node logs that it has refused the clone")
-    t.ok(victim.lives(), "a refused clone does not end the original")
-    remove_copy(victim, copy)
-
-
-def with_a_stale_voter(cluster, victim, away, witness):
-    """The clone and a voter that was away are a majority, and neither has the last grants."""
+def with_a_stale_voter():
+    """The copy and a voter that was away would be a quorum, and neither has the last grants."""
+    cluster = v.cluster()
+    copied, away, informed = cluster
     away.kill()
-    cluster.wait_ready(victim, witness)
-    copy = clone_of_running(cluster, victim)
-    last = [c.token_at(witness) for _ in range(20)][-1]
-    victim.kill()
-    witness.kill()
-    shutil.rmtree(victim.data)
-    shutil.move(copy, victim.data)
+    cluster.wait_ready(copied, informed)
+    image = v.snapshot(copied)
+    last = [c.token_at(informed) for _ in range(20)][-1]
+    copied.kill()
+    informed.kill()
+    v.copy_files(image, copied)
     away.start()
-    victim.start()
-    t.wait_until(lambda: away.members()[victim.name][2] == "up")
-    t.same(c.tries(away.eye(), away.path("x")), "ETIMEDOUT", "a clone helps nobody to a majority")
-    witness.start()
-    cluster.wait_ready()
-    t.ok(c.token_at(victim) > last, "tokens grow when a voter returns that has all grants")
-    witness.kill()
-    cluster.wait_ready(victim, away)
-    witness.start()
-    cluster.wait_ready()
-    t.ok(True, "a clone counts for a majority once it has caught up")
+    copied.start()
+    t.ok(v.retires(copied, "copied"), "a copy that finds no quorum waits as retired")
+    t.same([c.tries(node.eye(), node.path("x")) for node in (away, copied)], ["ETIMEDOUT", "ENONET"],
+           "a copy helps nobody to a quorum, and refuses locks")
+    informed.start()
+    t.ok(v.serves(copied) and c.token_at(copied) > last, "the copy rejoins when a quorum returns, and tokens grow")
 
 
-def test():
-    cluster = c.Cluster(*c.QUICK, always=("--op-timeout", "2")).start()
-    cluster.leader().make_unlimited()
-    beside_the_node(cluster, cluster.followers()[0])
-    with_a_stale_voter(cluster, *cluster)
-    with_a_later_start(cluster, cluster.followers()[0])
-    # Until a peer records it, only the leader knows which entries a node has confirmed, so load must not cause an election.
-    cluster = c.Cluster("--ttl", "30", "--election-ms", "3000").start()
-    leader = cluster.leader()
-    with_later_entries(cluster, leader, cluster.others(leader)[0])
+def all_copied():
+    cluster = v.cluster()
+    first, second, third = cluster
+    last = c.token_at(first)
+    for node in cluster:
+        node.kill()
+    for node in cluster:
+        v.copy_files(node.data, node)
+        node.start()
+    t.ok(all(v.retires(node, "copied") for node in cluster), "three copies wait for the operator")
+    for command in ("status", "doctor"):
+        code, said = v.lockfs(first, command, first.mount)
+        t.ok(code != 0 and all(words in said for words in ("retired", "lockfs recover", "'original'")) and
+             "lockfs init" not in said, "lockfs %s explains a retired node" % command)
+    t.ok("is a copy" in first.cat("RETIRED"), "a file in the mount explains a retired node")
+    for node in (first, second):
+        os.unlink(node.data + "/original")
+    t.ok(all(v.serves(node) for node in cluster) and c.token_at(third) > last,
+         "the cluster serves once the file 'original' is removed on a quorum")
 
 
-t.main(test)
+def reloaded():
+    """A new machine ID has the same effect as this change of the file `identity`."""
+    cluster = v.cluster()
+    node = cluster.followers()[0]
+    job, before = f.Job(node, "job"), v.member_id(node)
+    os.utime(node.data + "/identity")
+    t.same(s.reload(node), 0, "a directory that has come to look like a copy can be reloaded")
+    s.crash(node)
+    t.ok(v.serves(node) and f.become("runs", job) and v.member_id(node) == before,
+         "neither that reload nor a crash of the worker costs the node its id or a lock")
+
+
+t.main(lambda: t.separately(beside_the_original, of_a_sole_voter, behind_one_broken_link, moved,
+                            with_a_stale_voter, all_copied, reloaded), limit_s=400)

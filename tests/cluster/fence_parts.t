@@ -14,16 +14,6 @@ TTL_S = 4 * t.SLOW
 OPTIONS = ("--ttl", str(TTL_S), *c.QUICK[2:])
 
 
-def is_saved(job):
-    with open(job.node.data + "/holders", "rb") as file:
-        content = file.read()
-    return any(content[:8]) and job.name.encode() in content
-
-
-def wait_until_saved(job):
-    t.wait_until(lambda: t.outcome(is_saved, job) is True)
-
-
 def is_logged(job):
     def lines():
         return job.node.eye().shell("%s/lockfs log %s" % (t.BUILD, job.node.mount)).stdout.splitlines()
@@ -66,7 +56,7 @@ def check_next_daemon(cluster):
     node = cluster.nodes[3]
     unlocked = f.Job(node, "unlocked", "exec 9>>$F; flock 9; sleep 0.3; flock -u 9; $WORK")
     job = f.Job(node, "outlives")
-    wait_until_saved(job)
+    f.wait_until_saved(job)
     node.kill()
     node.start()
     t.ok(f.become("ended", job) and job.is_reported("killed", "ended with lockfsd"),
@@ -102,11 +92,11 @@ def test():
     check_full_disk()
     lone = s.Lone(*OPTIONS).start()
     job = f.Job(lone, "alone")
-    wait_until_saved(job)
+    f.wait_until_saved(job)
     subprocess.run(["cp", "-a", lone.data, lone.data + ".copy"], check=True)
     said = lone.eye().shell("mkdir {1}.copy; {0} -f --unguarded --data {2}.copy {1}.copy".format(
         t.LOCKFSD, lone.mount, lone.data)).stderr
-    t.ok("is a clone" in said and job.state() == "runs", "a daemon on a copy of the data kills no holder of the original")
+    t.ok("is a copy" in said and job.state() == "runs", "a daemon on a copy of the data kills no holder of the original")
     lone.stop_clock()
 
     cluster = f.cluster(*OPTIONS, learners=1)

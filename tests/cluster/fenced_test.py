@@ -79,6 +79,16 @@ class Job:
         return t.comes_true(lambda: any(all(word in line for word in words) for line in self.node.log().splitlines()))
 
 
+def is_saved(job):
+    with open(job.node.data + "/holders", "rb") as file:
+        content = file.read()
+    return any(content[:8]) and job.name.encode() in content
+
+
+def wait_until_saved(job):
+    t.wait_until(lambda: t.outcome(is_saved, job) is True)
+
+
 def become(wanted, *jobs, timeout_s=30):
     """Whether all these jobs come to have this state."""
     if t.comes_true(lambda: all(job.state() == wanted for job in jobs), timeout_s):

@@ -63,13 +63,14 @@ def rolled_back(voter):
     clone = t.Node()
     node.pause()
     shutil.copytree(node.data, clone.data, dirs_exist_ok=True)
+    os.unlink(clone.data + "/original")  # as in an image of the whole disk
     voter.restart()
     clone.is_new = False
     grants(clone.start())
     clone.stop()
     snapshot(voter)
     node.resume()
-    t.ok(node.says("drops its log") and grants(node), "a learner that a clone has overtaken drops its log")
+    t.ok(node.says("is retired") and grants(node), "a learner that a clone has overtaken replaces itself")
     node.stop()
 
 

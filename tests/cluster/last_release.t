@@ -20,6 +20,7 @@ import cluster_test as c
 import fenced_test as f
 import revisions
 import supervised_test as s
+import virtual_machines as v
 from cluster_test import t
 
 NEW_TOOL = t.BUILD + "/lockfs"
@@ -244,6 +245,34 @@ def upgrade_with_stops(old_tool, old_daemon):
     c.check_equal(cluster)
 
 
+def copies_while_mixed(old_daemon):
+    """Release 0.11.0 runs a worker on a copy while it waits for the voters' consent."""
+    cluster = s.cluster(program=old_daemon)
+    first, old, moved = cluster
+    if first.state()["format"] != "15":
+        return
+    job = f.Job(first, "job")
+    os.utime(first.data + "/identity")
+    s.install(first, t.LOCKFSD)
+    t.same(s.reload(first), 0, "a directory that has come to look like a copy under the release is upgraded")
+    before = v.member_id(moved)
+    moved.stop()
+    v.copy_files(moved.data, moved)
+    moved.start().says("upgrade its lockfsd")
+    s.install(moved, t.LOCKFSD)
+    s.reload(moved)
+    t.ok(v.serves(moved) and v.member_id(moved) > before and v.has_members(old, *cluster),
+         "a copy that was waiting under the release gets a new id after a reload, beside a voter of the release")
+    t.ok(f.become("runs", job), "a holder keeps its lock through a move in a mixed cluster")
+    old.kill()
+    moved.kill()
+    first.kill()
+    cluster.always = ("--op-timeout", "2")
+    v.recover(first.start())
+    t.wait_until(lambda: first.state()["format"] != "15")
+    t.same(old.refused()[0], t.EXIT_REMOVED, "a voter of the release stops when it returns after a recovery")
+
+
 def refusals(old_daemon):
     old = s.Lone()
     s.install(old, old_daemon)
@@ -303,6 +332,7 @@ def test():
     upgrade_while_stopped(old_daemon)
     unlink_after_upgrade(old_daemon)
     upgrade_with_stops(old_tool, old_daemon)
+    copies_while_mixed(old_daemon)
 
     cluster = s.cluster("--fence", "on", program=old_daemon, learners=1)
     programs = [Programs(node, old_tool) for node in cluster]

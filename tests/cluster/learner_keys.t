@@ -12,7 +12,6 @@ from cluster_test import t
 # All daemons share the processors of one machine with a flood.
 SETTINGS = ("--ttl", "60", "--election-ms", "1500", "--heartbeat-ms", "200")
 GROWTH_MAX_KIB = 32 << 10
-LATER = ((4, 1000), (5, i.Fixed(b"a later ")))  # `starts` and `last_start` of a ClusterMember
 
 
 def address(number):
@@ -64,7 +63,7 @@ def posing(impostor, voter, learner):
     t.ok(impostor.connect().close().welcome, "a learner is accepted as itself")
     for role, victim in (("a voter", id_and_identity(voter)), ("another learner", id_and_identity(learner)),
                          ("a member that is not known yet", (999, impostor.identity))):
-        answers = [impostor.connect(*LATER, say=victim, **how).close().received
+        answers = [impostor.connect(say=victim, **how).close().received
                    for how in ({}, {"prove": victim[0]}, {"prove": victim[0], "as_learner": False})]
         t.same(answers, [b""] * 3, "a learner gets no answer when it poses as " + role)
 

@@ -75,7 +75,7 @@ def rolled_back(cluster, voter, node, clone):
     revert(node)
     node.unmount()
     node.spawn()
-    t.ok(starts_over(node, "drops its log"), "a learner whose disk was rolled back drops its log and catches up")
+    t.ok(t.comes_true(lambda: t.outcome(node.serves) is True, 60), "a learner whose disk was rolled back catches up")
     t.ok(c.token_at(node) > before, "tokens grow on a learner whose disk was rolled back")
 
     holder = node.agent()
@@ -86,8 +86,8 @@ def rolled_back(cluster, voter, node, clone):
     os.unlink(clone.data + "/original")
     clone.begun = True
     code, said = clone.refused(timeout_s=60)
-    t.same((code, "machines is a clone" in said), (t.EXIT_REFUSED, True),
-           "an old clone of a learner that runs is stopped")
+    t.same((code, "still running on another machine" in said), (t.EXIT_REMOVED, True),
+           "an old clone of a learner that runs is stopped, even with the same boot ID")
     t.same(c.held(holder, fd), number, "a learner keeps its claim when its clone is refused")
     holder.close(fd)
     shutil.rmtree(clone.data)

@@ -6,9 +6,9 @@ import os
 import pathlib
 import struct
 import time
-import uuid
 
 import cluster_test as c
+import virtual_machines as v
 import lockfs_test as t
 
 HEADER_BYTES = 4096
@@ -116,9 +116,7 @@ def boot(node, saved):
     """The files keep their inodes, as in a snapshot of a virtual machine."""
     for name, content in saved.items():
         pathlib.Path(name).write_bytes(content)
-    boot_id = "%s/%s" % (t.base(), uuid.uuid4())
-    t.put(boot_id, os.path.basename(boot_id) + "\n", t.PLAIN)
-    node.init.run("mount", "--bind", boot_id, "/proc/sys/kernel/random/boot_id")
+    v.new_boot_id(node)
     since = len(node.log())
     node.start()
     return since
@@ -138,11 +136,11 @@ def rolled_back(cluster):
     witness.start()
     cluster.mend(victim, witness)
     since = boot(victim, saved)
-    t.ok(says(victim, since, "this disk was rolled back"), "a peer reveals a rollback, also after its own restart")
-    t.ok(not t.comes_true(lambda: any(node.state()["role"] == "leader" for node in (victim, witness)), 2),
+    t.ok(says(victim, since, "is out of date, and is retired"), "a peer reveals a rollback, also after its own restart")
+    t.ok(not t.comes_true(lambda: witness.state()["leader"] != "-", 2),
          "the rolled-back voter and a peer that lacks a grant elect nobody")
     cluster.heal()
-    t.ok(says(victim, since, HAS_AGAIN), "the rolled-back voter catches up when the third one is reached")
+    t.ok(v.serves(victim) and v.has_members(victim, *cluster), "the rolled-back voter is replaced when the third one is reached")
     cluster.wait_ready()
     t.ok(grant(victim, "later")[1] > first, "the token of the hidden grant is not given again")
     holder.kill()

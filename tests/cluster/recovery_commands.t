@@ -72,6 +72,7 @@ def lost_quorum():
     is_refused(voter, "running on learner", "--others-stopped is refused while another node is connected",
                "recover", "--yes", "--others-stopped")
     t.same(held.poll(), None, "a refused recovery kills no holder")
+    learner.pause()
     code, said = lockfs(voter, "recover", answer="y\n")
     t.same((code, "join --force" in said, voter.process.poll()), (0, True, None),
            "lockfs recover keeps the daemon, and says what to do on the other nodes")
@@ -83,6 +84,8 @@ def lost_quorum():
     t.same((lockfs(voter, "recover", "--yes")[0], t.status(voter)["pid"]), (0, worker), "a repeated recovery changes nothing")
     t.same(t.run([t.LOCKFSD, "--reload", worker]).returncode, 0, "the old join token does not prevent a reload")
     t.ok(token(voter.restart()) > before, "the old join token does not prevent a start")
+    t.same(voter.member("rekey")[0], 0, "a recovered node can change its key, after which old nodes do not reach it")
+    learner.resume()
     forced_joins(voter, learner, lost)
     t.run(["umount", first.mount])
 

@@ -11,6 +11,7 @@ import os
 import shutil
 import signal
 
+import impostor
 from cluster_test import QUICK, t
 
 LOCKFS = t.BUILD + "/lockfs"
@@ -54,6 +55,7 @@ def each_step(node, make_words, wanted):
             shutil.rmtree(node.data, ignore_errors=True)
             shutil.copytree(node.data + ".saved", node.data)
             tokens = [take_token(node.start())]
+            keys = impostor.keys_in(impostor.stored_cluster(node))
             if not is_killed(argv, step):
                 t.ok(step > 30, "lockfs %s has more than 30 steps: %d" % (words[0], step - 1))
                 return
@@ -73,6 +75,9 @@ def each_step(node, make_words, wanted):
             t.same((code, locks, tokens, tokens[-1] > newest, is_kept), (0, wanted, sorted(set(tokens)), True, True),
                    "lockfs %s, killed at step %d%s: a second run finishes it, tokens grow, and the old data are kept"
                    % (words[0], step, " with the daemon" if kills_daemon else ""))
+            if words[0] == "recover":
+                t.same(impostor.keys_in(impostor.stored_cluster(node)), keys,
+                       "a recovery that is killed at step %d keeps the key, with which it stops old members" % step)
             newest = tokens[-1]
             node.stop()
 

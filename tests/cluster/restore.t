@@ -8,6 +8,7 @@ import subprocess
 import time
 
 import cluster_test as c
+import virtual_machines as v
 import lockfs_test as t
 
 numbers = []
@@ -73,6 +74,7 @@ def recovery(cluster):
     quarantine(three)
     grows(three, "recovered")
 
+    cluster.isolate(three)
     one.start()
     t.same(c.tries(one.eye(), one.path("old")), "ETIMEDOUT", "an old node that returns grants nothing")
     t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "an old node is no member of the recovered cluster")
@@ -81,7 +83,8 @@ def recovery(cluster):
 
 
 def old_majority_returns(cluster):
-    """Row 30 of tests/unit/node/README.md: the operator has ignored the warning of --recover."""
+    """Row 30 of tests/unit/node/README.md: the operator has ignored the warning of --recover, and the old nodes
+    cannot reach the recovered one."""
     one, _, three = cluster
     for node in cluster:
         node.start()
@@ -94,6 +97,7 @@ def old_majority_returns(cluster):
     grows(three, "beside a returned old majority")
     for node in cluster:
         node.kill()
+    cluster.heal()
 
 
 def copy_data(node):
@@ -113,8 +117,7 @@ def old_copies(cluster):
     for node in cluster:
         node.stop()
         copy_data(node)
-        cluster.start(node)
-    t.ok(all(node.says("is a clone") for node in cluster), "all nodes are moved, one at a time")
+        t.ok(v.serves(node.start()) and v.has_members(node, *cluster), "node %d of a restored cluster is moved" % node.number)
     for node in cluster:
         node.kill()
     for node in cluster:
@@ -126,9 +129,8 @@ def old_copies(cluster):
         put_back(node)
     for node in cluster:
         node.start()
-    t.ok(t.comes_true(lambda: all("both clones" in node.log() for node in cluster)),
-         "old copies of all nodes refuse each other")
-    t.same(c.tries(two.eye(), two.path("x")), "ETIMEDOUT", "old copies of all nodes grant nothing")
+    t.ok(all(v.retires(node, "copied") for node in cluster), "old copies of all nodes are retired")
+    t.same(c.tries(two.eye(), two.path("x")), "ENONET", "old copies of all nodes grant nothing")
     for node in cluster:
         node.kill()
     ended = time.time()
@@ -142,7 +144,7 @@ def old_copies(cluster):
          "a recovery raises the tokens by the age of the data too, so that a second one repeats none")
     two.stop()
     copy_data(two)
-    is_refused(two, "is a clone", "the only voter does not start on a copy")
+    is_refused(two, "is a copy", "the only voter does not start on a copy")
     is_refused(two, "abandon-", "--recover offers to recover a copy of a node that a recovery has made",
                "--recover", "--ignore-clock")
     os.unlink(two.data + "/original")

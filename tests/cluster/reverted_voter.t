@@ -1,55 +1,102 @@
 #!/usr/bin/python3 -B
-"""In a cluster of two nodes, only one votes. This tests what happens if a disk is rolled back to before the vote was
-handed over, so that each node believes that it is the only voter."""
+"""A voter whose machine was reverted to a snapshot retires as soon as a peer knows better, so that no token is repeated
+(rule C33)."""
 
 import os
-import shutil
 
+import cluster_test as c
+import supervised_test as s
+import virtual_machines as v
 from cluster_test import t
 
-ports = iter(range(7101, 7200))
+
+def in_turn():
+    cluster = v.cluster(learners=1)
+    *voters, learner = cluster
+    images = {node: v.snapshot(node) for node in cluster}
+    tokens = [c.token_at(node) for node in cluster]
+    before = v.member_id(learner)
+    v.revert(learner, images[learner])
+    t.ok(v.serves(learner.start()) and v.member_id(learner) == before, "a reverted learner catches up under its id")
+    for node in voters:
+        v.await_record(node, *cluster.others(node, learner))
+        before = v.member_id(node)
+        v.revert(node, images[node])
+        node.spawn()
+        t.ok(v.serves(node) and v.has_members(node, *cluster) and v.member_id(node) > before,
+             "the reverted voter %d replaces itself" % node.number)
+        tokens += [c.token_at(node), c.token_at(learner)]
+    t.same(tokens, sorted(set(tokens)), "tokens grow while all voters are reverted in turn")
+    v.revert(voters[0], images[voters[0]])
+    t.same(voters[0].refused()[0], t.EXIT_REMOVED, "a voter that is reverted again stops, although all its peers have new ids")
 
 
-def voters(node):
-    return [line.split()[0] for line in node.cat(".lockfs", "members").splitlines() if " voter " in line]
+def quorum_at_once():
+    cluster = v.cluster()
+    *reverted, survivor = cluster
+    images = [v.snapshot(node) for node in reverted]
+    last = [c.token_at(node) for node in cluster][-1]
+    for node in reverted:
+        v.await_record(node, survivor)
+    for node, image in zip(reverted, images):
+        v.revert(node, image)
+    for node in reverted:
+        node.spawn()
+    t.ok(all(v.retires(node, "outdated") for node in reverted), "two voters that are reverted at once both retire")
+    survivor.kill()
+    for node in reverted:
+        node.stop()
+        os.unlink(node.data + "/original")
+        node.start()
+    t.ok(all(v.retires(node, "outdated") for node in reverted),
+         "outdated voters stay retired without the peer that knew better, and without the file 'original'")
+    t.ok("lockfs recover" in v.lockfs(reverted[0], "doctor", reverted[0].mount)[1], "the doctor advises a recovery")
+    t.ok(v.recover(survivor.start())[0] == 0 and c.token_at(survivor) > last, "the advised recovery works, and tokens grow")
 
 
-def hand_over():
-    """Returns the machine that has stopped, with a snapshot from before, and the one that votes."""
-    old, new = (t.Node("--listen", "%s:%d" % (t.own_address(), next(ports)), "--name", name) for name in ("old", "new"))
-    new.start("--join", old.start().invite())
-    t.wait_until(lambda: t.run(["flock", "-n", new.path("x"), "true"]).returncode == 0, 60)
-    old.pause()
-    shutil.copytree(old.data, old.data + ".saved")
-    old.resume()
+def sole_voter():
+    """It elects itself before it hears anybody, and dies before a ping has reported its last grant."""
+    cluster = v.cluster(voters=2)
+    voter, spare = cluster
+    image = v.snapshot(voter)
+    last = c.token_at(spare)
+    v.revert(voter, image)
+    before = s.starts(voter)
+    voter.spawn()
+    t.ok(v.retires(voter, "outdated"), "the reverted voter of two nodes retires")
+    t.same(s.starts(voter), before, "the reverted voter does not serve before it has heard its spare")
+
+    v.revert(voter, image)
+    cluster.isolate(voter)
+    voter.start()
+    for number in range(50):
+        voter.eye().mkdir(voter.path("d%d" % number))
+    voter.kill()
+    voter.start()
+    cluster.heal()
+    t.ok(v.retires(voter, "outdated"), "later terms and a longer log do not hide a rollback")
+    t.ok("another one has newer data" in v.lockfs(voter, "recover", "--mount", voter.mount)[1],
+         "a recovery on the retired node warns of its data")
+    t.ok(spare.lives() and v.recover(spare)[0] == 0 and c.token_at(spare) > last, "the spare keeps the data for a recovery")
+    t.same(voter.wait(), t.EXIT_REMOVED, "the recovery removes the retired voter")
+
+
+def before_a_handover():
+    """Each of the two nodes then believes that it is the only voter."""
+    cluster = v.cluster(voters=2)
+    old, new = cluster
+    image = v.snapshot(old)
+    c.token_at(old)
+    v.await_record(old, new)
     old.stop()
-    t.ok(t.comes_true(lambda: voters(new) == ["new"]), "the only voter stops, and hands its vote over")
-    return old, new
-
-
-def is_refused(old, new):
-    """The snapshot of a disk keeps the inode and the times of the file `identity`."""
-    for name in set(os.listdir(old.data)) - {"identity"}:
-        os.unlink(os.path.join(old.data, name))
-    shutil.copytree(old.data + ".saved", old.data, ignore=shutil.ignore_patterns("identity"), dirs_exist_ok=True)
-    new.make_unlimited()
-    holder = t.Agent()
+    t.wait_until(lambda: new.voters() == [new.name])
+    holder = new.agent()
     fd = holder.acquire(new.unlimited("held"))
     token = holder.token_of(fd)
-    new.pause()  # meanwhile the log of the other one gets longer than it has ever been
-    old.start()
-    for number in range(100):
-        os.mkdir(old.path("d%d" % number))
-    new.resume()
-    stops = t.ok((old.wait(10), "must not vote again" in old.log()) == (t.EXIT_REFUSED, True),
-                 "the reverted machine stops, and says why")
-    t.same(t.outcome(holder.token_of, fd), token, "the other one keeps its lock")
-    holder.close(fd)
-    t.ok(stops and t.attempt(old).returncode == t.EXIT_REFUSED, "the reverted machine does not start again")
+    v.revert(old, image)
+    old.spawn()
+    t.ok(v.serves(old) and c.token_at(old) > token, "a voter that is reverted to before it gave up its vote replaces itself")
+    t.same(c.held(holder, fd), token, "the present voter keeps its lock")
 
 
-def test():
-    is_refused(*hand_over())
-
-
-t.main(test)
+t.main(lambda: t.separately(in_turn, quorum_at_once, sole_voter, before_a_handover), limit_s=400)

@@ -123,9 +123,9 @@ def cloned(node):
         t.note("this machine has no lasting machine-id")
         return
     write(node.data + "/original", re.sub("machine .*", "machine " + "0" * 32, original))
-    result = t.attempt(node)
-    t.same((result.returncode, "cloned from an image" in result.stderr), (t.EXIT_REFUSED, True),
-           "an image that has the data of a member is refused")
+    t.ok(node.start().says("comes from another machine") and grants(node) and t.comes_true(lambda: name_of(node) == "late"),
+         "an image that has the data of a stopped member takes its place")
+    node.stop()
 
 
 def cut_off(first):

@@ -56,7 +56,9 @@ def emptied():
     refused(node, "without the file 'cluster'", "'cluster' is gone")
     os.rename(t.base() + "/cluster", path)
     remove_log(node)
-    refused(node, "without its log", "must not vote")
+    result = t.attempt(node)
+    t.same((result.returncode, "must not vote" in result.stderr), (t.EXIT_REMOVED, True),
+           "a voter without its log cannot replace itself under the identity with which it has voted")
     os.remove(path)
     os.remove(os.path.join(node.data, "reserve"))
     refused(node, "that asks to join under the identity with which it has voted", "must not vote",

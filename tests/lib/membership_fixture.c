@@ -110,32 +110,56 @@ static struct membership_data get_data(void *context)
     return machine->data;
 }
 
+static bool write_fails(struct machine *machine)
+{
+    return machine->failing_write && --machine->failing_write == 0;
+}
+
+/* Takes the same steps as data_dir_finish_join(). */
+static int finish_join(struct machine *machine, bool keeps_file)
+{
+    machine->data.has_log = false;
+    if (!keeps_file)
+        machine->file.id = 0;
+    if (write_fails(machine))
+        return -EIO;
+    machine->former_identity = 0;
+    if (write_fails(machine))
+        return -EIO;
+    machine->data.is_clone = false;
+    return 0;
+}
+
 static int change_data(void *context, enum membership_change change)
 {
     struct machine *machine = context;
     struct membership_data *data = &machine->data;
     if (machine->change_error)
         return machine->change_error;
+    if (write_fails(machine))
+        return -EIO;
     switch (change) {
     case MEMBERSHIP_MARK_INVITED:
     case MEMBERSHIP_UNMARK_INVITED:
         data->is_invited = change == MEMBERSHIP_MARK_INVITED;
-        break;
-    case MEMBERSHIP_MARK_ORIGINAL:
-    case MEMBERSHIP_MARK_ROLLED_BACK:
-        data->is_clone = data->is_rolled_back = change == MEMBERSHIP_MARK_ROLLED_BACK;
-        break;
-    case MEMBERSHIP_DROP_LOG:
-        data->has_log = false;
+        if (!data->is_invited)
+            machine->successor = 0;
         break;
     case MEMBERSHIP_BEGIN_JOIN:
         data->is_invited = true;
         data->identity = 1000 + machine->site->random++;
         break;
+    case MEMBERSHIP_BEGIN_REPLACEMENT:
+        if (!machine->successor)
+            machine->successor = 1000 + machine->site->random++;
+        if (!machine->former_identity)
+            machine->former_identity = data->identity;
+        data->identity = machine->successor;
+        break;
+    case MEMBERSHIP_FINISH_REPLACEMENT:
     case MEMBERSHIP_FINISH_JOIN:
     case MEMBERSHIP_FINISH_JOIN_AND_DISCARD:
-        *data = (struct membership_data){.identity = data->identity, .is_invited = true};
-        break;
+        return finish_join(machine, change == MEMBERSHIP_FINISH_REPLACEMENT);
     }
     return 0;
 }
@@ -152,6 +176,8 @@ static int load(void *context, struct cluster *ret_cluster)
 static int write_file(struct machine *machine, const struct cluster *cluster)
 {
     machine->stores++;
+    if (write_fails(machine))
+        return -EIO;
     if (!machine->store_error)
         cluster_copy(&machine->file, cluster);
     return machine->store_error;
@@ -187,7 +213,7 @@ static bool write_join_token(void *context, struct join_token *join_token,
                              const struct peer_key *key, char ret_text[JOIN_TOKEN_BYTES])
 {
     (void)context;
-    (void)key;
+    memcpy(join_token->secret, key->bytes, PEER_KEY_BYTES);
     ret_text[0] = '\0';
     for (size_t i = 0; i < join_token->addresses_count; i++)
         append(ret_text, JOIN_TOKEN_BYTES, join_token->addresses[i].host, " ");
@@ -378,6 +404,8 @@ int machine_begin(struct machine *machine, enum membership_purpose purpose)
     assert(memory);
     free(machine->run.membership);
     memset(&machine->run, 0, sizeof machine->run);
+    if (machine->former_identity)
+        machine->data.identity = machine->former_identity;
     machine->config.join_token = &machine->join_token;
     machine->run.membership = membership_init(memory, &machine->config, &machine->io, machine);
     return membership_start(machine->run.membership, purpose);
@@ -392,12 +420,11 @@ int machine_start(struct machine *machine)
     assert(error <= 0);
     if (error)
         return error;
+    machine->run.node_config.boot_id[0] = machine->boot;
     membership_configure_node(membership, &machine->run.node_config);
     membership_attach(membership, server_of(machine)->node);
     machine->data.has_log = true;
     error = membership_check_log(membership);
-    if (!error)
-        error = membership_check_clone(membership);
     if (!error)
         error = membership_open(membership, message, sizeof message);
     return error ? error : membership_record_start(membership);
@@ -563,27 +590,28 @@ void machine_ping(struct machine *from, struct machine *to)
     machine_end_turn(to);
 }
 
-static struct span describe(const struct cluster *speaker, struct cluster_view view, uint64_t to)
+static struct span describe(const struct cluster *speaker, uint64_t to)
 {
     static char said[LIMIT_PEER_CARRIED_BYTES];
-    return (struct span){said, cluster_encode_hello(&scratch, speaker, view, to, said)};
+    const struct cluster_member *known = cluster_member(speaker, to);
+    const struct log_position progress = known ? known->progress : (struct log_position){0, 0};
+    return (struct span){
+        said, cluster_encode_hello(&scratch, speaker, speaker->boot, to, progress, said)};
 }
 
-enum peer_refusal machine_hear(struct machine *machine, const struct cluster *speaker,
-                               struct cluster_view view)
+enum peer_refusal machine_hear(struct machine *machine, const struct cluster *speaker)
 {
     const struct peer_hello hello = {.from = speaker->id,
                                      .to = machine->id,
                                      .learner = cluster_is_learner(speaker),
-                                     .carried = describe(speaker, view, machine->id)};
+                                     .carried = describe(speaker, machine->id)};
     return greet(machine, &hello).refusal;
 }
 
-void machine_hear_welcome(struct machine *machine, const struct cluster *speaker,
-                          struct cluster_view view)
+void machine_hear_welcome(struct machine *machine, const struct cluster *speaker)
 {
     const struct peer_welcome welcome = {.from = speaker->id,
-                                         .carried = describe(speaker, view, machine->id)};
+                                         .carried = describe(speaker, machine->id)};
     if (take_welcome(machine, speaker->id, &welcome))
         establish(machine, speaker->id);
 }
@@ -600,6 +628,7 @@ struct machine *site_add(struct site *site)
     site->machines[at] = machine;
     machine->site = site;
     machine->id = 1;
+    machine->boot = (uint8_t)at;
     machine->io = io;
     machine->config =
         (struct membership_config){.data = "DATA", .join_file = "", .listen = "", .address = ""};
@@ -629,7 +658,7 @@ static void make_data(struct machine *machine, uint64_t id, uint64_t first_learn
     for (uint64_t other = 1; other <= machine->site->members_count; other++) {
         struct cluster_member *member = &file->members[file->members_count];
         *member = (struct cluster_member){
-            .id = other, .identity = 100 + other, .starts = 1, .learner = other >= first_learner};
+            .id = other, .identity = 100 + other, .learner = other >= first_learner};
         snprintf(member->address, sizeof member->address, "10.0.0.%u%s", (unsigned)other,
                  member->learner ? "" : ":7101");
         if (other == id && !member->learner)

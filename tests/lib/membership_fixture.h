@@ -56,11 +56,15 @@ struct machine {
     struct join_token join_token;
     bool is_mute; /* site_run() does not deliver this machine's pings */
     bool was_probed;
+    uint8_t boot;
     int open_error;
     int random_error;
     struct daemon_run run; /* cleared by each start */
     /* The data directory. */
     struct membership_data data;
+    uint64_t successor;       /* the identity with which a retired directory asks for a new id */
+    uint64_t former_identity; /* the identity that is still stored meanwhile, or 0 */
+    unsigned failing_write;   /* if not 0, the n-th write from now on fails with EIO */
     int load_error;
     bool disk_hangs; /* background writes never complete */
     int store_error;
@@ -122,11 +126,9 @@ enum peer_refusal machine_dial(struct machine *from, struct machine *to);
 void machine_cut(struct machine *machine);
 /* Delivers the last ping, if there is one. */
 void machine_ping(struct machine *from, struct machine *to);
-/* Delivers a hello from a node whose state is `speaker` and `view`. */
-enum peer_refusal machine_hear(struct machine *machine, const struct cluster *speaker,
-                               struct cluster_view view);
+/* Delivers a hello from a node whose state is `speaker`. */
+enum peer_refusal machine_hear(struct machine *machine, const struct cluster *speaker);
 /* Delivers a welcome, the answer to a hello, from such a node. */
-void machine_hear_welcome(struct machine *machine, const struct cluster *speaker,
-                          struct cluster_view view);
+void machine_hear_welcome(struct machine *machine, const struct cluster *speaker);
 
 #endif

@@ -514,7 +514,7 @@ void nodes_drop_log(struct nodes *nodes, uint32_t at)
     free(server->snapshot.bytes);
     server->snapshot = (struct nodes_snapshot){0};
     server->term = server->durable_term = server->vote = server->durable_vote = 0;
-    server->dropped_log = true;
+    server->dropped_log = server->never_votes = true;
 }
 
 static void recover(struct nodes *nodes, struct nodes_server *server)
@@ -539,6 +539,11 @@ static void recover(struct nodes *nodes, struct nodes_server *server)
                                                       entry->type,
                                                       {entry->data, entry->len}}});
     }
+    if (server->high_water.term)
+        step(nodes, server,
+             &(struct node_event){
+                 .type = NODE_EVENT_RECOVERED_HIGH_WATER,
+                 .recovered_high_water = {server->high_water.index, server->high_water.term}});
     for (uint32_t row = 1; row < NODES_FENCES && !server->inherited; row++)
         node_add_fence(server->node, &server->fences[row]);
     memset(server->fences, 0, sizeof server->fences);
@@ -582,8 +587,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .members = members,
         .members_count = server->dropped_log ? 0 : nodes->count,
         .joins = server->dropped_log,
-        .dropped_log = server->dropped_log,
-        .has_booted = server->has_booted,
+        .never_votes = server->never_votes,
         .election_ms = NODES_ELECTION_MS,
         .heartbeat_ms = NODES_HEARTBEAT_MS,
         .max_drift_permille = NODE_MAX_DRIFT_PERMILLE_DEFAULT,
@@ -698,7 +702,6 @@ void nodes_roll_back(struct nodes *nodes, uint32_t at, uint32_t copy)
     struct nodes_server *to = nodes_at(nodes, at);
     assert(!to->node && !to->snapshot.index && !from->snapshot.index);
     to->boot++;
-    to->has_booted = true;
     to->term = to->durable_term = from->durable_term;
     to->vote = to->durable_vote = from->durable_vote;
     nodes__log_copy(&to->log, &from->durable);

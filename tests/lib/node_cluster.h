@@ -144,7 +144,8 @@ struct nodes_server {
     uint8_t boot;
     bool log_grows;
     bool dropped_log;
-    bool has_booted; /* tell the node at its next start that the machine has rebooted */
+    bool never_votes;
+    struct log_position high_water; /* reported at each start, unless it is zero */
     uint64_t term;
     uint64_t vote;
     struct nodes_log log; /* includes entries that are not durable yet */

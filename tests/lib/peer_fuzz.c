@@ -48,22 +48,20 @@ void fuzz_join_token(const uint8_t *data, size_t size)
     free(text);
 }
 
-static void judge(const struct peer_hello *hello, bool original_runs)
+static void judge(const struct peer_hello *hello)
 {
     static const struct cluster cluster = {
         .id = 1,
         .number = 1,
-        .members = {{.id = 1, .identity = 1}, {.id = 2, .identity = 2, .starts = 1}},
+        .members = {{.id = 1, .identity = 1}, {.id = 2, .identity = 2}},
         .members_count = 2};
     static struct cluster scratch;
     struct cluster_sender speaker;
     const struct cluster_member *member = &speaker.member;
     char reason[LIMIT_PEER_REASON_BYTES + 1];
-    if (cluster_check_hello(&scratch, &cluster, hello->from, original_runs, hello->carried,
-                            &speaker, reason, sizeof reason) == CLUSTER_FINE)
-        assert(
-            member->id == hello->from && !(original_runs && speaker.is_clone) &&
-            (member->id != 2 || (member->identity == 2 && (member->starts || member->generation))));
+    if (cluster_check_hello(&scratch, &cluster, hello->from, hello->carried, &speaker, reason,
+                            sizeof reason))
+        assert(member->id == hello->from && (member->id != 2 || member->identity == 2));
 }
 
 void fuzz_hello(const uint8_t *data, size_t size)
@@ -77,8 +75,7 @@ void fuzz_hello(const uint8_t *data, size_t size)
     /* Anything that decodes must also be safe to encode again. */
     if (peer_decode_hello(payload, FORMAT, &carried, &hello, &version) == PEER_DECODED) {
         (void)peer_encode_hello(&hello, buffer);
-        for (int runs = 0; runs <= 1; runs++)
-            judge(&hello, runs);
+        judge(&hello);
     }
     if (peer_decode_answer(payload, &carried, &answer))
         (void)peer_encode_answer(&answer, buffer);

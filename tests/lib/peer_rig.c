@@ -175,14 +175,15 @@ static void turn_end(void *context)
         peers_flush(node->peers);
 }
 
-/* Counts a hello from an unknown node, and leaves the answer at its default, a refusal. */
+/* Counts a hello from an unknown node, and refuses it. */
 static void stranger(void *context, const char *address, const struct peer_hello *hello,
                      struct peer_answer *answer)
 {
     struct rig_node *node = context;
     (void)address;
     node->hello = *hello;
-    (void)answer;
+    if (node->refuses)
+        answer->refusal = node->refuses;
     node->strangers++;
 }
 

@@ -35,7 +35,6 @@ static void init_core(struct cluster *cluster, struct cluster_server *server)
         .id = server->id,
         .members = server->founding ? cluster->members : NULL,
         .members_count = server->founding ? cluster->members_count : 0,
-        .has_booted = server->has_booted,
         .election_ms = CLUSTER_ELECTION_MS,
         .heartbeat_ms = CLUSTER_HEARTBEAT_MS,
         .chunk_bytes = CLUSTER_CHUNK_BYTES,

@@ -73,8 +73,7 @@ struct cluster_server {
     void *memory;
     struct raft *raft;
     bool started;
-    bool has_booted; /* tell the core at its next restart that the machine has rebooted */
-    bool cut;        /* all messages to and from this server are lost */
+    bool cut; /* all messages to and from this server are lost */
     uint64_t now_ms;
     struct cluster_log log; /* includes entries that are not durable yet */
     uint64_t commit;

@@ -377,22 +377,7 @@ static bool command_boot(struct script *script, struct cluster_server *server, c
         first <= server->disk.base || first > server->disk.last + 1)
         return false;
     server->disk.last = first - 1;
-    server->has_booted = true;
-    const bool is_accepted = cluster_restart(script->cluster, server, 0);
-    server->has_booted = false;
-    return is_accepted;
-}
-
-static bool command_recorded(struct script *script, struct cluster_server *server, char **words,
-                             size_t count)
-{
-    struct raft_event event = {.type = RAFT_EVENT_RECORDED_POSITION};
-
-    if (count != 3 || !parse_number(words[1], &event.recorded.index) ||
-        !parse_number(words[2], &event.recorded.term))
-        return false;
-    step(script, server, event);
-    return true;
+    return cluster_restart(script->cluster, server, 0);
 }
 
 static bool command_restart(struct script *script, struct cluster_server *server, char **words,
@@ -510,10 +495,6 @@ static bool run_disk(struct script *script, struct cluster_server *server, char 
         return command_lose_tail(script, server, words, count);
     } else if (strcmp(verb, "boot") == 0) {
         return command_boot(script, server, words, count);
-    } else if (strcmp(verb, "witnessed") == 0) {
-        return command_recorded(script, server, words, count);
-    } else if (strcmp(verb, "caught-up") == 0 && count == 1) {
-        step(script, server, (struct raft_event){.type = RAFT_EVENT_CAUGHT_UP});
     } else if (strcmp(verb, "disk") == 0) {
         return command_disk(script, server, words + 1, count - 1);
     } else if (strncmp(verb, "recover-", 8) == 0) {

@@ -96,13 +96,13 @@ int64_t root_submit(struct command command)
 void root_add_learner(uint64_t id, const char *only)
 {
     root_submit((struct command){.type = COMMAND_INVITE,
-                                 .invite.number = id,
+                                 .invite.number = 2 * id + 1,
                                  .invite.uses = 1,
                                  .invite.valid_ms = JOIN_TOKEN_FOR_EVER,
                                  .invite.learner = true,
                                  .invite.only = span_of(only)});
     root_submit((struct command){
-        .type = COMMAND_JOIN, .member.join_token = id, .member.identity = 10 + id});
+        .type = COMMAND_JOIN, .member.join_token = 2 * id + 1, .member.identity = 10 + id});
 }
 
 static uint64_t find_in(uint64_t directory, struct span name)

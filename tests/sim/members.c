@@ -195,7 +195,7 @@ static bool accepts_hello(const struct server *server, const struct server *from
     return has_address(from, server) &&
            (has_address(server, from) ||
             (server->state == SERVER_UP &&
-             node_accepts_stranger(node_kind_of(server)->node, from->id)));
+             !node_member_has_left(node_kind_of(server)->node, from->id)));
 }
 
 bool members_connect(const struct server *one, const struct server *other)
@@ -224,7 +224,7 @@ static void welcome(struct sim *sim, uint64_t id)
             continue;
         store_address(sim, id, voter);
         if (voter->state == SERVER_UP && node_kind_of(voter)->node != NULL &&
-            !node_accepts_stranger(node_kind_of(voter)->node, id))
+            node_member_has_left(node_kind_of(voter)->node, id))
             sim_fail(sim, SIM_LIVENESS, "server %" PRIu64 " would refuse the new member %" PRIu64,
                      voter->id, id);
     }

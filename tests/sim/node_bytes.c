@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "server_node.h"
 
@@ -164,22 +165,31 @@ struct blob *node_kind_save_old(struct sim *sim, const struct machine *machine)
     return blob;
 }
 
-struct blob *node_kind_snapshot(struct server *server)
+struct blob *node_kind_save(struct node *node, const struct machine *machine)
 {
-    struct node_server *own = node_kind_of(server);
     struct raft_member members[RAFT_MEMBERS_MAX];
+    const struct raft *raft = node_inspect_raft(node);
     struct node_cursor cursor = {.part = 0};
     char record[LIMIT_SNAPSHOT_RECORD_BYTES];
     struct records records = {NULL, 0, 0};
     size_t count;
     struct blob *blob;
 
-    for (size_t len; (len = node_save(own->node, &cursor, record)) > 0;)
+    for (size_t len; (len = node_save(node, &cursor, record)) > 0;)
         add_record(&records, (struct span){record, len});
-    count = raft_get_members_at(node_inspect_raft(own->node), own->machine.applied, members);
+    count = raft_get_members_at(raft, MIN(machine->applied, raft_get_last_index(raft)), members);
     assert(records.bytes != NULL); /* there is at least the record of the node itself */
-    blob = machine_save_with(&own->machine, members, count, records.bytes, records.size);
+    blob = machine_save_with(machine, members, count, records.bytes, records.size);
     free(records.bytes);
+    return blob;
+}
+
+struct blob *node_kind_snapshot(struct server *server)
+{
+    struct blob *blob = node_kind_save(node_of(server), &node_kind_of(server)->machine);
+    struct raft_member members[RAFT_MEMBERS_MAX];
+    size_t count;
+
     node_kind_members(blob, members, &count);
     if (!server->sim->options.daemons)
         oracle_restored(server, members, count); /* check the members that a restore would find */
@@ -196,6 +206,20 @@ static bool next_record(const uint8_t *bytes, size_t size, size_t *at, struct sp
     *ret_record = (struct span){(const char *)bytes + *at + sizeof(len), len};
     *at += sizeof(len) + len;
     return true;
+}
+
+void node_kind_load(struct node *node, const struct blob *blob)
+{
+    struct node_restoring restoring = {0};
+    size_t size;
+    const uint8_t *bytes = machine_saved_bytes(blob, &size);
+    struct span record;
+    bool good = true;
+
+    for (size_t at = 0; good && next_record(bytes, size, &at, &record);)
+        good = node_restore(node, &restoring, record);
+    good = good && node_is_restored(node, &restoring);
+    assert(good);
 }
 
 void node_kind_read(struct server *server, const struct blob *blob, size_t count)

@@ -84,7 +84,6 @@ struct node_server {
     struct node_removal removals[64];
     size_t removals_count;
     uint32_t format; /* newest data format that the daemon knows; 0: it announces none */
-    bool has_booted; /* the machine has rebooted since the node was last ready */
     /* The latest lease that the node has had. Its holders may rely on it even if the node does not.
      */
     struct {
@@ -112,6 +111,10 @@ bool node_kind_entry(struct sim *sim, uint64_t term, uint32_t type, struct span 
 struct message *node_kind_message(struct server *server, const struct raft_message *raft);
 struct message *node_kind_session(struct server *server, uint64_t to, struct span bytes);
 struct blob *node_kind_snapshot(struct server *server);
+/* Saves a node whose state is that of `machine`. */
+struct blob *node_kind_save(struct node *node, const struct machine *machine);
+/* Loads a snapshot into a node that belongs to no server. */
+void node_kind_load(struct node *node, const struct blob *blob);
 /* Produce the first snapshot of a cluster that starts with existing state, record by record or as a
  * blob. */
 void node_kind_each_old(const struct sim *sim, old_age_visitor *visitor, void *context);

@@ -371,7 +371,6 @@ static void carry(struct server *server, struct kept_action *kept)
         callers_reply(server, &action->reply);
         break;
     case NODE_ACTION_READY:
-        node_kind_of(server)->has_booted = false;
         callers_ready(server);
         break;
     case NODE_ACTION_LOST:

@@ -272,10 +272,17 @@ enum sim_exit {
     X(key_changes_failed, 3)                                                                       \
     X(key_changes_overlapping, 3)                                                                  \
     X(machines_locked_out, 3)                                                                      \
-    X(clones_started, 3)                                                                           \
-    X(clones_accepted, 3)                                                                          \
-    X(clones_refused, 3)                                                                           \
-    X(originals_refused, 3)                                                                        \
+    X(copies_started, 3)                                                                           \
+    X(nodes_retired, 3)                                                                            \
+    X(self_replacements, 3)                                                                        \
+    X(replacements_refused, 3)                                                                     \
+    X(clone_hellos_refused, 3)                                                                     \
+    X(ids_lost_on_full_disk, 3)                                                                    \
+    X(rejoins_by_hand, 3)                                                                          \
+    X(moves_confirmed, 3)                                                                          \
+    X(clusters_recovered, 3)                                                                       \
+    X(old_members_stopped, 3)                                                                      \
+    X(voters_cloned, 3)                                                                            \
     X(learners_reverted, 3)                                                                        \
     X(learners_cloned, 3)                                                                          \
     X(learners_started_over, 3)                                                                    \
@@ -286,9 +293,11 @@ enum sim_exit {
     X(deaths_at_write, 3)                                                                          \
     X(lies, 3)                                                                                     \
     X(grants, 3)                                                                                   \
-    X(recoveries, 3)                                                                               \
-    X(reversions_undetected, 0)                                                                    \
-    X(quorums_lost, 0)                                                                             \
+    X(runs_healed, 3)                                                                              \
+    X(runs_beyond_assumption, 0)                                                                   \
+    X(runs_excused, 0)                                                                             \
+    X(runs_with_old_quorum, 0)                                                                     \
+    X(runs_without_survivor, 0)                                                                    \
     X(steps, 1)                                                                                    \
     X(virtual_ms, 1)
 

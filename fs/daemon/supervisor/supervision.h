@@ -72,9 +72,9 @@ struct loss_signal {
 /* The disk work that a departing worker has already done, so that its successor can skip it. */
 struct handover {
     bool is_durable; /* all writes to the log and to the file `cluster` are synced */
-    /* The node's on-disk count of its starts has already been incremented, so the next worker need
-     * not increment it. */
-    bool start_is_counted;
+    /* The worker has taken part in its cluster. Only one of release 0.11.0 may not have done so,
+     * because it ran on a copied data directory. */
+    bool took_part;
     bool reserved[2];
 };
 

@@ -272,7 +272,7 @@ static void on_worker_ended(struct supervisor *self)
      * our child, its exit status is unknown and reads as 0, which counts as clean. */
     self->supervision->worker_has_quit =
         end == END_FINAL && self->ready_ms && !self->stops && status.si_status == EXIT_DONE;
-    if (end == END_FINAL && has_exited)
+    if (end == END_FINAL && has_exited && !(self->stops && status.si_status == EXIT_RETIRED))
         finish(self, (enum exit_code)status.si_status);
     else if (end == END_FINAL || (self->stops && !keeps_mount(self)))
         finish(self, self->stops ? EXIT_DONE : EXIT_FAILED);

@@ -8,6 +8,8 @@
  * If the options contain a join token, or one is added later, the daemon keeps trying to join by
  * itself. With --no-mount it waits in the same way, but without a mount.
  *
+ * A retired node (fs/base/retirement.h) also waits here, and keeps trying to replace itself.
+ *
  * `lockfs restore`, `recover` and `join` also use this state to get access to a running daemon's
  * data. They create a marker file in the data directory and stop the worker. The daemon then
  * re-executes itself and waits, so it keeps its PID, its options, and its place in a systemd unit
@@ -23,10 +25,14 @@
  * token. */
 void waiting_adapt_options(struct config *config);
 
-/* Whether the worker was stopped by `lockfs restore`, `recover` or `join`. Call this after the
- * worker has exited. If the result is true, the caller must re-execute the daemon, which will then
- * wait for the new cluster. */
-bool waiting_take_request(const struct config *config);
+/* Whether the worker was stopped by `lockfs restore`, `recover` or `join`, or is retired. Call this
+ * after the worker has exited with `code`. `has_quit` says that it had served, and then stopped
+ * cleanly. If the result is true, the caller must re-execute the daemon, which will then wait for
+ * the new cluster. */
+bool waiting_take_request(const struct config *config, enum exit_code code, bool has_quit);
+
+/* Looks into the data directory, without locking it, and returns whether and why it is retired. */
+enum retirement waiting_retirement(const struct config *config);
 
 /* Whether a start with these options must wait for a cluster. */
 bool waiting_is_needed(const struct config *config);

@@ -22,14 +22,15 @@
 enum { ROOT = FUSE_ROOT_ID, REASON, NODE, STATUS, INODES_END };
 
 static char status_text[128];
+static char reason_text[512];
 static time_t mounted_at;
 
-static const struct {
+static struct {
     fuse_ino_t parent;
     const char *name;
     const char *text; /* file content; NULL for a directory */
 } inodes[INODES_END] = {
-    [REASON] = {ROOT, "NO-CLUSTER-YET", "lockfs: " NO_CLUSTER_REASON "\n"},
+    [REASON] = {ROOT, NULL, reason_text},
     [NODE] = {ROOT, ".lockfs", NULL},
     [STATUS] = {NODE, "status", status_text},
 };
@@ -142,11 +143,20 @@ static void op_setlk(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info
     op_getlk(request, inode, file, lock);
 }
 
-void refusing_mount_set_join(const char *join)
+void refusing_mount_set_status(const char *join, enum retirement cause)
 {
+    const struct retirement_text *retired = cause ? retirement_text(cause) : NULL;
+
     snprintf(status_text, sizeof status_text,
-             "version " LOCKFS_VERSION "\nstate " NO_CLUSTER_STATE "\npid %d\n%s%s%s",
+             "version " LOCKFS_VERSION "\nstate %s%s\npid %d\n%s%s%s",
+             retired ? RETIRED_STATE "\ncause " : NO_CLUSTER_STATE, retired ? retired->name : "",
              (int)getpid(), join ? "join " : "", join ? join : "", join ? "\n" : "");
+    inodes[REASON].name = retired ? "RETIRED" : "NO-CLUSTER-YET";
+    if (retired)
+        snprintf(reason_text, sizeof reason_text, "lockfs: " RETIRED_FORMAT "\n", retired->reason,
+                 retired->advice);
+    else
+        strcpy(reason_text, "lockfs: " NO_CLUSTER_REASON "\n");
 }
 
 /* The mount's source name in /proc/self/mountinfo. */
@@ -170,7 +180,7 @@ struct fuse_session *refusing_mount_open(const char *mount_point, char *message,
     struct fuse_args args = FUSE_ARGS_INIT(2, argv);
 
     mounted_at = time(NULL);
-    refusing_mount_set_join(NULL);
+    refusing_mount_set_status(NULL, RETIREMENT_NONE);
     snprintf(message, message_size, "see above");
     snprintf(source, sizeof source, "lockfs:%d%s", (int)getpid(),
              directory_is_closed(mount_point) ? CLOSED_SOURCE_SUFFIX : "");

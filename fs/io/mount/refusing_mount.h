@@ -9,6 +9,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "fs/base/retirement.h"
+
 struct fuse_session;
 
 /* Mounts the placeholder. On failure, returns NULL with the reason in `message`. */
@@ -16,8 +18,9 @@ struct fuse_session *refusing_mount_open(const char *mount_point, char *message,
                                          size_t message_size);
 
 /* Sets the `join` line of .lockfs/status, which shows the progress of joining, to one of the words
- * in fs/base/no_cluster.h. NULL removes the line. */
-void refusing_mount_set_join(const char *join);
+ * in fs/base/no_cluster.h. NULL removes the line. If there is a `cause`, the mount says that the
+ * node is retired, and not that it has no cluster. */
+void refusing_mount_set_status(const char *join, enum retirement cause);
 
 /* The descriptor that is readable when there is a request. */
 int refusing_mount_fd(struct fuse_session *session);

@@ -632,6 +632,20 @@ static const char *take_proof(const struct peer__connection *connection, struct 
     return NULL;
 }
 
+/* Refuses a node that does not know the cluster's format, or expects an earlier member at this
+ * address. If that node was removed, it is told so instead, because it may have no other way to
+ * find out. */
+static void refuse_outright(struct peer__connection *connection, const struct peer_answer *refusal)
+{
+    struct peers *peers = connection->peers;
+    const struct peer_hello hello = {.from = peer__tls_from(connection->tls), .to = peers->id};
+    struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
+    if (peers->handler->stranger && hello.from && hello.from != PEER_JOINING &&
+        !peer__find(peers, hello.from))
+        peers->handler->stranger(peers->context, connection->address, &hello, &answer);
+    refuse_unknown(connection, answer.refusal == PEER_REFUSED_REMOVED ? &answer : refusal);
+}
+
 static void on_hello(struct peer__connection *connection, struct span payload)
 {
     struct peers *peers = connection->peers;
@@ -651,7 +665,7 @@ static void on_hello(struct peer__connection *connection, struct span payload)
                  "format %u%s",
                  latest < peers->format ? "old" : "new", own, (unsigned)latest,
                  (unsigned)peers->format, latest < format_oldest ? ". " FORMAT_HOW_TO_MOVE : "");
-        refuse_unknown(connection, &refusal);
+        refuse_outright(connection, &refusal);
         return;
     case PEER_DECODED:
         break;
@@ -669,7 +683,7 @@ static void on_hello(struct peer__connection *connection, struct span payload)
         refusal.refusal = PEER_REFUSED_NOT_ME;
         snprintf(refusal.reason, sizeof refusal.reason, "this is node %llu, not node %llu", own,
                  (unsigned long long)hello.to);
-        refuse_unknown(connection, &refusal);
+        refuse_outright(connection, &refusal);
         return;
     }
     struct peer *peer = peer__find(peers, hello.from);

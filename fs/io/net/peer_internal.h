@@ -245,6 +245,8 @@ bool peer__tls_is_invited(const struct peer__tls *tls);
 uint64_t peer__tls_credential(const struct peer__tls *tls);
 /* The id of the learner that has opened the connection; 0 if no learner has. */
 uint64_t peer__tls_learner(const struct peer__tls *tls);
+/* The id that the dialling node has named in the handshake, or 0 if it used a join token. */
+uint64_t peer__tls_from(const struct peer__tls *tls);
 /* Whether the connection's pre-shared key was derived from a key that this node no longer has. */
 bool peer__tls_is_void(const struct peer__tls *tls);
 /* Encrypts `plain` for sending, and stores the number of bytes consumed in `ret_taken`. An

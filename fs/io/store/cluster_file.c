@@ -18,8 +18,18 @@ static const char beginning[] = {'l', 'o', 'c', 'k', 'f', 's', 'c', 'l'};
 
 int cluster_load(int directory, struct cluster *ret_cluster)
 {
+    return cluster_load_from(directory, "cluster", ret_cluster);
+}
+
+int cluster_store(int directory, const struct cluster *cluster)
+{
+    return cluster_store_as(directory, "cluster", cluster);
+}
+
+int cluster_load_from(int directory, const char *name, struct cluster *ret_cluster)
+{
     static char bytes[HEAD_BYTES + CLUSTER_BYTES + 2];
-    const int len = disk_read_file(directory, "cluster", bytes, sizeof bytes);
+    const int len = disk_read_file(directory, name, bytes, sizeof bytes);
     if (len < 0)
         return len;
     if (len < HEAD_BYTES || memcmp(bytes, beginning, sizeof beginning) != 0)
@@ -38,7 +48,7 @@ int cluster_load(int directory, struct cluster *ret_cluster)
     return 0;
 }
 
-int cluster_store(int directory, const struct cluster *cluster)
+int cluster_store_as(int directory, const char *name, const struct cluster *cluster)
 {
     /* The buffer cannot be static, because any thread may call this function. */
     char *bytes = malloc(HEAD_BYTES + CLUSTER_BYTES);
@@ -50,8 +60,7 @@ int cluster_store(int directory, const struct cluster *cluster)
     put32(bytes + 8, cluster->format ? cluster->format : format_oldest);
     put32(bytes + 12, (uint32_t)body);
     put32(bytes + 16, crc32c(0, bytes + HEAD_BYTES, body));
-    const int error =
-        disk_replace_file(directory, "cluster", "cluster.new", bytes, HEAD_BYTES + body);
+    const int error = disk_replace_file(directory, name, "cluster.new", bytes, HEAD_BYTES + body);
     free(bytes);
     return error;
 }

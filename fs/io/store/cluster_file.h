@@ -19,4 +19,8 @@
 int cluster_load(int directory, struct cluster *ret_cluster);
 int cluster_store(int directory, const struct cluster *cluster);
 
+/* The same for a file with another name. */
+int cluster_load_from(int directory, const char *name, struct cluster *ret_cluster);
+int cluster_store_as(int directory, const char *name, const struct cluster *cluster);
+
 #endif

@@ -466,6 +466,7 @@ static int invite(struct requests *requests, const struct node_request *request,
 {
     /* Derive the join token's number from the incarnation, which is this daemon's random ID. The
      * number only has to be unique, not secret. */
+    /* The number must be odd (fs/base/own_join_token.h). */
     const uint64_t number =
         hash_number(session_incarnation(requests->session) + session_seq(requests->session)) | 1;
     struct command command = {.type = COMMAND_INVITE,

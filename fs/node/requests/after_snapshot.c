@@ -351,6 +351,12 @@ bool requests_reconcile(struct requests *requests)
         session_incarnation_applied(requests->session, &begun);
         return !session.ended;
     }
+    /* A learner retires, whatever the cause. Another node may have the newest data, so it only
+     * stops. */
+    if (!same && requests->step->config.never_votes) {
+        step_fence(requests->step);
+        return true;
+    }
     if (!same) {
         step_fail(
             requests->step,

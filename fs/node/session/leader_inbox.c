@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/base/own_join_token.h"
 #include "session_internal.h"
 
 /* Records that a message has arrived from a session. If the session was suspected of being down, a
@@ -72,6 +73,17 @@ static bool is_late_lockfile(const struct session *session, const struct command
            lock_table_member(session->table, command->node)->leaves;
 }
 
+/* Whether a copy of a member wants to replace that member, although the leader hears from it. The
+ * admitting voter may merely have lost its own connection to the member (rule C15). */
+static bool replaces_running_member(const struct session *session, const struct command *command)
+{
+    const uint64_t id =
+        command->type == COMMAND_JOIN ? own_join_token_member(command->member.join_token) : 0;
+    const struct node_io_peer *peer = id ? step_io_peer(session->step, id) : NULL;
+    return id == session->step->config.id ||
+           (peer && peer->heard_ms && !step_unheard_ms(session->step, id));
+}
+
 /* Logs the next command of a session, or its refusal. Returns false if it must be sent again. */
 static bool log_command(struct session *session, const struct session_message *message,
                         struct lessee *lessee, const struct command *command)
@@ -89,6 +101,8 @@ static bool log_command(struct session *session, const struct session_message *m
         error = -EOPNOTSUPP;
     if (is_late_lockfile(session, command))
         error = -ENOLCK;
+    if (replaces_running_member(session, command))
+        error = -EBUSY;
     if (error == -EAGAIN) {
         await_room(session);
         return false;

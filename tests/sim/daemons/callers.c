@@ -47,35 +47,41 @@ static bool holds(const struct host *host, unsigned lock)
                host_now_ms(host) - host->run.step_ms;
 }
 
+/* A quorum of an abandoned cluster grants locks until it meets the recovered one, as `lockfs
+ * recover` warns. */
+static bool are_split(const struct host *host, const struct host *other)
+{
+    return host_is_abandoned(host) != host_is_abandoned(other) &&
+           host->sim->now_us < host->sim->site->old.leases_end_us;
+}
+
 static void check_exclusion(const struct host *host)
 {
     EACH_HOST (other, host->sim)
         require(host,
-                other == host || host->sim->site->may_have_lost_entries ||
-                    !holds(other, host->run.caller.lock),
+                other == host || are_split(host, other) ||
+                    assumed(host->sim, !holds(other, host->run.caller.lock)),
                 "grants a lock that machine %" PRIu64 " holds", other->server->id);
 }
 
 static void check_token(struct host *host, uint64_t token)
 {
-    struct site *site = host->sim->site;
+    struct cluster_history *history = host_history(host);
 
     if (host->run.is_dying)
         return;
     trace_say(host->sim, host->server, "grants lock %llu with token %llu", host->run.caller.lock,
               token, 0);
-    /* An undetected rollback of a voter can lose log entries, so their tokens may be granted
-     * again. */
-    const bool may_repeat = site->may_have_lost_entries;
-    require(host, token > host->run.caller.floor || may_repeat,
+    require(host, assumed(host->sim, token > host->run.caller.floor),
             "grants token %" PRIu64 " after %" PRIu64, token, host->run.caller.floor);
-    for (size_t i = 0; i < site->tokens_count && token <= site->token && !may_repeat; i++)
-        require(host, token != site->tokens[i], "grants token %" PRIu64 " again", token);
-    site->tokens = sim_grow(site->tokens, &site->tokens_capacity, site->tokens_count + 1,
-                            sizeof(*site->tokens));
-    site->tokens[site->tokens_count++] = token;
-    if (token > site->token)
-        site->token = token;
+    for (size_t i = 0; i < history->tokens_count && token <= history->token; i++)
+        require(host, assumed(host->sim, token != history->tokens[i]),
+                "grants token %" PRIu64 " again", token);
+    history->tokens = sim_grow(history->tokens, &history->tokens_capacity,
+                               history->tokens_count + 1, sizeof(*history->tokens));
+    history->tokens[history->tokens_count++] = token;
+    if (token > history->token)
+        history->token = token;
     host->served_us = host->sim->now_us;
     host->sim->stats->grants++;
 }
@@ -180,7 +186,7 @@ static void take_result(struct host *host, const struct node_reply *reply)
         caller->state = CALLER_WAITS;
         caller->inode = reply->inode;
         caller->handle = reply->handle;
-        caller->floor = host->sim->site->token;
+        caller->floor = host_history(host)->token;
         ask(host, SLOT_CALLER,
             (struct node_request){.op = NODE_OP_FLOCK,
                                   .inode = caller->inode,
@@ -267,7 +273,7 @@ static void finish_order(struct host *host)
     struct site *site = host->sim->site;
 
     if (run->replies[SLOT_OPERATOR].type != NODE_REPLY_ERROR && run->made_join_token.number != 0 &&
-        !run->is_dying) {
+        !run->is_dying && !host_is_abandoned(host)) {
         site->join_token = run->made_join_token;
         site->join_token_is_of_learner =
             strstr(run->order, "learner") || strstr(run->order, "ephemeral");
@@ -284,6 +290,8 @@ void callers_continue(struct host *host)
 {
     struct process_state *run = &host->run;
 
+    if (node_is_leader(host->base.node))
+        oracle_acts(host, NULL);
     if (run->order[0] && run->order_handle == 0)
         write_order(host);
     if (run->has_reply[SLOT_OPERATOR] && !awaits_answer(host))

@@ -74,12 +74,16 @@ static void take_drawn_key(struct host *host, const struct peer_key *key)
     observed->rekey_handle = host->run.order_handle;
 }
 
-/* Returns true if any machine uses this key. The only one that had switched to it may have been
- * destroyed since. */
+/* Returns true if any member uses this key. The only one that had switched to it may have been
+ * destroyed or removed since. */
 static bool is_in_use(struct sim *sim, uint64_t number)
 {
+    const struct host *best = recovery_best_informed(sim);
+
     EACH_HOST (host, sim)
-        if (host->data.has_file && host->data.file.keys.items[0].number == number)
+        if (host->data.has_file && !host_is_abandoned(host) &&
+            host->data.file.keys.items[0].number == number &&
+            !(best != NULL && node_member_has_left(best->base.node, host_id(host))))
             return true;
     return false;
 }
@@ -95,12 +99,16 @@ void oracle_keys_stored(struct host *host, const struct cluster *cluster)
         check_key_for(host, key, cluster->id);
         find(site, key->number)->stored_by |= bit(cluster->id);
     }
-    if (!host->data.has_file)
+    if (!host->data.has_file || host->data.file.id != cluster->id)
         return;
     const struct peer_keys *before = &host->data.file.keys;
     require(host, cluster->keys.items[0].number >= before->items[0].number,
             "stores an earlier key");
-    for (size_t i = 1; i < before->count; i++)
+    /* A key change does not wait for a learner, so one without room must give up its oldest offer.
+     */
+    const bool must_make_room = cluster_is_learner(cluster) && before->count == PEER_KEYS_MAX &&
+                                peer_keys_newest(&cluster->keys) > peer_keys_newest(before);
+    for (size_t i = must_make_room ? 2 : 1; i < before->count; i++)
         require(host,
                 before->items[i].number < cluster->keys.items[0].number ||
                     peer_keys_find(&cluster->keys, before->items[i].number) != NULL ||
@@ -115,7 +123,8 @@ void oracle_switch_begins(struct host *host, const struct cluster *cluster)
     const struct observations *observed = &host->run.observed;
     const struct known_key *key = find(host->sim->site, cluster->keys.items[0].number);
 
-    if (key == NULL || key->is_adopted || host->run.is_dying || host->sim->site->is_over)
+    if (key == NULL || key->is_adopted || host->run.is_dying || host->sim->site->is_over ||
+        host->data.file.keys.items[0].number == key->key.number)
         return;
     require(host, key->key.number == observed->offered_key,
             "is the first to use a key that it does not offer");

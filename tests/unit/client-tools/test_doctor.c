@@ -446,6 +446,27 @@ static void test_largest_cluster(void)
     expect(AREA_VOTES, SEVERITY_WARNING, "lockfs member remove member-3 member-5");
 }
 
+static void test_retired(void)
+{
+    static const char *const causes[RETIREMENTS] = {[RETIREMENT_COPIED] = "cause copied\n",
+                                                    [RETIREMENT_OUTDATED] = "cause outdated\n",
+                                                    [RETIREMENT_LOG_LOST] = "cause log_lost\n"};
+    for (enum retirement cause = RETIREMENT_COPIED; cause < RETIREMENTS; cause++) {
+        lose_daemon(MOUNT_ANSWERS);
+        strcpy(status, "state retired\njoin trying\n");
+        prepend(status, causes[cause]);
+        judge();
+        tap_ok(facts.status.state == NODE_RETIRED && facts.status.retirement == cause,
+               "the status of a retired node gives the cause %s", retirement_text(cause)->name);
+        /* The advice comes last, so it shows that the text is not cut off. */
+        memset(facts.mount.point, 'x', 200);
+        expect(AREA_MOUNT, SEVERITY_FAULT, retirement_text(cause)->advice);
+    }
+    lose_daemon(MOUNT_ANSWERS);
+    strcpy(status, "state retired\ncause copied\njoin refused\n");
+    expect(AREA_MOUNT, SEVERITY_FAULT, "could not rejoin");
+}
+
 int main(void)
 {
     become_healthy();
@@ -460,5 +481,6 @@ int main(void)
     test_fence();
     test_layers();
     test_largest_cluster();
+    test_retired();
     return tap_done();
 }

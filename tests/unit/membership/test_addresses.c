@@ -6,8 +6,6 @@
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 
-static const struct cluster_view of_three = {.term = 1, .voters = 3};
-
 static bool is(const char *text, const char *expected)
 {
     if (strcmp(text, expected) != 0)
@@ -26,7 +24,8 @@ static const char *found_at(struct site *site, uint64_t id, const char *said, co
     strcpy(speaker->address, said);
     const struct peer_hello hello = {
         .from = id,
-        .carried = {carried, cluster_encode_hello(&scratch, speaker, of_three, 1, carried)}};
+        .carried = {carried, cluster_encode_hello(&scratch, speaker, 0, 1,
+                                                  (struct log_position){0, 0}, carried)}};
     membership_hello(machine->run.membership, from, &hello, &answer);
     membership_ping(machine->run.membership, id, &(struct peer_ping){.applied = 0});
     return cluster_member(machine_cluster(machine), id)->address;
@@ -55,7 +54,7 @@ static void test_hellos(void)
 static bool redials(struct machine *machine, const struct machine *speaker)
 {
     const unsigned moves = machine->run.peers.moves;
-    machine_hear(machine, &speaker->file, of_three);
+    machine_hear(machine, &speaker->file);
     return machine->run.peers.moves > moves;
 }
 
@@ -65,31 +64,8 @@ static void test_redial(void)
     struct machine **m = site->machines;
     machine_start(m[1]);
     tap_ok(!redials(m[1], m[3]), "a hello does not disturb a connection that is being made");
-    machine_hear_welcome(m[1], &m[3]->file, of_three);
-    tap_ok(!redials(m[1], m[3]), "a hello does not end a connection to the original");
-    m[3]->file.is_clone = true;
-    machine_hear_welcome(m[1], &m[3]->file, of_three);
-    tap_ok(!redials(m[1], m[3]), "a clone's hello does not end a connection to that clone");
-    m[3]->file.is_clone = false;
-    tap_ok(redials(m[1], m[3]), "a clone that has become the original is dialled anew");
-    strcpy(m[3]->file.address, "10.0.0.50:0");
-    tap_ok(!redials(m[1], m[3]), "an original without a valid address is not dialled anew");
-    site_close(site);
-}
-
-/* Two clones of node 3 were accepted at the same time, and node 1 has dialled the one that
- * loses. */
-static void test_later_clone(void)
-{
-    struct site *site = site_open(3, 0, 0);
-    struct machine **m = site->machines;
-    machine_start(m[1]);
-    m[3]->file.is_clone = true;
-    machine_hear_welcome(m[1], &m[3]->file, of_three);
-    strcpy(m[3]->file.address, "10.0.0.50:1");
-    tap_ok(!redials(m[1], m[3]), "a second clone does not end the connection to the first");
-    machine_stored(m[3], 3)->generation++;
-    tap_ok(redials(m[1], m[3]), "a later generation ends the connection to an earlier one");
+    machine_hear_welcome(m[1], &m[3]->file);
+    tap_ok(!redials(m[1], m[3]), "a hello does not end a connection to a voter");
     site_close(site);
 }
 
@@ -124,7 +100,6 @@ int main(void)
 {
     test_hellos();
     test_redial();
-    test_later_clone();
     test_open();
     return tap_done();
 }

@@ -126,10 +126,9 @@ static void test_lost_data(void)
     site->nodes = nodes_open(3, 1, NODES_TTL_MS);
     nodes_crash(site->nodes, 3, true);
     nodes_lead(site->nodes, 1);
-    machine_stored(member, 3)->starts = machine_stored(member, 4)->starts = 0;
     for (uint64_t id = 5; id <= 7; id++)
-        file->members[file->members_count++] = (struct cluster_member){
-            .id = id, .identity = 100 + id, .starts = id == 5, .address = "10.0.0.9:7101"};
+        file->members[file->members_count++] =
+            (struct cluster_member){.id = id, .identity = 100 + id, .address = "10.0.0.9:7101"};
     machine_start(member);
     for (uint64_t id = 3; id <= 7; id++)
         admitted(member, id);
@@ -137,8 +136,6 @@ static void test_lost_data(void)
     tap_equal(join(member, 3), PEER_REFUSED_JOIN_TOKEN, "a voter does not join again");
     tap_equal(join(member, 4), PEER_REFUSED_JOIN_TOKEN,
               "a member with a session does not join again");
-    tap_equal(join(member, 5), PEER_REFUSED_JOIN_TOKEN,
-              "a member whose start is known does not join again");
     tap_equal(join(member, 6), PEER_REFUSED_JOIN_TOKEN, "a member with a name does not join again");
     tap_equal(join(member, 7), PEER_WELCOME, "a known member that has never run may ask again");
     site_close(site);
@@ -173,7 +170,8 @@ static const struct cluster_member *meet(const struct machine *machine, uint64_t
     strcpy(given.listen, "10.6.6.6:1");
     given.members[given.members_count++] = (struct cluster_member){
         .id = id, .identity = 666, .learner = learner, .address = "10.6.6.6:1"};
-    const size_t len = cluster_encode_hello(&scratch, &given, (struct cluster_view){0}, 1, carried);
+    const size_t len =
+        cluster_encode_hello(&scratch, &given, 0, 1, (struct log_position){0, 0}, carried);
     const struct peer_hello hello = {
         .from = id, .to = 1, .learner = learner, .carried = {carried, len}};
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};

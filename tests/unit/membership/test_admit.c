@@ -31,7 +31,7 @@ static struct site *open_site(void)
         (struct node_io_peer){.id = 1, .up = true, .identity = 101, .address = "10.0.0.1:7101"};
     site_run(site, LIMIT_PING_MS);
     invite(site, JOIN_TOKEN);
-    invite(site, JOIN_TOKEN + 1);
+    invite(site, JOIN_TOKEN + 2);
     return site;
 }
 
@@ -65,7 +65,7 @@ static void test_joins(void)
     join(site, JOIN_TOKEN, IDENTITY, address);
     tap_equal(join(site, JOIN_TOKEN, IDENTITY, address), PEER_WELCOME,
               "a node that has never run is welcomed when it asks again");
-    tap_equal(join(site, JOIN_TOKEN + 1, IDENTITY, address), PEER_REFUSED_JOIN_TOKEN,
+    tap_equal(join(site, JOIN_TOKEN + 2, IDENTITY, address), PEER_REFUSED_JOIN_TOKEN,
               "a member's identity gets no keys by another join token");
     site_close(site);
 }
@@ -81,7 +81,7 @@ static bool becomes_known(uint64_t from, uint64_t number, size_t missing_bytes)
     speaker.members[speaker.members_count++] =
         (struct cluster_member){.id = STRANGER, .identity = IDENTITY};
     const size_t len =
-        cluster_encode_hello(&scratch, &speaker, (struct cluster_view){0}, 1, carried);
+        cluster_encode_hello(&scratch, &speaker, 0, 1, (struct log_position){0, 0}, carried);
     hear(site,
          (struct peer_hello){.from = from, .to = 1, .carried = {carried, len - missing_bytes}});
     const bool is_known = cluster_member(cluster, STRANGER) != NULL;
@@ -103,17 +103,17 @@ static void test_hellos(void)
     struct cluster_sender sender;
     struct site *site = site_open_running(3, 0, 0);
     const struct cluster *own = machine_cluster(site->machines[1]);
-    const size_t len = cluster_encode_hello(&scratch, machine_cluster(site->machines[2]),
-                                            (struct cluster_view){0}, 1, carried);
-    tap_equal(cluster_check_hello(&scratch, own, 2, false, (struct span){carried, len}, &sender,
+    const size_t len = cluster_encode_hello(&scratch, machine_cluster(site->machines[2]), 0, 1,
+                                            (struct log_position){0, 0}, carried);
+    tap_equal(cluster_check_hello(&scratch, own, 2, (struct span){carried, len}, &sender, message,
+                                  sizeof message),
+              true, "a member's description of itself is accepted");
+    tap_equal(cluster_check_hello(&scratch, own, 3, (struct span){carried, len}, &sender, message,
+                                  sizeof message),
+              false, "no member may describe itself as another");
+    tap_equal(cluster_check_hello(&scratch, own, 2, (struct span){carried, len - 1}, &sender,
                                   message, sizeof message),
-              CLUSTER_FINE, "a member's description of itself is accepted");
-    tap_equal(cluster_check_hello(&scratch, own, 3, false, (struct span){carried, len}, &sender,
-                                  message, sizeof message),
-              CLUSTER_REFUSED, "no member may describe itself as another");
-    tap_equal(cluster_check_hello(&scratch, own, 2, false, (struct span){carried, len - 1}, &sender,
-                                  message, sizeof message),
-              CLUSTER_REFUSED, "a broken description is refused");
+              false, "a broken description is refused");
     site_close(site);
 }
 

@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <pb_encode.h>
+
 #include "fs/io/net/join_token.h"
 #include "fs/io/store/cluster_file.h"
 #include "fs/membership/cluster.h"
@@ -145,88 +147,33 @@ static void test_longest_address(void)
 static struct cluster scratch;
 static struct cluster_sender heard;
 
-static enum cluster_verdict hear_beside(const struct cluster *hearer, const struct cluster *speaker,
-                                        bool original_runs)
+static bool hear(const struct cluster *hearer, const struct cluster *speaker)
 {
     char said[LIMIT_PEER_CARRIED_BYTES];
-    const struct span bytes = {
-        said,
-        cluster_encode_hello(&scratch, speaker, (struct cluster_view){7, 3}, hearer->id, said)};
+    const struct span bytes = {said, cluster_encode_hello(&scratch, speaker, 0, hearer->id,
+                                                          (struct log_position){0, 0}, said)};
     if (memmem(said, bytes.len, "secret", 6))
         tap_ok(false, "a hello has no key in it");
-    return cluster_check_hello(&scratch, hearer, speaker->id, original_runs, bytes, &heard, message,
+    return cluster_check_hello(&scratch, hearer, speaker->id, bytes, &heard, message,
                                sizeof message);
-}
-
-static enum cluster_verdict hear(const struct cluster *hearer, const struct cluster *speaker)
-{
-    return hear_beside(hearer, speaker, false);
 }
 
 static void test_hellos(void)
 {
     struct cluster one = make(1);
     struct cluster two = make(2);
-    tap_equal(hear(&one, &two), CLUSTER_FINE, "the hello of a member is accepted");
-    tap_equal(hear(&one, &one), CLUSTER_REFUSED, "a hello with the receiver's own id is refused");
-    two.members[1].starts = 3;
-    tap_equal(hear(&one, &two), CLUSTER_FINE, "a hello from a later start is accepted");
-    two.members[1].last_start = 1;
-    for (uint64_t starts = 0; starts <= 2; starts++) {
-        two.members[1].starts = starts;
-        tap_equal(hear(&one, &two), CLUSTER_REFUSED_OUTDATED,
-                  "a hello from an earlier or another start is refused");
-        tap_equal(hear(&two, &one), CLUSTER_OUTDATED,
-                  "an outdated node learns so from a member's hello");
-    }
+    tap_equal(hear(&one, &two), true, "the hello of a member is accepted");
+    tap_equal(hear(&one, &one), false, "a hello with the receiver's own id is refused");
+    tap_equal(heard.member.starts, 2,
+              "a hello still has the start count that release 0.11.0 compares");
     two.number++;
-    tap_equal(hear(&two, &one), CLUSTER_REFUSED,
-              "a hello from another cluster does not make a node outdated");
+    tap_equal(hear(&two, &one), false, "a hello from another cluster is refused");
     two = make(2);
     two.members[1].identity++;
-    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "a hello from another data directory is refused");
-    tap_equal(hear(&two, &one), CLUSTER_REFUSED,
-              "a node with another data directory refuses the member too");
+    tap_equal(hear(&one, &two), false, "a hello from another data directory is refused");
+    tap_equal(hear(&two, &one), false, "a node with another data directory refuses the member too");
     one.members_count = 1;
-    tap_equal(hear(&one, &two), CLUSTER_FINE,
-              "the hello of a member that is not known yet is accepted");
-}
-
-static void test_clones(void)
-{
-    struct cluster one = make(1);
-    struct cluster two = make(2);
-    one.is_clone = two.is_clone = false;
-    tap_ok(hear_beside(&one, &two, true) == CLUSTER_FINE && !heard.is_clone,
-           "an original may connect a second time");
-    two.is_clone = true;
-    tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_clone,
-           "a node that was moved is accepted as a clone");
-    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_CLONE,
-              "a clone beside its original is refused");
-    two.members[1].starts--;
-    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_OUTDATED,
-              "an older copy is refused as outdated");
-    two.members[1].starts++;
-    one.is_clone = true;
-    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "a clone refuses another clone");
-}
-
-static void test_generations(void)
-{
-    struct cluster one = make(1);
-    struct cluster copy = make(2);
-    struct cluster original = make(2);
-    copy.members[1].generation = 5;
-    tap_ok(hear(&copy, &one) == CLUSTER_FINE && !heard.knows_generation && heard.view.term == 7 &&
-               heard.view.voters == 3,
-           "a clone sees that a member has not stored its generation");
-    one.members[1].generation = 5;
-    tap_ok(hear(&copy, &one) == CLUSTER_FINE && heard.knows_generation,
-           "a clone sees that a member has stored its generation");
-    original.members[1].starts += 100;
-    tap_equal(hear(&one, &original), CLUSTER_REFUSED_OUTDATED,
-              "a replaced original is refused, however often it has started");
+    tap_equal(hear(&one, &two), true, "the hello of a member that is not known yet is accepted");
 }
 
 static void test_keys(void)
@@ -277,15 +224,66 @@ static void test_join_token(void)
     tap_ok(!join_token_parse(text, &read), "a join token with one address too many is refused");
 }
 
+static void test_copy_of_older_release(void)
+{
+    const struct cluster one = make(1);
+    const struct cluster two = make(2);
+    char said[LIMIT_PEER_CARRIED_BYTES];
+    const size_t len =
+        cluster_encode_hello(&scratch, &two, 0, 1, (struct log_position){0, 0}, said);
+    pb_ostream_t more = pb_ostream_from_buffer((pb_byte_t *)said + len, sizeof said - len);
+    tap_ok(pb_encode_tag(&more, PB_WT_VARINT, lockfs_Cluster_is_clone_tag) &&
+               pb_encode_varint(&more, 1) &&
+               !cluster_check_hello(&scratch, &one, 2,
+                                    (struct span){said, len + more.bytes_written}, &heard, message,
+                                    sizeof message) &&
+               strstr(message, "upgrade"),
+           "a copy that runs release 0.11.0 is refused");
+}
+
+/* Recovers node 2 into `scratch`, with these values of --listen and --address. */
+static uint64_t recover(const char *listen, const char *address)
+{
+    struct cluster former = make(2);
+    strcpy(former.address, "old:7101");
+    cluster_clear(&scratch);
+    strcpy(scratch.listen, listen);
+    strcpy(scratch.address, address);
+    cluster_begin(&scratch, 555, &(struct cluster_seed){.number = 10});
+    return cluster_recover(&scratch, &former);
+}
+
+static void test_recovery(void)
+{
+    tap_equal(recover("", ""), 3, "a recovery finds the highest former id");
+    tap_ok(scratch.id == 2 && scratch.members_count == 1 && scratch.members[0].id == 2 &&
+               scratch.members[0].identity == 555,
+           "the survivor keeps its id, and is the only member");
+    tap_ok(scratch.number == 10 && memcmp(scratch.keys.items[0].bytes, "secret", 6) == 0,
+           "a recovered cluster has the old key and a new number");
+    tap_equal(cluster_retirement(&scratch, false, false), RETIREMENT_LOG_LOST,
+              "a recovered cluster needs its log");
+    tap_ok(!strcmp(scratch.listen, "127.0.0.1:7101") && !strcmp(scratch.address, "old:7101"),
+           "the survivor keeps its port and its address");
+    recover("127.0.0.1:9", "");
+    tap_ok(!strcmp(scratch.listen, "127.0.0.1:9") && !scratch.address[0],
+           "a survivor with another port drops its old address");
+    recover("", "new:7101");
+    tap_ok(!strcmp(scratch.address, "new:7101"), "a survivor can be given another address");
+    scratch.removed = scratch.outdated = true;
+    tap_equal(cluster_retirement(&scratch, true, false), RETIREMENT_NONE,
+              "a removed node does not count as retired");
+}
+
 int main(void)
 {
     test_file();
     test_most_members();
     test_longest_address();
     test_hellos();
-    test_clones();
-    test_generations();
     test_keys();
     test_join_token();
+    test_copy_of_older_release();
+    test_recovery();
     return tap_done();
 }

@@ -11,60 +11,6 @@ static void let_disk_go(struct machine *machine)
     machine_finish_writes(machine);
 }
 
-static void test_start(void)
-{
-    struct site *site = site_open_running(3, 0, 0);
-    struct machine **m = site->machines;
-    m[1]->disk_hangs = true;
-    tap_ok(!machine_sends(m[1], 2, RAFT_MESSAGE_VOTE) && machine_dial(m[1], m[2]) == PEER_WELCOME &&
-               m[1]->run.peers.raft_messages == 0 && machine_stored(m[2], 1)->starts == 1,
-           "a node neither votes nor announces its start before the count is durable");
-    let_disk_go(m[1]);
-    machine_dial(m[1], m[2]);
-    tap_ok(m[1]->run.peers.raft_messages == 1 && machine_stored(m[2], 1)->starts == 2,
-           "the vote follows the hello with the durable count");
-    site_close(site);
-}
-
-static void test_stop_during_start(void)
-{
-    struct site *site = site_open_running(3, 0, 0);
-    struct machine *machine = site->machines[1];
-    machine->disk_hangs = true;
-    machine_sends(machine, 2, RAFT_MESSAGE_VOTE);
-    membership_note_stop(machine->run.membership);
-    let_disk_go(machine);
-    tap_ok(!machine_sends(machine, 2, RAFT_MESSAGE_VOTE),
-           "a daemon that stops sends no vote to a member that does not know of its start");
-    site_close(site);
-}
-
-static void test_generation(void)
-{
-    struct site *site = site_open_running(3, 0, 0);
-    struct machine **m = site->machines;
-    struct machine *copy = site_clone(m[3]);
-    machine_start(copy);
-    machine_dial(copy, m[1]);
-    machine_dial(copy, m[2]);
-    copy->disk_hangs = true;
-    machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY);
-    machine_dial(copy, m[1]);
-    machine_dial(copy, m[2]);
-    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_CLONE_ANNOUNCES,
-              "voters that know the old generation of a clone do not count for its new one");
-    let_disk_go(copy);
-    m[1]->disk_hangs = true;
-    tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_CLUSTER &&
-               machine_dial(m[3], m[1]) == PEER_REFUSED_CLUSTER,
-           "a voter that is storing a generation accepts neither the clone nor its original");
-    let_disk_go(m[1]);
-    tap_ok(machine_dial(copy, m[1]) == PEER_WELCOME &&
-               machine_dial(m[3], m[1]) == PEER_REFUSED_OUTDATED,
-           "a voter that has stored the generation accepts the clone");
-    site_close(site);
-}
-
 static void test_keys(void)
 {
     struct site *site = site_open_running(2, 0, 0);
@@ -108,9 +54,6 @@ static void test_join_token(void)
 
 int main(void)
 {
-    test_start();
-    test_stop_during_start();
-    test_generation();
     test_keys();
     test_join_token();
     return tap_done();

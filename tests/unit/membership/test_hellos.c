@@ -5,256 +5,10 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/node/node_internal.h"
+#include "fs/state/saving/backup.h"
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
-
-static const struct cluster_view of_three = {.term = 1, .voters = 3};
-static const struct cluster_view of_nonvoter = {.term = 1};
-
-static bool is_refused_for_good(struct machine *machine)
-{
-    return machine->run.exit_code == EXIT_UNAVAILABLE && machine_start(machine) == -EBADMSG;
-}
-
-static void test_count_of_starts(void)
-{
-    struct site *site = site_open_running(3, 0, 0);
-    struct machine **m = site->machines;
-    tap_ok(machine_sends(m[1], 2, RAFT_MESSAGE_PRE_VOTE) && machine_stored(m[1], 1)->starts == 1,
-           "neither a hello nor a pre-vote counts a start");
-    tap_ok(!machine_sends(m[1], 2, RAFT_MESSAGE_VOTE) && machine_stored(m[1], 1)->starts == 2 &&
-               m[1]->run.peers.reconnects == 1,
-           "a start is counted before the first vote, which waits for a new hello");
-    machine_dial(m[1], m[2]);
-    tap_ok(m[1]->run.peers.raft_messages == 2 && machine_stored(m[2], 1)->starts == 2,
-           "the vote follows that hello, and the other member stores the count");
-    tap_ok(machine_sends(m[1], 2, RAFT_MESSAGE_VOTE) && machine_stored(m[1], 1)->starts == 2,
-           "a start is counted once");
-    m[3]->store_error = -ENOSPC;
-    tap_ok(machine_sends(m[3], 2, RAFT_MESSAGE_VOTE) && machine_dial(m[3], m[2]) == PEER_WELCOME &&
-               machine_stored(m[2], 3)->starts == 1,
-           "a node with a full disk takes part, and announces no start that it has not stored");
-    site_close(site);
-}
-
-static void test_older_original(void)
-{
-    struct site *site = site_open(3, 0, 0);
-    struct machine **m = site->machines;
-    machine_stored(m[2], 1)->starts = machine_stored(m[3], 1)->starts = 2;
-    for (size_t id = 1; id <= 3; id++)
-        machine_start(m[id]);
-    tap_ok(machine_dial(m[1], m[2]) == PEER_REFUSED_OUTDATED && machine_said(m[2], "older copy"),
-           "a hello from an earlier start is refused, and logged");
-    tap_ok(!m[1]->run.has_stopped && machine_said(m[1], "stays out of elections") &&
-               !machine_sends(m[1], 3, RAFT_MESSAGE_PRE_VOTE),
-           "an original that one voter calls outdated only abstains");
-    machine_dial(m[1], m[3]);
-    tap_ok(machine_said(m[1], "must not vote again") && is_refused_for_good(m[1]),
-           "an original stops for good when two voters know of a later start");
-    site_close(site);
-}
-
-static void test_forgotten_entries(void)
-{
-    struct site *site = site_open_running(3, 0, 0);
-    machine_act(site->machines[2], (struct node_action){.type = NODE_ACTION_OUTDATED});
-    tap_ok(is_refused_for_good(site->machines[2]),
-           "a voter that lacks what it has confirmed stops, and starts no more even if it meets "
-           "nobody");
-    site_close(site);
-}
-
-/* One member claims again and again that node 1 has started later. */
-static void test_wrong_member(uint64_t liar, const char *what)
-{
-    struct site *site = site_open_running(3, 1, 1);
-    struct machine **m = site->machines;
-    machine_stored(m[liar], 1)->starts = 100;
-    for (int i = 0; i < 3; i++)
-        machine_hear(m[1], &m[liar]->file, of_three);
-    tap_ok(machine_said(m[1], "older copy") && !m[1]->run.has_stopped,
-           "a voter logs that %s calls its data outdated, and runs on", what);
-    tap_equal(machine_sends(m[1], 2, RAFT_MESSAGE_PRE_VOTE), liar > 3,
-              "a voter abstains only for a voter, and its accuser is %s", what);
-    site_run(site, LIMIT_ABSTAIN_MS);
-    tap_ok(machine_sends(m[1], 2, RAFT_MESSAGE_PRE_VOTE) && machine_start(m[1]) == 0,
-           "a voter votes and starts again after %s has called its data outdated", what);
-    site_close(site);
-}
-
-/* A member refuses node 1 for long enough that the other members' pings can answer a question. */
-static void refuse_leader(struct site *site, uint64_t id)
-{
-    machine_hear(site->machines[1], &site->machines[id]->file, of_nonvoter);
-    site_run(site, 3 * (uint64_t)LIMIT_PING_MS);
-    machine_hear(site->machines[1], &site->machines[id]->file, of_nonvoter);
-}
-
-/* The last voter calls the first `accused` voters outdated, so they all abstain from elections. */
-static void test_refused_voters(uint32_t voters, uint32_t accused, bool transfers)
-{
-    struct site *site = site_open_running(voters, 0, 0);
-    struct machine **m = site->machines;
-    machine_cut(m[voters]);
-    for (uint32_t id = 1; id <= accused; id++)
-        machine_stored(m[voters], id)->generation = 5;
-    machine_start(m[voters]);
-    site_connect(site);
-    refuse_leader(site, voters);
-    tap_equal(machine_sends(m[2], 1, RAFT_MESSAGE_PRE_VOTE), accused < 2,
-              "node 2 campaigns only if it is not among the %u refused of %u voters", accused,
-              voters);
-    tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
-              "a leader %s leadership if %u of %u voters abstain",
-              transfers ? "transfers" : "keeps", accused, voters);
-    site_close(site);
-}
-
-/* One member has stored the generation of a clone of the leader, and that clone has failed. */
-static void test_refused_leader(uint64_t id, bool transfers, const char *what)
-{
-    struct site *site = site_open_running(3, 1, 1);
-    struct machine **m = site->machines;
-    machine_stored(m[id], 1)->generation = 5;
-    refuse_leader(site, id);
-    tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
-              "a leader that %s refuses as outdated %s leadership", what,
-              transfers ? "transfers" : "keeps");
-    m[1]->run.events = 0;
-    machine_hear(m[1], &m[id]->file, of_nonvoter);
-    tap_ok(!machine_stepped(m[1], NODE_EVENT_TRANSFER), "%s cannot cause a transfer at each hello",
-           what);
-    site_run(site, LIMIT_OUTDATED_TRANSFER_MS);
-    refuse_leader(site, id);
-    tap_equal(machine_stepped(m[1], NODE_EVENT_TRANSFER), transfers,
-              "a later refusal by %s has the same effect as the first", what);
-    site_close(site);
-}
-
-static void test_learner_meets_clone(void)
-{
-    struct site *site = site_open_running(3, 0, 1);
-    struct machine **m = site->machines;
-    struct machine *clone = site_clone(m[3]);
-    machine_stored(clone, 3)->generation = 5;
-    machine_start(clone);
-    machine_cut(m[3]);
-    machine_dial(m[4], clone);
-    tap_equal(machine_dial(m[4], m[3]), PEER_WELCOME,
-              "a learner that has met a failed clone still accepts the original");
-    clone->data.is_clone = false;
-    machine_start(clone);
-    machine_cut(m[3]);
-    machine_dial(m[4], clone);
-    tap_ok(machine_dial(m[4], clone) == PEER_WELCOME && machine_dial(m[4], m[3]) != PEER_WELCOME,
-           "a learner accepts only the clone once that has replaced the original");
-    site_close(site);
-}
-
-static void test_clone_replaces_original(void)
-{
-    struct site *site = site_open_running(3, 0, 0);
-    struct machine **m = site->machines;
-    struct machine *copy = site_clone(m[3]);
-    machine_start(copy);
-    machine_dial(copy, m[1]);
-    machine_act(copy, (struct node_action){.type = NODE_ACTION_SEND_SESSION,
-                                           .send_session = {1, {"x", 1}}});
-    tap_ok(!machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY) &&
-               !machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY) &&
-               !copy->run.peers.session_messages && machine_stored(copy, 3)->starts == 1,
-           "a clone that only one of the other voters knows sends nothing, and counts no start");
-    tap_equal(machine_dial(m[3], m[1]), PEER_WELCOME,
-              "the original comes back after a clone that was not accepted");
-    machine_dial(copy, m[2]);
-    tap_ok(!machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY) &&
-               machine_stored(copy, 3)->generation,
-           "a clone that both have accepted stores a new generation when a leader calls");
-    m[1]->store_error = -EIO;
-    tap_equal(machine_dial(copy, m[1]), PEER_REFUSED_CLUSTER,
-              "a voter that cannot store the generation refuses the clone");
-    m[1]->store_error = 0;
-    machine_dial(copy, m[1]);
-    tap_ok(!machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY),
-           "one voter that knows the generation is not enough");
-    machine_dial(copy, m[2]);
-    tap_ok(machine_sends(copy, 1, RAFT_MESSAGE_APPEND_REPLY) &&
-               !machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY),
-           "a clone that both know follows the leader, and does not vote");
-    membership_message(m[1]->run.membership, 3, (struct span){"x", 1});
-    tap_ok(machine_stepped(m[1], NODE_EVENT_CLONED), "the leader's node learns of the clone");
-    machine_act(copy, (struct node_action){.type = NODE_ACTION_READY});
-    tap_ok(!copy->data.is_clone && machine_sends(copy, 1, RAFT_MESSAGE_VOTE_REPLY),
-           "a clone with a session is the original");
-    tap_equal(machine_dial(m[3], m[1]), PEER_REFUSED_OUTDATED, "the former original is refused");
-    site_close(site);
-}
-
-static void test_clone_beside_original(uint64_t id, const char *what)
-{
-    struct site *site = site_open_running(3, 0, 1);
-    struct machine **m = site->machines;
-    struct machine *copy = site_clone(m[id]);
-    machine_start(copy);
-    machine_cut(m[id]);
-    site_connect(site);
-    tap_ok(machine_dial(copy, m[1]) == PEER_REFUSED_CLONE &&
-               machine_said(m[1], "is still running") && is_refused_for_good(copy),
-           "a clone of %s that runs is refused, and stops for good", what);
-    tap_ok(!m[id]->run.has_stopped && machine_start(m[id]) == 0 &&
-               machine_dial(m[id], m[1]) == PEER_WELCOME,
-           "the refused clone of %s leaves the original unharmed", what);
-    site_close(site);
-}
-
-/* According to the clone's log, nodes 1 to 3 are the voters. However, node 1 has since handed its
- * vote to node 4. */
-static void test_clone_after_votes_have_moved(void)
-{
-    struct site *site = site_open(3, 1, 0);
-    struct machine **m = site->machines;
-    struct machine *copy = site_clone(m[3]);
-    machine_start(copy);
-    machine_hear_welcome(copy, &m[1]->file, of_nonvoter);
-    machine_hear_welcome(copy, &m[2]->file, of_three);
-    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_CLONE_ASKS,
-              "a former voter does not count for a clone");
-    machine_hear_welcome(copy, &m[4]->file, of_three);
-    tap_equal(membership_participation(copy->run.membership), PARTICIPATION_CLONE_ACCEPTED,
-              "the voters of today accept a clone that knows only those of its time");
-    site_close(site);
-}
-
-/* Node 2 says that it is the only voter, or knows of a later start of node 1, which is the only
- * voter by its own log. */
-static void test_only_voter(void)
-{
-    for (int is_rival = 0; is_rival <= 1; is_rival++) {
-        struct site *site = site_open_running(1, 1, 0);
-        struct machine **m = site->machines;
-        machine_stored(m[2], 1)->starts += !is_rival;
-        const enum peer_refusal refusal =
-            machine_hear(m[1], &m[2]->file, (struct cluster_view){1, (uint32_t)is_rival});
-        tap_ok(refusal != PEER_WELCOME && machine_said(m[1], "must not vote again") &&
-                   is_refused_for_good(m[1]),
-               "the only voter stops for good when a spare %s",
-               is_rival ? "is the only voter too" : "knows of a later start");
-        site_close(site);
-    }
-}
-
-static void test_outdated_rival(void)
-{
-    struct site *site = site_open(1, 1, 0);
-    struct machine **m = site->machines;
-    machine_stored(m[1], 2)->starts++;
-    machine_start(m[1]);
-    tap_ok(machine_hear(m[1], &m[2]->file, (struct cluster_view){9, 1}) == PEER_REFUSED_OUTDATED &&
-               !m[1]->run.has_stopped,
-           "the only voter runs on if the other one that claims the vote has an earlier start");
-    site_close(site);
-}
 
 static void test_removal(void)
 {
@@ -267,20 +21,11 @@ static void test_removal(void)
     tap_ok(machine->run.exit_code == EXIT_REMOVED && machine_stepped(machine, NODE_EVENT_DRAIN),
            "a member that a voter calls removed ends its claims and stops");
     tap_equal(machine_start(machine), -EIDRM, "the next start of a removed member fails");
-    site_close(site);
-}
-
-static void test_writes_for_learner(void)
-{
-    struct site *site = site_open_running(1, 0, 1);
-    struct machine **m = site->machines;
-    const unsigned before = m[1]->stores;
-    for (int i = 0; i < 100; i++) {
-        machine_stored(m[2], 2)->generation++;
-        machine_hear(m[1], &m[2]->file, of_nonvoter);
-    }
-    tap_ok(m[1]->stores > before && m[1]->stores <= before + 10,
-           "a learner cannot make a voter write a new generation at each hello");
+    machine = site->machines[4];
+    membership_refused(machine->run.membership, PEER_ANYONE, PEER_REFUSED_OUTDATED, "older");
+    tap_ok(!machine->run.has_stopped, "a learner does not retire for a member without an id");
+    membership_refused(machine->run.membership, PEER_ANYONE, PEER_REFUSED_REMOVED, "gone");
+    tap_equal(machine->run.exit_code, EXIT_REMOVED, "any member can tell a learner of its removal");
     site_close(site);
 }
 
@@ -311,88 +56,262 @@ static void test_moves(void)
     site_close(site);
 }
 
-static void test_original_behind_clone(void)
+static struct cluster scratch;
+
+static struct span describe(const struct machine *speaker, uint64_t to)
 {
-    struct site *site = site_open_running(3, 0, 0);
+    static char said[LIMIT_PEER_CARRIED_BYTES];
+    return (struct span){said, cluster_encode_hello(&scratch, &speaker->file, 0, to,
+                                                    (struct log_position){0, 0}, said)};
+}
+
+static bool is_taken_for_clone(struct machine *machine, uint64_t from)
+{
+    machine->run.events = 0;
+    membership_message(machine->run.membership, from, (struct span){"x", 1});
+    return machine_stepped(machine, NODE_EVENT_CLONED);
+}
+
+static void test_clone_of_learner(void)
+{
+    struct site *site = site_open_running(1, 0, 1);
     struct machine **m = site->machines;
-    struct machine *copy = site_clone(m[3]);
-    machine_cut(m[3]);
-    copy->config.listen = "10.0.0.50:7101";
-    machine_start(copy);
-    machine_dial(copy, m[1]);
-    machine_ping(copy, m[1]);
-    machine_dial(m[1], copy);
-    tap_ok(strcmp(machine_stored(m[1], 3)->address, "10.0.0.50:7101") == 0,
-           "a clone is looked for at its own address while its original is away");
-    machine_dial(m[3], m[1]);
-    machine_ping(m[3], m[1]);
-    tap_ok(strcmp(machine_stored(m[1], 3)->address, "10.0.0.3:7101") == 0,
-           "an original that comes back is dialled in place of a clone that still waits");
+    tap_ok(!is_taken_for_clone(m[1], 2) && machine_stepped(m[1], NODE_EVENT_MESSAGE),
+           "the message of a learner with one connection just reaches the node");
+    machine_dial(m[2], m[1]);
+    tap_ok(is_taken_for_clone(m[1], 2) && !is_taken_for_clone(m[1], 2),
+           "the node is told once that a learner's second connection may be a clone's");
+    tap_ok(!is_taken_for_clone(m[1], 9) && machine_stepped(m[1], NODE_EVENT_MESSAGE),
+           "the message of a member that has just been forgotten reaches the node");
     site_close(site);
 }
 
-static void test_generation_of_stranger(void)
+static void test_writes(void)
 {
-    struct site *site = site_open(3, 0, 0);
+    struct site *site = site_open_running(3, 0, 1);
     struct machine **m = site->machines;
-    struct peer_hello hello = {.from = 3, .to = 1, .credential = SITE_FIRST_KEY};
-    struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
-    m[1]->file.members_count = 2;
-    machine_stored(m[3], 3)->generation = 5;
+    const unsigned before = m[1]->stores;
+    machine_hear(m[1], &m[2]->file);
+    tap_equal(m[1]->stores, before, "a hello causes no write");
+    tap_ok(!machine_said(m[1], "cannot be written"), "a good write is not reported");
+    m[1]->store_error = -ENOSPC;
+    membership_ping(
+        m[1]->run.membership, 2,
+        &(struct peer_ping){.contacts = {{9, 109, "10.0.0.9:7101"}}, .contacts_count = 1});
+    machine_end_turn(m[1]);
+    tap_ok(machine_said(m[1], "cannot be written") && !membership_is_stored(m[1]->run.membership),
+           "a failed write in the background is reported");
+    m[1]->store_error = 0;
+    machine_hear(m[1], &m[4]->file);
+    tap_ok(!cluster_member(&m[1]->file, 9), "a learner's hello does not repeat a failed write");
+    machine_hear(m[1], &m[2]->file);
+    tap_ok(cluster_member(&m[1]->file, 9), "a voter's hello repeats a failed write");
+    site_close(site);
+}
+
+static uint64_t key_after_hello(struct machine *machine, const struct machine *speaker)
+{
+    const struct peer_hello hello = {.from = speaker->id,
+                                     .credential = 9,
+                                     .learner = cluster_is_learner(&speaker->file),
+                                     .carried = describe(speaker, machine->id)};
+    struct peer_answer answer = {.refusal = PEER_WELCOME};
+    membership_hello(machine->run.membership, "10.0.0.8", &hello, &answer);
+    machine_finish_writes(machine);
+    return machine->file.keys.items[0].number;
+}
+
+static void test_keys(void)
+{
+    struct site *site = site_open(3, 0, 1);
+    struct machine **m = site->machines;
+    peer_keys_offer(&m[1]->file.keys, &(struct peer_key){.number = 9});
     machine_start(m[1]);
-    machine_start(m[3]);
-    membership_make_hello(m[3]->run.membership, &hello);
-    membership_stranger(m[1]->run.membership, "10.0.0.3", &hello, &answer);
-    membership_hello(m[1]->run.membership, "10.0.0.3", &hello, &answer);
-    const enum peer_refusal first = answer.refusal;
-    machine_finish_writes(m[1]);
-    const struct cluster_member *stored = cluster_member(&m[1]->file, 3);
-    membership_hello(m[1]->run.membership, "10.0.0.3", &hello, &answer);
-    tap_ok(first == PEER_REFUSED_CLUSTER && stored && stored->generation == 5 &&
-               answer.refusal == PEER_WELCOME,
-           "the generation of a member that was unknown is stored before its hello is accepted");
+    tap_equal(key_after_hello(m[1], m[4]), SITE_FIRST_KEY,
+              "a learner's hello with an offered key does not put that key into use");
+    m[3]->file.number++;
+    tap_equal(key_after_hello(m[1], m[3]), SITE_FIRST_KEY,
+              "a refused hello with an offered key does not put that key into use");
+    tap_equal(key_after_hello(m[1], m[2]), 9, "a voter's hello puts an offered key into use");
     site_close(site);
 }
 
-static void test_clone_asks_again(void)
+static void test_stopping(void)
+{
+    struct site *site = site_open_running(3, 0, 1);
+    struct machine **m = site->machines;
+    struct machine *machine = m[1];
+    machine_dial(m[4], machine);
+    membership_note_stop(machine->run.membership);
+    machine->run.events = 0;
+    membership_message(machine->run.membership, 4, (struct span){"x", 1});
+    machine_hear(machine, &m[2]->file);
+    tap_equal(machine->run.events, 0, "the node of a daemon that stops gets no further message");
+    membership_refused(machine->run.membership, 2, PEER_REFUSED_REMOVED, "gone");
+    membership_refused(machine->run.membership, 2, PEER_REFUSED_OUTDATED, "older");
+    machine_finish_writes(machine);
+    tap_ok(!machine->file.removed && !machine->file.outdated,
+           "a daemon that stops acts on no refusal");
+    machine->run.peers.has_ping[2] = false;
+    membership_connected(machine->run.membership, 2);
+    membership_before_step(machine->run.membership, &(struct node_event){.wall_ms = 99999});
+    nodes_pass(site->nodes, 2 * LIMIT_PING_MS);
+    tap_ok(!membership_timer(machine->run.membership) && !machine->run.peers.has_ping[2],
+           "a daemon that stops sends no ping");
+    membership_ping(machine->run.membership, 2, &(struct peer_ping){.offer.number = 9});
+    tap_equal(machine->file.keys.count, 1, "a daemon that stops takes no key");
+    site_close(site);
+}
+
+/* Starts a copy of a whole machine, which cannot tell that it is one. The original keeps running.
+ */
+static struct machine *start_twin(struct site *site, uint64_t id)
+{
+    struct machine *twin = site_clone(site->machines[id]);
+    twin->data.is_clone = false;
+    machine_start(twin);
+    machine_cut(site->machines[id]);
+    site_connect(site);
+    return twin;
+}
+
+static int count_refusals(struct machine *from, struct machine *to, int hellos)
+{
+    int refusals = 0;
+    for (int i = 0; i < hellos; i++)
+        refusals += machine_dial(from, to) == PEER_REFUSED_CLONE;
+    return refusals;
+}
+
+static void test_twin_beside_original(uint64_t id, const char *what)
+{
+    struct site *site = site_open_running(3, 0, 1);
+    struct machine **m = site->machines;
+    struct machine *twin = start_twin(site, id);
+    tap_ok(count_refusals(twin, m[1], LIMIT_CLONE_REFUSALS - 1) == LIMIT_CLONE_REFUSALS - 1 &&
+               !twin->run.has_stopped,
+           "the twin of a connected %s is refused, and keeps trying", what);
+    tap_ok(!machine_sends(twin, 2, RAFT_MESSAGE_APPEND_REPLY),
+           "the refused twin of a %s sends nothing to other members", what);
+    machine_dial(twin, m[1]);
+    tap_ok(twin->file.outdated && membership_starts_over(twin->run.membership),
+           "the twin of a %s retires at the last refusal", what);
+    tap_equal(machine_dial(m[id], m[1]), PEER_WELCOME, "the original %s may connect a second time",
+              what);
+    site_close(site);
+}
+
+static void test_quick_reboot(void)
 {
     struct site *site = site_open_running(3, 0, 0);
-    struct machine *copy = site->machines[3];
-    copy->data.is_clone = true;
-    machine_start(copy);
-    site_run(site, 4 * LIMIT_SILENT_MS);
-    tap_ok(copy->run.peers.reconnects == 1 && site->machines[1]->run.peers.reconnects == 0,
-           "a clone that waits for consent connects anew, to learn who votes now");
+    struct machine **m = site->machines;
+    struct machine *rebooted = start_twin(site, 3);
+    tap_ok(!is_taken_for_clone(m[1], 3), "a voter that reconnects in the same boot is no clone");
+    count_refusals(rebooted, m[1], 1);
+    m[3]->is_mute = true;
+    site_run(site, LIMIT_SILENT_MS + LIMIT_PING_MS);
+    tap_ok(machine_sends(rebooted, 2, RAFT_MESSAGE_VOTE),
+           "one refusal silences a node only for a while");
+    tap_equal(machine_dial(rebooted, m[1]), PEER_WELCOME,
+              "another boot is accepted once the old connection is silent");
+    tap_ok(is_taken_for_clone(m[1], 3), "the node is told that another boot may be a clone");
+
+    count_refusals(m[3], m[1], LIMIT_CLONE_REFUSALS - 1);
+    machine_cut(rebooted);
+    tap_ok(machine_dial(m[3], m[1]) == PEER_WELCOME && machine_sends(m[3], 2, RAFT_MESSAGE_VOTE),
+           "another boot takes part at once when the old connection is closed");
+    membership_refused(m[3]->run.membership, 1, PEER_REFUSED_CLONE, "still runs");
+    tap_ok(!m[3]->run.has_stopped, "a welcome resets the count of refusals");
+    site_close(site);
+}
+
+static void test_harmless_refusals(void)
+{
+    struct site *site = site_open_running(3, 0, 1);
+    struct machine *voter = site->machines[1];
+    for (int i = 0; i < LIMIT_CLONE_REFUSALS; i++)
+        membership_refused(voter->run.membership, 4, PEER_REFUSED_CLONE, "so it says");
+    membership_refused(voter->run.membership, 4, PEER_REFUSED_OUTDATED, "so it says");
+    tap_ok(machine_sends(voter, 2, RAFT_MESSAGE_VOTE),
+           "a learner can neither retire nor silence a voter");
+    membership_refused(voter->run.membership, 3, PEER_REFUSED_VERSION, "too old");
+    tap_ok(machine_sends(voter, 2, RAFT_MESSAGE_VOTE),
+           "a refusal for another reason silences no voter");
+    site_close(site);
+}
+
+/* Release 0.11.0 sends no boot, and has given copies a higher generation than their originals. */
+static void test_older_release(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    tap_ok(machine_hear(m[1], &m[2]->file) == PEER_WELCOME &&
+               machine_dial(m[2], m[1]) == PEER_WELCOME,
+           "a connected member may change to a release that names no boot, and back");
+    machine_stored(m[3], 3)->generation = 5;
+    machine_hear(m[1], &m[3]->file);
+    tap_ok(machine_dial(m[3], m[1]) == PEER_REFUSED_OUTDATED && m[3]->file.outdated,
+           "an original retires if its copy has a higher generation");
+    site_close(site);
+}
+
+/* Node 1 has been recovered, and its log counts the ids up to 9 as used. */
+static void test_after_recovery(void)
+{
+    struct site *former = site_open_running(3, 0, 0);
+    struct site *site = site_open(1, 0, 0);
+    struct machine *survivor = site->machines[1];
+    struct peer_hello hello = {.from = 2, .to = 1};
+    struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
+    survivor->file.number++;
+    machine_start(survivor);
+    membership_make_hello(former->machines[2]->run.membership, &hello);
+    membership_stranger(survivor->run.membership, "10.0.0.2", &hello, &answer);
+    tap_equal(answer.refusal, PEER_REFUSED_UNKNOWN,
+              "a node of another cluster with an unused id is only refused");
+    backup_skip_members(nodes_at(site->nodes, 1)->node->table, 9);
+    membership_stranger(survivor->run.membership, "10.0.0.2", &hello, &answer);
+    tap_equal(answer.refusal, PEER_REFUSED_REMOVED,
+              "a member from before a recovery is told of its removal");
+    site_close(site);
+    site_close(former);
+}
+
+static enum peer_refusal dial_with(struct machine *from, struct node_config config)
+{
+    config.boot_id[0] = from->boot;
+    membership_configure_node(from->run.membership, &config);
+    return machine_dial(from, from->site->machines[1]);
+}
+
+static void test_containers(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine *twin = start_twin(site, 3);
+    twin->boot = site->machines[3]->boot;
+    tap_equal(dial_with(twin, (struct node_config){.pid_namespace = 5}), PEER_REFUSED_CLONE,
+              "a twin in another container of the same host is refused");
+    tap_equal(dial_with(twin, (struct node_config){.file_device = 5}), PEER_REFUSED_CLONE,
+              "a twin on another volume of the same host is refused");
+    tap_equal(dial_with(twin, (struct node_config){.id = 0}), PEER_WELCOME,
+              "a daemon that restarts in the same place is accepted");
     site_close(site);
 }
 
 int main(void)
 {
-    test_count_of_starts();
-    test_older_original();
-    test_forgotten_entries();
-    test_wrong_member(3, "one voter");
-    test_wrong_member(4, "a spare");
-    test_wrong_member(5, "a learner");
-    test_refused_leader(3, true, "a voter");
-    test_refused_leader(4, true, "a spare");
-    test_refused_leader(5, false, "a learner");
-    test_refused_voters(3, 1, true);
-    test_refused_voters(3, 2, false);
-    test_refused_voters(5, 2, true);
-    test_refused_voters(5, 3, false);
-    test_learner_meets_clone();
-    test_clone_replaces_original();
-    test_clone_beside_original(3, "a voter");
-    test_clone_beside_original(4, "a learner");
-    test_clone_after_votes_have_moved();
-    test_only_voter();
-    test_outdated_rival();
     test_removal();
-    test_writes_for_learner();
     test_moves();
-    test_original_behind_clone();
-    test_generation_of_stranger();
-    test_clone_asks_again();
+    test_clone_of_learner();
+    test_writes();
+    test_keys();
+    test_stopping();
+    test_twin_beside_original(3, "voter");
+    test_twin_beside_original(4, "learner");
+    test_quick_reboot();
+    test_harmless_refusals();
+    test_older_release();
+    test_after_recovery();
+    test_containers();
     return tap_done();
 }

@@ -91,7 +91,7 @@ static void test_offers(void)
     membership_ping(machine->run.membership, 2, &(struct peer_ping){.key = 15, .newest_key = 15});
     machine_end_turn(machine);
     machine->store_error = 0;
-    machine_hear(machine, &site->machines[2]->file, (struct cluster_view){.voters = 3});
+    machine_hear(machine, &site->machines[2]->file);
     tap_ok(!has_key(machine, SITE_FIRST_KEY), "the switch to a key is stored at a second attempt");
 
     machine = site->machines[2];

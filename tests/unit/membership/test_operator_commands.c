@@ -144,9 +144,6 @@ static void test_later_join_tokens(void)
 {
     struct machine *machine = start_alone("10.0.0.7:9");
     invites(machine, "");
-    const uint64_t starts = machine_stored(machine, 1)->starts;
-    tap_ok(invites(machine, "") && machine_stored(machine, 1)->starts == starts,
-           "a second join token does not count the start again");
     tap_ok(invites(machine, "10.0.0.8") && strcmp(machine->file.address, "10.0.0.8:9") == 0,
            "an address without a port gets the one that is open");
     site_close(machine->site);
@@ -156,8 +153,6 @@ static void test_later_join_tokens(void)
     machine_start(machine);
     tap_ok(invites(machine, "") && strcmp(machine->run.answer, "10.0.0.2 10.0.0.1 10.0.0.3 ") == 0,
            "a join token names its creator and then the other voters");
-    tap_equal(machine_stored(machine, 2)->starts, 1,
-              "a join token does not count the start of a member that has reached no other");
     site_close(site);
 }
 

@@ -1,7 +1,6 @@
 /*
  * Tests the pings between members: what they contain, and what the receiver learns from them
- * (fs/membership/pings.c). Also tests which messages are held back until the next hello
- * (fs/membership/send.c).
+ * (fs/membership/pings.c).
  */
 #include <errno.h>
 #include <string.h>
@@ -173,7 +172,7 @@ static void test_search(void)
     struct machine *learner = site->machines[4];
     strcpy(learner->file.invited_at[learner->file.invited_at_count++], "[:");
     machine_start(learner);
-    machine_hear_welcome(learner, &site->machines[2]->file, (struct cluster_view){1, 3});
+    machine_hear_welcome(learner, &site->machines[2]->file);
     for (int ms = 0; ms < LIMIT_SILENT_MS + 2 * LIMIT_PING_MS; ms += LIMIT_PING_MS) {
         hear(learner, 2, (struct peer_ping){.key = SITE_FIRST_KEY});
         answer_search(learner, (struct peer_ping){.contacts_count = 0}, 0);
@@ -186,39 +185,6 @@ static void test_search(void)
     membership_note_stop(learner->run.membership);
     answer_search(learner, voters, 0);
     tap_ok(!cluster_member(machine_cluster(learner), 9), "a learner that stops takes no new voter");
-    site_close(site);
-}
-
-static bool sends(struct machine *machine, struct raft_message message)
-{
-    const unsigned before = machine->run.peers.raft_messages;
-    message.to = 2;
-    machine_act(machine, (struct node_action){.type = NODE_ACTION_SEND, .send.message = &message});
-    return machine->run.peers.raft_messages > before;
-}
-
-static void test_held_back(void)
-{
-    struct site *site = site_open_running(3, 0, 0);
-    struct machine *machine = site->machines[1];
-    tap_equal(machine->run.peers.raft_messages, 0, "a new connection invents no message");
-    tap_ok(machine_sends(machine, 2, RAFT_MESSAGE_PRE_VOTE_REPLY) &&
-               machine_stored(machine, 1)->starts == 1,
-           "the answer to a pre-vote counts no start");
-    tap_ok(!sends(machine, (struct raft_message){.type = RAFT_MESSAGE_APPEND}) &&
-               !sends(machine, (struct raft_message){.type = RAFT_MESSAGE_SNAPSHOT}),
-           "a heartbeat and an empty part of a snapshot wait for the new hello");
-    struct raft_message vote;
-    memset(&vote, 1, sizeof vote);
-    vote.type = RAFT_MESSAGE_VOTE;
-    tap_ok(!sends(machine, vote), "a vote waits for the new hello, whatever its fields are");
-    tap_ok(sends(machine, (struct raft_message){.type = RAFT_MESSAGE_APPEND, .append.count = 1}) &&
-               sends(machine,
-                     (struct raft_message){.type = RAFT_MESSAGE_SNAPSHOT, .snapshot.bytes = 1}),
-           "a message with a payload is not kept, since the payload may be gone later");
-    const unsigned before = machine->run.peers.raft_messages;
-    machine_dial(machine, site->machines[3]);
-    tap_equal(machine->run.peers.raft_messages, before, "no message follows a hello if none waits");
     site_close(site);
 }
 
@@ -237,6 +203,8 @@ static void test_rate(void)
     tap_ok(is_pinged_with_session(machine, 1) && !is_pinged_with_session(machine, 1),
            "a ping goes with the first of two messages of a session");
     tap_ok(!is_pinged_with_session(machine, 9), "a member that was forgotten gets no ping");
+    tap_ok(!machine_sends(machine, 9, RAFT_MESSAGE_VOTE),
+           "a member that was forgotten gets no Raft message");
     membership_timer(machine->run.membership);
     machine->run.peers.has_ping[3] = false;
     tap_ok(!membership_timer(machine->run.membership) && !machine->run.peers.has_ping[3],
@@ -312,7 +280,6 @@ int main(void)
     test_seeks_leader();
     test_contacts_taken();
     test_search();
-    test_held_back();
     test_rate();
     test_node_down();
     test_bytes();

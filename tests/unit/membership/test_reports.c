@@ -4,8 +4,6 @@
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 
-static const struct cluster_view of_three = {.term = 1, .voters = 3};
-
 /* Counts these words in the log. */
 static size_t times_said(const struct machine *machine, const char *words)
 {
@@ -21,9 +19,9 @@ static void test_refusals(void)
     struct machine **m = site->machines;
     machine_start(m[1]);
     m[2]->file.number++;
-    machine_hear(m[1], &m[2]->file, of_three);
-    machine_hear(m[1], &m[2]->file, of_three);
-    machine_hear_welcome(m[1], &m[2]->file, of_three);
+    machine_hear(m[1], &m[2]->file);
+    machine_hear(m[1], &m[2]->file);
+    machine_hear_welcome(m[1], &m[2]->file);
     tap_ok(times_said(m[1], "another cluster") == 1 &&
                machine_said(m[1], "node 2 belongs to another cluster (it connects from 10.0.0.2)"),
            "a refusal is logged once, with the address of the refused node");
@@ -36,12 +34,12 @@ static void test_refusals(void)
                !strcmp(machine_peer(m[1], 3)->refusal, "node 3 refuses this one: too old"),
            "a failed handshake is not reported as the refusal of a member");
     machine_stored(m[3], 1)->identity++;
-    machine_hear(m[1], &m[3]->file, of_three);
+    machine_hear(m[1], &m[3]->file);
     tap_ok(machine_said(m[1], "node 1 has a different data directory"),
            "a node that is taken for another one names itself");
     machine_stored(m[3], 1)->identity--;
     machine_stored(m[3], 3)->identity++;
-    machine_hear(m[1], &m[3]->file, of_three);
+    machine_hear(m[1], &m[3]->file);
     tap_ok(machine_said(m[1], "node 3 has a different data directory"),
            "a member with another data directory is named");
     site_close(site);

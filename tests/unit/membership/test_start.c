@@ -28,19 +28,12 @@ static void test_refusals(void)
     struct site *site = site_open(3, 0, 0);
     struct machine *machine = twin_of(site, 2);
     tap_ok(machine_start(machine) == 0 && !machine->stores, "an ordinary start writes nothing");
-    machine->data.has_log = false;
-    tap_ok(is_refused(machine, "the log is gone"), "a voter does not start without its log");
-    machine = twin_of(site, 2);
     machine->data.identity++;
     tap_ok(is_refused(machine, "different data directories"),
            "the files of two data directories are refused");
     machine = twin_of(site, 2);
     machine->load_error = -EBADMSG;
     tap_ok(is_refused(machine, "is damaged"), "a damaged file begins no new cluster");
-    machine = twin_of(site, 2);
-    machine->data.is_of_other_machine = machine->config.joins = true;
-    tap_ok(is_refused(machine, "cloned from an image"),
-           "a machine that is to join refuses the data of another");
     machine = twin_of(site, 1);
     machine->file.id = 0;
     tap_ok(is_refused(machine, "the file 'cluster' is gone"),
@@ -62,23 +55,10 @@ static void test_first_node(void)
     tap_ok(!machine->run.peers.options.id, "a node that is alone opens no port");
     machine_do_task(machine, (struct node_member_task){
                                  .type = MEMBER_TASK_INVITE, .number = 3, .address = {"", 0}});
-    tap_ok(machine->run.task == TASK_DONE && machine->file.listen[0] &&
-               machine_stored(machine, 1)->starts == 1,
-           "the first join token opens the port for good, and counts the start");
-    tap_ok(is_refused(site_clone(machine), "tokens would go backwards"),
+    tap_ok(machine->run.task == TASK_DONE && machine->file.listen[0],
+           "the first join token opens the port for good");
+    tap_ok(is_refused(site_clone(machine), "remove the file 'original'"),
            "the only voter does not start on a copy");
-    site_close(site);
-}
-
-/* The log may still say that a clone has replaced this node's first data directory. A member that
- * joins later would refuse the node if it began again with generation 0. */
-static void test_lost_file(void)
-{
-    struct site *site = site_open(1, 0, 0);
-    struct machine *machine = twin_of(site, 1);
-    machine->file.id = 0;
-    tap_ok(machine_start(machine) == 0 && machine_stored(machine, 1)->generation,
-           "the only member takes a new generation if it has lost its file 'cluster'");
     site_close(site);
 }
 
@@ -136,7 +116,6 @@ int main(void)
 {
     test_refusals();
     test_first_node();
-    test_lost_file();
     test_steps_by_hand();
     test_after_removal();
     return tap_done();

@@ -22,22 +22,26 @@ enum {
     NEW = 1 << 5,
     REMOVED = 1 << 6,
     OUTDATED = 1 << 7,
-    ROLLED_BACK = 1 << 8,
+    COPIED = 1 << 8,
     MARKED = 1 << 9, /* as invited */
+    FORMAT_16 = 1 << 10,
+    STORED_AS_CLONE = 1 << 11,
     /* The options. */
-    JOINS = 1 << 10,
-    JOIN_TOKEN = 1 << 11, /* of the cluster of these data */
-    FOREIGN_JOIN_TOKEN = 1 << 12,
-    TORN_JOIN_TOKEN = 1 << 13, /* it names the cluster of these data, and has no number */
-    OTHER_PORT = 1 << 14,
-    TAKES_OVER = 1 << 15,
+    JOINS = 1 << 12,
+    JOIN_TOKEN = 1 << 13, /* of the cluster of these data */
+    FOREIGN_JOIN_TOKEN = 1 << 14,
+    TORN_JOIN_TOKEN = 1 << 15, /* it names the cluster of these data, and has no number */
+    OTHER_PORT = 1 << 16,
+    TAKES_OVER = 1 << 17,
+    TOOK_PART = 1 << 18,
+    WAITS = 1 << 19,
     /* Faults. */
-    BAD_OPTIONS = 1 << 16,
-    UNREADABLE = 1 << 17,
-    NO_SPACE = 1 << 18,
-    MARKS_FAIL = 1 << 19,
-    NO_RANDOM = 1 << 20,
-    KEY_REFUSED = 1 << 21, /* by all members; otherwise they accept a key, but no join token */
+    BAD_OPTIONS = 1 << 20,
+    UNREADABLE = 1 << 21,
+    NO_SPACE = 1 << 22,
+    MARKS_FAIL = 1 << 23,
+    NO_RANDOM = 1 << 24,
+    KEY_REFUSED = 1 << 25, /* by all members; otherwise they accept a key, but no join token */
 };
 
 /* What it does. */
@@ -49,6 +53,7 @@ enum {
     DROPS_LOG = 1 << 3,
     TRIES_KEY = 1 << 4,
     ASKS_TO_JOIN = 1 << 5,
+    ASKS_TO_REPLACE = 1 << 6,
 };
 
 struct decision {
@@ -75,17 +80,46 @@ static const struct decision to_serve[] = {
     {"a start fails if a new port cannot be stored", VOTER | OTHER_PORT | NO_SPACE, -ENOSPC, STORES,
      "No space left"},
     {"a voter that has just joined needs no log", VOTER | NO_LOG | NEW, 0, NOTHING, NULL},
-    {"a voter without its log is refused", VOTER | NO_LOG, -EBADMSG, NOTHING, "not vote again"},
-    {"the only node without its log is refused", ALONE | NO_LOG, -EBADMSG, NOTHING, "last token"},
-    {"an outdated voter is refused", VOTER | OUTDATED, -EBADMSG, NOTHING, "not vote again"},
-    {"a refused clone of a learner stays refused", LEARNER | OUTDATED, -EBADMSG, NOTHING,
-     "a learner that was still running"},
-    {"a learner that has lost its log is rolled back", LEARNER | NO_LOG, 0, STORES, NULL},
-    {"a learner that has just joined is not rolled back", LEARNER | NO_LOG | NEW, 0, NOTHING, NULL},
-    {"a learner that is rolled back drops its log", LEARNER | ROLLED_BACK, 0, STORES | DROPS_LOG,
-     NULL},
-    {"a live restart keeps the log that is in use", LEARNER | ROLLED_BACK | TAKES_OVER, 0, NOTHING,
-     NULL},
+    {"a voter without its log is retired", VOTER | NO_LOG, -EAGAIN, ASKS_TO_REPLACE,
+     "its log is gone"},
+    {"an outdated voter is retired", VOTER | OUTDATED, -EAGAIN, ASKS_TO_REPLACE, "out of date"},
+    {"the copy of a voter is retired", VOTER | COPIED, -EAGAIN, ASKS_TO_REPLACE, "is a copy"},
+    {"a learner without its log is retired", LEARNER | NO_LOG, -EAGAIN, ASKS_TO_REPLACE,
+     "its log is gone"},
+    {"the copy of a learner is retired, even if it is marked", LEARNER | COPIED | MARKED, -EAGAIN,
+     ASKS_TO_REPLACE, "is a copy"},
+    {"a learner that has just joined needs no log", LEARNER | NO_LOG | NEW, 0, NOTHING, NULL},
+    {"a retired single node does not start", ALONE | NO_LOG, -ESTALE, NOTHING, "lockfs restore"},
+    {"a retired single node can wait for the operator", ALONE | COPIED | WAITS, -EAGAIN, NOTHING,
+     "lockfs recover"},
+    {"a retired single node may join another cluster",
+     ALONE | COPIED | MARKED | JOINS | FOREIGN_JOIN_TOKEN, -EKEYREJECTED, ASKS_TO_JOIN,
+     "refuses this node"},
+    {"a retired node with wrong options asks nobody", VOTER | COPIED | BAD_OPTIONS, -EINVAL,
+     NOTHING, "wrong options"},
+    {"a retired node that cannot store its attempt asks nobody", VOTER | COPIED | MARKS_FAIL, -EIO,
+     NOTHING, "is a copy"},
+    {"a retired node prefers its own join token", VOTER | COPIED | JOINS | JOIN_TOKEN, -EAGAIN,
+     ASKS_TO_REPLACE, "is a copy"},
+    {"a retired node without the key waits", VOTER | COPIED | KEY_REFUSED, -EAGAIN, ASKS_TO_REPLACE,
+     "missed a change of the key"},
+    {"a retired node without the key uses a configured join token",
+     VOTER | COPIED | JOINS | JOIN_TOKEN | KEY_REFUSED, -EAGAIN, ASKS_TO_REPLACE | ASKS_TO_JOIN,
+     "mistyped"},
+    {"the copy of a removed node does not replace it", VOTER | COPIED | REMOVED, -EIDRM, NOTHING,
+     "was removed"},
+    {"a live restart continues a worker that took part", VOTER | COPIED | TAKES_OVER | TOOK_PART, 0,
+     NOTHING, NULL},
+    {"a live restart continues a single node that looks copied", ALONE | COPIED | TAKES_OVER, 0,
+     NOTHING, NULL},
+    {"a live restart continues any worker in format 16", VOTER | COPIED | TAKES_OVER | FORMAT_16, 0,
+     NOTHING, NULL},
+    {"a live restart does not continue a worker that may have run on a copy",
+     VOTER | COPIED | TAKES_OVER, -ESTALE, NOTHING, "is a copy"},
+    {"a live restart does not continue a clone of release 0.11.0",
+     VOTER | COPIED | TAKES_OVER | TOOK_PART | STORED_AS_CLONE, -ESTALE, NOTHING, "is a copy"},
+    {"a live restart does not continue an outdated node", VOTER | OUTDATED | TAKES_OVER | TOOK_PART,
+     -ESTALE, NOTHING, "out of date"},
     {"a learner stores the addresses of a new join token", LEARNER | JOINS | JOIN_TOKEN, 0, STORES,
      NULL},
     {"a learner keeps its addresses if it has no join token", LEARNER | JOINS, 0, NOTHING, NULL},
@@ -120,6 +154,8 @@ static const struct decision to_begin[] = {
     {"init gives no new cluster to an old log", ONLY_LOG, -EBADMSG, NOTHING, "there is a log"},
     {"init does not revive a removed node", VOTER | REMOVED | MARKED, -EPERM, NOTHING,
      "was removed"},
+    {"init explains that a node is retired", ALONE | COPIED, -EEXIST, NOTHING, "is retired"},
+    {"init ends the unfinished join of a retired node", ALONE | COPIED | MARKED, 0, UNMARKS, NULL},
     {"a second init is refused", ALONE, -EEXIST, NOTHING, "already has a cluster"},
     {"init is refused after a join that was stored", VOTER | MARKED, -EEXIST, NOTHING,
      "already has a cluster"},
@@ -132,6 +168,9 @@ static const struct decision to_leave[] = {
     {"a voter does not leave for another cluster", VOTER | FOREIGN_JOIN_TOKEN, -EEXIST, NOTHING,
      "already a member of a cluster"},
     {"a learner does not leave for another cluster", LEARNER | FOREIGN_JOIN_TOKEN | KEY_REFUSED,
+     -EEXIST, NOTHING, "already a member of a cluster"},
+    {"a retired voter may rejoin its cluster", VOTER | COPIED | JOIN_TOKEN, 0, NOTHING, NULL},
+    {"a retired voter does not leave for another cluster", VOTER | COPIED | FOREIGN_JOIN_TOKEN,
      -EEXIST, NOTHING, "already a member of a cluster"},
     {"a removed voter may leave", VOTER | REMOVED | JOIN_TOKEN, 0, MARKS, NULL},
     {"a removed learner may leave without trying its key", LEARNER | REMOVED | JOIN_TOKEN, 0, MARKS,
@@ -158,6 +197,8 @@ static const struct decision to_check_key[] = {
 };
 
 static const struct decision to_join[] = {
+    {"a retired node uses the operator's join token", VOTER | COPIED | JOINS | JOIN_TOKEN,
+     -EKEYREJECTED, ASKS_TO_JOIN, "refuses this node"},
     {"a step by hand does not announce a new cluster", ALONE | NO_LOG | NEW, 0, NOTHING, NULL},
 };
 
@@ -170,6 +211,7 @@ static const struct {
     {"a voter that is still marked has joined", VOTER | MARKED | JOIN_TOKEN, true},
     {"a learner that is to join anew has not joined", LEARNER | MARKED | JOIN_TOKEN, false},
     {"a member of another cluster has not joined", VOTER | FOREIGN_JOIN_TOKEN, false},
+    {"a retired member has not joined", VOTER | COPIED | JOIN_TOKEN, false},
     {"a removed member has not joined", VOTER | REMOVED | JOIN_TOKEN, false},
     {"a file that cannot be read proves no join", VOTER | JOIN_TOKEN | UNREADABLE, false},
 };
@@ -188,11 +230,13 @@ static void set_data(struct machine *machine, unsigned finds)
         file->members_count = 1;
     if (finds & LEARNER)
         strcpy(file->invited_at[file->invited_at_count++], "10.1.0.9:7101");
+    file->format = finds & FORMAT_16 ? FORMAT_OWN_SUCCESSORS : FORMAT_OWN_SUCCESSORS - 1;
+    file->is_clone = finds & STORED_AS_CLONE;
     file->is_new = finds & NEW;
     file->removed = finds & REMOVED;
     file->outdated = finds & OUTDATED;
     machine->data.has_log = (file->id || finds & ONLY_LOG) && !(finds & NO_LOG);
-    machine->data.is_clone = machine->data.is_rolled_back = finds & ROLLED_BACK;
+    machine->data.is_clone = finds & COPIED;
     machine->data.is_invited = finds & MARKED;
 }
 
@@ -209,6 +253,8 @@ static void set_options(struct machine *machine, unsigned finds)
         machine->config.listen = "10.0.0.2:7102";
     machine->config.joins = finds & JOINS;
     machine->config.takes_over = finds & TAKES_OVER;
+    machine->config.took_part = finds & TOOK_PART;
+    machine->config.waits_for_cluster = finds & WAITS;
 }
 
 static void set_faults(struct machine *machine, unsigned finds)
@@ -242,7 +288,8 @@ static void check(enum membership_purpose purpose, const struct decision *decisi
     unsigned does = NOTHING;
     int result = machine_begin(machine, purpose);
     for (; result == MEMBERSHIP_ASKS; result = membership_continue(machine->run.membership)) {
-        does |= machine->run.peers.options.id == PEER_JOINING ? ASKS_TO_JOIN : TRIES_KEY;
+        const struct join_token *used = machine->run.peers.options.join_token;
+        does |= !used ? TRIES_KEY : used == &machine->join_token ? ASKS_TO_JOIN : ASKS_TO_REPLACE;
         membership_refused(
             machine->run.membership, machine->run.peers.first.id,
             decision->finds & KEY_REFUSED ? PEER_REFUSED_KEY : PEER_REFUSED_JOIN_TOKEN, "no");
@@ -290,23 +337,12 @@ static void test_formats(void)
     site_close(machine->site);
 }
 
-/* A start is counted for the sake of other members, and the first node has none yet. */
 static void test_first_starts(void)
 {
     struct machine *machine = machine_with(VOTER | NEW | NO_LOG);
-    tap_ok(machine_start(machine) == 0 && !machine->file.is_new &&
-               machine_stored(machine, 2)->starts == 2,
-           "a node that has joined counts its first start");
+    tap_ok(machine_start(machine) == 0 && !machine->file.is_new,
+           "a node that has joined records that it has a log");
     site_close(machine->site);
-    machine = machine_with(LEARNER | ROLLED_BACK);
-    tap_ok(machine_start(machine) == 0 && !machine_said(machine, "is a clone"),
-           "a learner that is rolled back is not reported as a clone");
-    site_close(machine->site);
-    struct site *site = site_open(1, 0, 0);
-    machine = site_add(site);
-    tap_ok(machine_start(machine) == 0 && !machine_stored(machine, 1)->starts,
-           "the first node does not count its first start");
-    site_close(site);
 }
 
 int main(void)

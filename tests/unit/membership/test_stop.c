@@ -40,8 +40,8 @@ static void test_outdated(void)
     struct machine *machine = start_learner(false);
     membership_note_stop(machine->run.membership);
     act(machine, NODE_ACTION_OUTDATED);
-    tap_ok(!membership_starts_over(machine->run.membership) && !machine->data.is_rolled_back,
-           "a learner that was told to stop does not start over");
+    tap_ok(!membership_starts_over(machine->run.membership) && machine->file.outdated,
+           "a learner that was told to stop stores its retirement, but does not start over");
     site_close(machine->site);
 
     struct site *site = site_open_running(3, 0, 0);
@@ -186,11 +186,38 @@ static void test_drained(void)
     }
 }
 
+static void fail(struct machine *machine, bool fenced)
+{
+    machine_act(machine, (struct node_action){.type = NODE_ACTION_FAILED,
+                                              .failed = {.reason = "broken", .fenced = fenced}});
+}
+
+static void test_failures(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    fail(m[1], true);
+    tap_ok(m[1]->file.outdated && membership_starts_over(m[1]->run.membership) &&
+               !machine_said(m[1], "stopping"),
+           "a node that finds another daemon under its id retires");
+    const unsigned stores = m[1]->stores;
+    fail(m[1], true);
+    tap_equal(m[1]->stores, stores, "a node retires only once");
+    fail(m[2], false);
+    tap_ok(m[2]->run.exit_code == EXIT_FAILED && !m[2]->file.outdated,
+           "a node that fails for another reason only stops");
+    tell_of_removal(m[3]);
+    fail(m[3], true);
+    tap_ok(!m[3]->file.outdated, "a removed node does not retire");
+    site_close(site);
+}
+
 int main(void)
 {
     test_outdated();
     test_removal();
     test_joining_anew();
     test_drained();
+    test_failures();
     return tap_done();
 }

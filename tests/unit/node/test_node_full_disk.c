@@ -33,28 +33,6 @@ static int claim(struct nodes *nodes, uint32_t at, const char *name)
     return 0;
 }
 
-static void test_moved_node(void)
-{
-    static const uint64_t generation = 7;
-    struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
-    for (uint32_t at = A; at <= C; at++) {
-        nodes_at(nodes, A)->peers[at - 1].identity = at;
-        nodes_at(nodes, A)->peers[at - 1].address = "host:1";
-    }
-    nodes_lead(nodes, A);
-    nodes_run(nodes, 6 * NODES_ELECTION_MS);
-    nodes_crash(nodes, C, true);
-    for (uint32_t at = A; at <= C; at++)
-        fill(nodes, at);
-    nodes_at(nodes, C)->host_name = "moved";
-    nodes_at(nodes, C)->peers[C - 1].generation = &generation;
-    nodes_start(nodes, C);
-    nodes_run(nodes, 6 * NODES_ELECTION_MS);
-    tap_equal(lock_table_member(node_table(nodes_at(nodes, B)->node), C)->generation, generation,
-              "a moved node records its generation even if all disks are full");
-    nodes_close(nodes);
-}
-
 /* Nobody is refused anything meanwhile. */
 static void test_hands_over(void)
 {
@@ -338,7 +316,6 @@ int main(void)
     test_room_is_being_made(true);
     test_room_is_being_made(false);
     test_hands_over();
-    test_moved_node();
     test_in_time();
     test_all_full();
     test_all_say_so(A);

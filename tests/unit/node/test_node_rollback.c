@@ -48,7 +48,6 @@ static uint64_t grant_some(uint32_t at)
 static void boot(uint32_t at)
 {
     nodes_crash(nodes, at, true);
-    nodes_at(nodes, at)->has_booted = true;
     nodes_start(nodes, at);
 }
 
@@ -59,10 +58,14 @@ static void roll_back(uint32_t at)
     nodes_start(nodes, at);
 }
 
-static void recorder(uint32_t at, struct log_position position)
+static struct log_position progress_of(uint32_t at)
 {
-    nodes_event(nodes, at,
-                &(struct node_event){.type = NODE_EVENT_RECORDED_POSITION, .recorded = position});
+    return node_get_progress(nodes_at(nodes, at)->node);
+}
+
+static bool has_forgotten(uint32_t at, struct log_position entry)
+{
+    return node_has_forgotten(nodes_at(nodes, at)->node, entry);
 }
 
 /* Node 3 misses grants of 1 and 2. Then 1 is cut off in its place, and 2 is rolled back. Returns
@@ -80,28 +83,23 @@ static uint64_t lose_grants(void)
 static void test_recorded_position(void)
 {
     begin(3);
+    const struct log_position kept = progress_of(2);
     nodes_clone(nodes, 2, OLD_DISK);
     grant_some(1);
-    const struct log_position seen = node_get_progress(nodes_at(nodes, 2)->node);
-    const uint64_t last = lose_grants();
-    recorder(2, seen);
-    tap_ok(nodes_noticed(nodes, 2, NODE_NOTICE_ROLLED_BACK),
-           "a voter with less than a peer has recorded says so");
-    nodes_run(nodes, 5000);
-    tap_ok(!node_is_leader(nodes_at(nodes, 2)->node) && !node_is_leader(nodes_at(nodes, 3)->node),
-           "the rolled-back voter elects nobody with one that has only what the peer has recorded");
-
-    nodes_heal(nodes, 1);
-    nodes_run(nodes, 5000);
-    tap_ok(nodes_leader(nodes) == 1 && !nodes_at(nodes, 1)->failed,
-           "the voter with all grants is elected");
-    tap_ok(next_token(2) > last, "the voter that was rolled back serves again");
-    tap_ok(nodes_noticed(nodes, 2, NODE_NOTICE_TAIL_REPLACED),
-           "the rolled-back voter says that it has caught up");
-    const uint64_t before = next_token(2);
-    nodes_crash(nodes, 1, false);
-    tap_ok(nodes_elect(nodes, 1) && next_token(3) == before + 1,
-           "the rolled-back voter decides the next election");
+    const struct log_position seen = progress_of(2);
+    boot(2);
+    tap_ok(!has_forgotten(2, seen), "a voter forgets nothing in a reboot");
+    tap_ok(!has_forgotten(2, (struct log_position){seen.index + 9, 0}),
+           "a position without a term proves nothing");
+    nodes_cut(nodes, 2);
+    roll_back(2);
+    tap_ok(has_forgotten(2, seen) && !has_forgotten(2, kept),
+           "a reverted voter has forgotten only the later entries");
+    nodes_at(nodes, 2)->high_water = seen;
+    boot(2);
+    tap_ok(!has_forgotten(2, seen), "an entry in a lost tail does not count as forgotten");
+    tap_ok(has_forgotten(2, (struct log_position){seen.index + 1, seen.term}),
+           "an entry beyond a lost tail counts as forgotten");
     nodes_close(nodes);
 }
 
@@ -399,7 +397,6 @@ static void test_reboots(const int64_t ahead_ms[3], const char *clocks)
         nodes_crash(nodes, at, true);
     nodes_run(nodes, 1200);
     nodes_heal(nodes, 1);
-    nodes_at(nodes, 2)->has_booted = true;
     nodes_start(nodes, 2);
     tap_equal(nodes_wait(nodes, 1, slot, 5000), 0, "the request is granted (%s)", clocks);
     nodes_run(nodes, 2 * NODES_TTL_MS);
@@ -440,15 +437,51 @@ static void test_clock_once_ahead(void)
     nodes_close(nodes);
 }
 
-static void test_memory_rolled_back(void)
+static void test_sole_voter(void)
 {
-    begin(3);
-    struct log_position position = node_get_progress(nodes_at(nodes, 2)->node);
-    recorder(2, position);
-    tap_ok(!nodes_at(nodes, 2)->failed, "a recorded position within a voter's log changes nothing");
-    position.index += 100;
-    recorder(2, position);
-    tap_ok(nodes_at(nodes, 2)->failed, "a voter that loses entries while it runs stops");
+    begin(1);
+    const struct log_position kept = progress_of(1);
+    nodes_clone(nodes, 1, OLD_DISK);
+    grant_some(1);
+    const struct log_position seen = progress_of(1);
+    roll_back(1);
+    nodes_run(nodes, 2000);
+    tap_ok(progress_of(1).term > seen.term && has_forgotten(1, seen),
+           "a later term does not hide the rollback of a sole voter");
+    nodes_at(nodes, 1)->high_water = progress_of(1);
+    boot(1);
+    nodes_run(nodes, 2000);
+    tap_ok(has_forgotten(1, seen),
+           "a later high-water mark does not hide a rollback at the second start");
+    grant_some(1);
+    tap_ok(progress_of(1).index > seen.index && has_forgotten(1, seen),
+           "another entry at the same index does not hide a rollback");
+    nodes_make_snapshot(nodes, 1);
+    boot(1);
+    tap_ok(!raft_get_term_at(nodes_raft(nodes, 1), seen.index) && has_forgotten(1, seen),
+           "a snapshot does not hide a rollback");
+    tap_ok(!has_forgotten(1, kept), "an entry in a snapshot does not count as forgotten");
+    nodes_close(nodes);
+}
+
+static void test_reverted_nonvoter(bool never_votes)
+{
+    nodes = nodes_open(3, 1, NODES_TTL_MS);
+    nodes_lead(nodes, 1);
+    nodes_mkdir(nodes, 1, "job");
+    nodes_run(nodes, 1000);
+    nodes_clone(nodes, LEARNER, OLD_DISK);
+    const uint64_t last = grant_some(LEARNER);
+    nodes_run(nodes, 1000);
+    nodes_at(nodes, LEARNER)->never_votes = never_votes;
+    roll_back(LEARNER);
+    nodes_run(nodes, 2 * NODES_TTL_MS);
+    const char *failed = nodes_at(nodes, LEARNER)->failed;
+    if (never_votes)
+        tap_ok(!failed && next_token(LEARNER) > last,
+               "a reverted learner catches up, and its tokens grow");
+    else
+        tap_ok(failed, "a reverted spare stops");
     nodes_close(nodes);
 }
 
@@ -475,6 +508,8 @@ int main(void)
     test_reboots((int64_t[]){DECADES_MS, -DECADES_MS, 0}, "clocks decades apart");
     test_dead_voter_and_boot();
     test_clock_once_ahead();
-    test_memory_rolled_back();
+    test_sole_voter();
+    test_reverted_nonvoter(true);
+    test_reverted_nonvoter(false);
     return tap_done();
 }

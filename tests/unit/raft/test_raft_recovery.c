@@ -110,21 +110,15 @@ static void test_lost_tails(void)
     tap_equal(lost_term_in_vote(lone, 4), 1, "a vote for a log below the mark is conditional");
     tap_equal(lost_term_in_vote(lone, 5), 0, "a vote for a log at the mark is unconditional");
     tap_ok(!reads_by_read_lease(lone, 2), "a server that lacks a tail takes no read lease");
-    STEP(lone, RECORDED_POSITION, .recorded = {5, 1});
-    tap_ok(!raft_is_rolled_back(lone->raft),
-           "a recorded position within a known loss shows no rollback");
-    STEP(lone, RECORDED_POSITION, .recorded = {6, 1});
-    tap_ok(raft_is_rolled_back(lone->raft), "a recorded position beyond the mark shows a rollback");
-    STEP(lone, PAUSED, .now_ms = 0);
-    DELIVER(lone, APPEND, 2, .confirmed = 9, .append = {9, 1, 0, 0, 1, 0});
-    STEP(lone, CAUGHT_UP, .now_ms = 0);
-    tap_ok(has_role(lone, RAFT_FOLLOWER) && !raft_lacks_tail(lone->raft),
-           "a rollback is over when the server has caught up");
+    tap_ok(raft_may_have_lost(lone->raft, 5, 1),
+           "a lost tail explains a missing entry at the mark");
+    tap_ok(!raft_may_have_lost(lone->raft, 6, 1) && !raft_may_have_lost(lone->raft, 4, 2),
+           "a lost tail explains no entry beyond the mark");
     lone_free(lone);
 
-    lone = start_with_mark(3, 5, 1);
-    STEP(lone, CAUGHT_UP, .now_ms = 0);
-    tap_ok(raft_lacks_tail(lone->raft), "only entries that reach a known mark end its loss");
+    lone = start_with_mark(3, 2, 1);
+    tap_ok(!raft_may_have_lost(lone->raft, 2, 1),
+           "a mark that the log reaches explains no missing entry");
     lone_free(lone);
 }
 
@@ -173,26 +167,13 @@ static void test_boots(void)
     tap_equal(term_after_start(7, date_s), date_s, "a new term is at least the date");
     tap_equal(term_after_start(date_s, date_s), date_s + 1, "two terms in one second differ");
     tap_equal(term_after_start(date_s, 1000), date_s + 1, "an early date takes no term back");
-
-    static const struct raft_member members[] = {{1, true}, {2, true}, {3, true}};
-    struct raft_config config = only_voter();
-    config.has_booted = true;
-    config.members = members;
-    config.members_count = 3;
-    struct lone *lone = with_config(config);
-    lone_start(lone);
-    STEP(lone, PAUSED, .now_ms = 0);
-    STEP(lone, RECORDED_POSITION, .recorded = {1, 1});
-    tap_ok(has_role(lone, RAFT_FOLLOWER) && raft_is_rolled_back(lone->raft),
-           "a server that was rolled back before its boot survives that, also after a pause");
-    lone_free(lone);
 }
 
-static bool survives_confirmation(bool dropped_log, bool has_members)
+static bool survives_confirmation(bool never_votes, bool has_members)
 {
     static const struct raft_member members[] = {{1, false}, {2, true}};
     struct raft_config config = only_voter();
-    config.dropped_log = dropped_log;
+    config.never_votes = never_votes;
     config.members = members;
     config.members_count = has_members ? 2 : 0;
     struct lone *lone = with_config(config);
@@ -203,11 +184,12 @@ static bool survives_confirmation(bool dropped_log, bool has_members)
     return survives;
 }
 
-static void test_dropped_log(void)
+static void test_never_votes(void)
 {
-    tap_ok(survives_confirmation(true, false), "a learner that has dropped its log may lack it");
-    tap_ok(!survives_confirmation(false, false), "a learner that has lost its log fails");
-    tap_ok(!survives_confirmation(true, true), "a dropped log excuses no loss after a snapshot");
+    tap_ok(survives_confirmation(true, false), "a server that never votes may lose its whole log");
+    tap_ok(survives_confirmation(true, true), "a server that never votes may lose entries");
+    tap_ok(!survives_confirmation(false, true),
+           "a learner that may be promoted fails if it has lost entries");
 }
 
 /* Changes in the log */
@@ -303,7 +285,7 @@ int main(void)
     test_lost_tails();
     test_read_leases_after_start();
     test_boots();
-    test_dropped_log();
+    test_never_votes();
     test_former_voters();
     test_members_by_index();
     test_runs_of_terms();

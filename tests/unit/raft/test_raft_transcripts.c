@@ -27,8 +27,6 @@
  *     A restart, A restart kept 3 lose the incomplete writes; write 3 happens to survive
  *     A lose-tail INDEX           restart without the entries from INDEX on
  *     A boot, A boot INDEX        reboot the machine; roll its disk back to before INDEX
- *     A witnessed INDEX TERM      a peer reports the log position that it recorded for A
- *     A caught-up                 report that A has caught up (see rollback.c)
  *     A snapshot INDEX BYTES      take a snapshot, and drop the log up to INDEX
  *     B installed, B refused      the received snapshot is durable, or is unusable
  *     deliver A B [all|newest]    deliver messages from A to B, by default the oldest

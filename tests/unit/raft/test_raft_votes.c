@@ -242,18 +242,6 @@ static void test_conditional_votes(void)
     lone_free(lone);
 }
 
-static void test_recorded_position(void)
-{
-    struct lone *lone = new_voter();
-    STEP(lone, CAUGHT_UP, .now_ms = 0);
-    STEP(lone, PAUSED, .now_ms = 0);
-    STEP(lone, RECORDED_POSITION, .recorded = {2, 1});
-    tap_ok(has_role(lone, RAFT_FOLLOWER), "a recorded position within the log changes nothing");
-    STEP(lone, RECORDED_POSITION, .recorded = {3, 1});
-    tap_ok(raft_has_forgotten(lone->raft), "a server that has lost entries in a pause fails");
-    lone_free(lone);
-}
-
 static void test_last_term(void)
 {
     struct lone *lone = lone_new_of(3, 3);
@@ -276,7 +264,6 @@ int main(void)
     test_former_voter(RAFT_CHANGE_REMOVE, true, "removed, and the candidate's tail is lost");
     test_consent_of_former_voter();
     test_conditional_votes();
-    test_recorded_position();
     test_last_term();
     return tap_done();
 }

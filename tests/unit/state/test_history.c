@@ -90,12 +90,12 @@ static void join(uint64_t node, const char *name, bool is_learner)
 {
     ask(1, 0,
         (struct command){.type = COMMAND_INVITE,
-                         .invite.number = node,
+                         .invite.number = 2 * node + 1,
                          .invite.uses = 1,
                          .invite.valid_ms = JOIN_TOKEN_FOR_EVER,
                          .invite.learner = is_learner});
     say(1, (struct command){.type = COMMAND_JOIN,
-                            .member.join_token = node,
+                            .member.join_token = 2 * node + 1,
                             .member.identity = 100 + node,
                             .member.address = span_of("10.0.0.9")});
     table_fixture_start(fixture, node, (uint8_t)node);

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 
+#include "fs/base/own_join_token.h"
 #include "fs/state/quotas.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
@@ -179,23 +180,47 @@ static void test_chown(void)
            "a learner cannot use up a user's quota by chown");
 }
 
+/* Lets the new member `id` create as many files as it may. */
+static void fill_with_files(uint64_t id)
+{
+    struct command command = {.type = COMMAND_INCARNATION, .node = id, .incarnation = id};
+    for (uint64_t seq = 1; !table_fixture_apply(root.fixture, &command).error; seq++) {
+        command = root_naming(COMMAND_FILE_CREATE, new_name());
+        command.node = command.incarnation = id;
+        command.seq = seq;
+    }
+}
+
 static void test_new_ids(void)
 {
     begin(POOL_FILES);
     for (uint64_t id = GREEDY + 1; id < 30; id++) {
-        struct command command = {.type = COMMAND_INCARNATION, .node = id, .incarnation = id};
         join_fleet(id);
-        for (uint64_t seq = 1; !table_fixture_apply(root.fixture, &command).error; seq++) {
-            command = root_naming(COMMAND_FILE_CREATE, new_name());
-            command.node = command.incarnation = id;
-            command.seq = seq;
-        }
+        fill_with_files(id);
         root_submit((struct command){.type = COMMAND_LEFT, .member.id = id});
         table_fixture_restore(root.fixture);
     }
     tap_equal(lock_table_used(root.fixture->table, POOL_FILES), 2 + (ROOM * 7 / 8 - 2) / 2,
               "a learner that joins again and again gets the quota of its join token");
     tap_ok(take(STRANGER, USER, POOL_FILES), "a learner of another join token gets some");
+}
+
+static void test_self_replacement(void)
+{
+    begin(POOL_FILES);
+    for (uint64_t id = GREEDY; id < 30; id++) {
+        const uint64_t own = own_join_token_number(id);
+        root_submit((struct command){
+            .type = COMMAND_INVITE,
+            .invite = {.number = own, .replaces = id, .uses = 1, .valid_ms = JOIN_TOKEN_FOR_EVER}});
+        root_submit((struct command){
+            .type = COMMAND_JOIN, .member.join_token = own, .member.identity = 100 + id});
+        root_submit((struct command){.type = COMMAND_LEFT, .member.id = id});
+        table_fixture_restore(root.fixture);
+        fill_with_files(id + 1);
+    }
+    tap_equal(lock_table_used(root.fixture->table, POOL_FILES), 2 + (ROOM * 7 / 8 - 2) / 2,
+              "a learner that keeps replacing itself gets the quota of its first join token");
 }
 
 int main(void)
@@ -206,6 +231,7 @@ int main(void)
     test_files_of_others(POOL_FILE_BYTES);
     test_chown();
     test_new_ids();
+    test_self_replacement();
     root_end();
     return tap_done();
 }

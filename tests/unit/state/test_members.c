@@ -6,8 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/base/own_join_token.h"
 #include "fs/state/members.h"
 #include "fs/state/saving/snapshot.h"
+#include "fs/wire/format.h"
 #include "tests/lib/tap.h"
 
 static const struct lock_table_limits limits = {.locks = 8,
@@ -239,6 +241,102 @@ static void test_ephemeral(void)
     free(other);
 }
 
+/* Members that replace themselves */
+
+static void invite_successor(struct lock_table *table, uint64_t number, uint64_t id)
+{
+    apply(table, (struct command){.type = COMMAND_INVITE,
+                                  .invite = {.number = number,
+                                             .replaces = id,
+                                             .uses = 9,
+                                             .valid_ms = JOIN_TOKEN_FOR_EVER}});
+}
+
+static int join_with(struct lock_table *table, uint64_t number, uint64_t identity)
+{
+    return apply(table, (struct command){.type = COMMAND_JOIN,
+                                         .member = {.join_token = number, .identity = identity}});
+}
+
+static int replace_itself(struct lock_table *table, uint64_t id, uint64_t identity)
+{
+    invite_successor(table, own_join_token_number(id), id);
+    return join_with(table, own_join_token_number(id), identity);
+}
+
+/* Returns a table with the voter 1, and the learner 2, which is confined to a directory. */
+static struct lock_table *table_with_learner(uint32_t format)
+{
+    struct lock_table *table = table_new();
+    seq = 0;
+    apply(table, (struct command){.type = COMMAND_FORMAT, .cluster.format = format});
+    apply(table, (struct command){.type = COMMAND_MEMBER, .member = {.id = 1, .identity = 11}});
+    apply(table, (struct command){.type = COMMAND_INCARNATION});
+    apply(table, (struct command){.type = COMMAND_INVITE,
+                                  .invite = {.number = 1,
+                                             .uses = 1,
+                                             .valid_ms = JOIN_TOKEN_FOR_EVER,
+                                             .learner = true,
+                                             .only = {"ci", 2}}});
+    join(table, 12);
+    return table;
+}
+
+static void test_own_successor(void)
+{
+    struct lock_table *table = table_with_learner(FORMAT_OWN_SUCCESSORS);
+    tap_equal(lock_table_check_self_replacement(table, 3), -ENOENT,
+              "an id that was never assigned cannot be replaced");
+    tap_ok(replace_itself(table, 2, 13) == 0 && lock_table_member(table, 3)->learner &&
+               strcmp(lock_table_member(table, 3)->only, "ci") == 0,
+           "a successor has the rights of its predecessor");
+    struct lock_table *restored = copy(table);
+    tap_equal(lock_table_check_self_replacement(restored, 2), -EIDRM,
+              "a snapshot keeps a pending successor");
+    free(restored);
+    leave(table, 3);
+    tap_equal(replace_itself(table, 2, 14), 0,
+              "a member may try again after its successor was removed");
+    apply(table, (struct command){.type = COMMAND_REPLACE, .member.id = 4});
+    tap_ok(lock_table_member(table, 2)->leaves && leave(table, 2) == 0 &&
+               !lock_table_member(table, 4)->leaves,
+           "a successor that has taken over stays when its predecessor is removed");
+    apply(table, (struct command){.type = COMMAND_LEFT, .member.id = 2});
+    tap_equal(lock_table_check_self_replacement(table, 2), -EIDRM,
+              "a member that has left cannot replace itself");
+    tap_equal(lock_table_check_self_replacement(table, 4), 0,
+              "a successor may replace itself once its predecessor has left");
+    invite_successor(table, 3, 4);
+    tap_ok(join_with(table, 3, 15) == 0 && leave(table, 4) == 0 &&
+               !lock_table_member(table, 5)->leaves,
+           "a successor that an operator has invited does not leave with its predecessor");
+    tap_ok(replace_itself(table, 1, 16) == 0 && leave(table, 1) == -EBUSY,
+           "the last voter cannot leave together with its successor");
+    free(table);
+}
+
+/* In the older format, commands must have the same results as in release 0.11.0. */
+static void test_limits_of_successors(void)
+{
+    for (uint32_t format = FORMAT_OWN_SUCCESSORS - 1; format <= FORMAT_OWN_SUCCESSORS; format++) {
+        const bool limits_apply = format == FORMAT_OWN_SUCCESSORS;
+        const char *verb = limits_apply ? "refuses" : "accepts";
+        struct lock_table *table = table_with_learner(format);
+        replace_itself(table, 2, 13);
+        tap_equal(replace_itself(table, 2, 14), limits_apply ? -EIDRM : 0,
+                  "format %u %s a second successor", format, verb);
+        tap_equal(replace_itself(table, 3, 15), limits_apply ? -EBUSY : 0,
+                  "format %u %s a chain of successors", format, verb);
+        leave(table, 2);
+        tap_equal(lock_table_member(table, 3)->leaves, limits_apply,
+                  "format %u %s the pending successor of a removed member", format,
+                  limits_apply ? "removes" : "keeps");
+        tap_equal(replace_itself(table, 2, 16), limits_apply ? -EIDRM : 0,
+                  "format %u %s a join that a removal has overtaken", format, verb);
+        free(table);
+    }
+}
+
 int main(void)
 {
     struct lock_table *table = table_new();
@@ -285,5 +383,7 @@ int main(void)
     test_names();
     test_join_tokens();
     test_ephemeral();
+    test_own_successor();
+    test_limits_of_successors();
     return tap_done();
 }

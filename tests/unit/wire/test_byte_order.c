@@ -109,7 +109,7 @@ static void test_files(void)
 {
     static struct cluster cluster = {.id = 1,
                                      .number = WIDE,
-                                     .session_boot = WIDE,
+                                     .boot = WIDE,
                                      .keys = {.items = {{.number = WIDE}}, .count = 1},
                                      .members = {{.id = 1, .identity = WIDE, .last_start = WIDE}},
                                      .members_count = 1};
@@ -128,8 +128,8 @@ static void test_files(void)
         cluster_store(directory, &cluster) == 0 ? openat(directory, "cluster", O_RDONLY) : -1;
     const ssize_t len = read(file, bytes, sizeof bytes);
     has_bytes(len > 0 ? (size_t)len : 0,
-              "6c6f636b6673636c0f0000005a0000005f9edd2508016108070605040302817a2d08888e98a8c0e0"
-              "80818101122000000000000000000000000000000000000000000000000000000000000000008106"
+              "6c6f636b6673636c0f0000005a000000f66e07cd08016108070605040302817a2d08888e98a8c0e0"
+              "80818101122000000000000000000000000000000000000000000000000000000000000000008906"
               "08070605040302813a140801110807060504030281290807060504030281",
               "the file `cluster`");
     close(file);

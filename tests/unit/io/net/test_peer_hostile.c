@@ -658,6 +658,31 @@ static void test_user_of_member(void)
     end("a user of a member");
 }
 
+static enum peer_refusal answer_to_other_version(uint64_t from)
+{
+    struct peer_answer answer = {.refusal = PEER_WELCOME};
+    const int file = rig_connect_from(rig_other_host(), ports[0]);
+    heard.len = 0;
+    rig_encrypt(file, from, 1);
+    rig_write(file, frame, frame_other_version());
+    rig_until(is_answered(file, &answer));
+    close(file);
+    return answer.refusal;
+}
+
+static void test_removed_with_other_version(void)
+{
+    begin();
+    tap_equal(answer_to_other_version(7), PEER_REFUSED_VERSION,
+              "an unknown node is told that its version does not fit");
+    node.refuses = PEER_REFUSED_REMOVED;
+    tap_ok(answer_to_other_version(8) == PEER_REFUSED_REMOVED && node.hello.from == 8,
+           "a removed node is told of its removal, whatever its version");
+    tap_equal(answer_to_other_version(2), PEER_REFUSED_VERSION,
+              "a member with another version is not taken for a removed node");
+    end("removed with another version");
+}
+
 int main(void)
 {
     signal(SIGPIPE, SIG_IGN);
@@ -676,5 +701,6 @@ int main(void)
     test_slow_reader();
     if (geteuid() == 0)
         test_user_of_member();
+    test_removed_with_other_version();
     return tap_done();
 }

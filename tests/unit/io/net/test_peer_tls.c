@@ -14,6 +14,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
+#include "fs/base/own_join_token.h"
 #include "fs/io/net/peer_internal.h"
 #include "fs/io/net/peer_key.h"
 #include "tests/lib/peer_rig.h"
@@ -151,9 +152,6 @@ static void test_recorded(void)
            hello.len);
     expect_refusal(hello.data, hello.len, "the node's own ClientHello");
     expect_report("refused: it looks for node 2 here, and this is node 1");
-    free(hello.data);
-    hello = make_client_hello(2, 3);
-    expect_refusal(hello.data, hello.len, "a ClientHello for another node");
     free(hello.data);
 
     hello = make_client_hello(2, 1);
@@ -299,7 +297,7 @@ static void test_join_tokens(void)
            "a join token does not let a node speak as a member");
     greet(NULL, PEER_JOINING);
     tap_equal(node.strangers, 1, "the key is no join token");
-    join_token.number = 8;
+    join_token.number = 9;
     greet(&join_token, PEER_JOINING);
     tap_equal(node.strangers, 1, "the secret of one join token does not prove another one");
     end("join tokens");
@@ -668,6 +666,35 @@ static void set_openssl_conf(void)
     unlink(path);
 }
 
+static bool can_sign(const struct peer_key *key, uint64_t number)
+{
+    struct join_token join_token = {.number = number};
+    const uint32_t before = node.strangers;
+    join_token_sign(&join_token, key);
+    greet(&join_token, PEER_JOINING);
+    return node.strangers > before;
+}
+
+static void test_own_join_tokens(void)
+{
+    enum { VOTER = 2, LEARNER = 3 };
+    const uint64_t number = own_join_token_number(LEARNER);
+    struct peer_key own;
+    struct peer_key foreign;
+    peer_key_of_learner(&rig_common_key.items[0], LEARNER, &own);
+    peer_key_of_learner(&(struct peer_key){"another cluster", own.number}, LEARNER, &foreign);
+    begin();
+    tap_ok(can_sign(&own, number) && node.hello.credential == number,
+           "a learner's key signs its own join token");
+    tap_ok(!can_sign(&own, own_join_token_number(VOTER)) &&
+               !can_sign(&own, own_join_token_number(LEARNER + 1)),
+           "a learner's key signs no other member's join token");
+    tap_ok(!can_sign(&own, number + 1) && !can_sign(&own, LEARNER),
+           "a learner's key signs no operator's join token");
+    tap_ok(!can_sign(&foreign, number), "an outsider's key signs no member's join token");
+    end("own join tokens");
+}
+
 int main(void)
 {
     signal(SIGPIPE, SIG_IGN);
@@ -689,5 +716,6 @@ int main(void)
     test_dribble();
     test_flood();
     test_frequent();
+    test_own_join_tokens();
     return tap_done();
 }

@@ -3,6 +3,7 @@
  * are refused.
  */
 #include "fs/io/store/data_dir.h"
+#include "tests/lib/files.h"
 #include "tests/lib/tap.h"
 
 #include <assert.h>
@@ -306,7 +307,7 @@ static void test_tags(void)
     int error = try_open("tagged", &data_dir);
     for (data_dir.identity = 1; !error && data_dir.identity <= LIMIT_MACHINE_TAGS + 1;
          data_dir.identity++)
-        error = data_dir_finish_join(&data_dir, in_scratch("tagged"));
+        error = data_dir_finish_join(&data_dir, in_scratch("tagged"), OLD_DATA_SET_ASIDE);
     data_dir_read_tags(&data_dir, false, tags);
     tap_ok(!error && strtol(tags, NULL, 16) == LIMIT_MACHINE_TAGS + 1 &&
                strcmp(strrchr(tags, ','), ",00000002") == 0,
@@ -314,6 +315,89 @@ static void test_tags(void)
     data_dir_discard(&data_dir, in_scratch("tagged"));
     data_dir_close(&data_dir);
     tap_equal(rmdir(in_scratch("tagged")), 0, "a directory that is discarded loses its tags");
+}
+
+static struct data_dir must_open(const char *name)
+{
+    struct data_dir data_dir;
+    const int error = try_open(name, &data_dir);
+    assert(!error);
+    return data_dir;
+}
+
+/* Offers a secret that begins with `drawn`. Returns the first byte of the one to use, or a negative
+ * errno. */
+static int attempt(struct data_dir *data_dir, uint64_t id, unsigned char drawn)
+{
+    unsigned char secret[JOIN_SECRET_BYTES] = {drawn};
+    const int error = data_dir_begin_replacement(data_dir, id, secret);
+    return error ? error : secret[0];
+}
+
+static void remove_directory(struct data_dir *data_dir, const char *name)
+{
+    data_dir_close(data_dir);
+    nftw(in_scratch(name), files_remove_one, 8, FTW_DEPTH | FTW_PHYS);
+}
+
+static void test_attempts(void)
+{
+    struct data_dir data_dir = must_open("retired");
+    tap_ok(attempt(&data_dir, 3, 1) == 1 && !data_dir_is_invited(data_dir.directory),
+           "a replacement does not mark the directory as joining");
+    data_dir_close(&data_dir);
+    data_dir = must_open("retired");
+    tap_equal(attempt(&data_dir, 3, 2), 1, "the next start repeats the stored attempt");
+    tap_equal(attempt(&data_dir, 4, 3), 3, "an attempt to replace another id is not repeated");
+
+    usleep(30 * 1000); /* the filesystem's clock must advance */
+    struct data_dir copy = must_open("copy");
+    tap_ok(linkat(data_dir.directory, "successor", copy.directory, "successor", 0) == 0 &&
+               attempt(&copy, 4, 4) == 4,
+           "a copy does not repeat its original's attempt");
+    data_dir_set_invited(data_dir.directory, false);
+    tap_equal(attempt(&data_dir, 4, 5), 5, "a finished attempt is not repeated");
+    mkdirat(data_dir.directory, "identity.new", 0700);
+    tap_ok(attempt(&data_dir, 5, 6) < 0, "an attempt that cannot be stored fails");
+    remove_directory(&copy, "copy");
+    remove_directory(&data_dir, "retired");
+}
+
+static void test_old_data(enum old_data old_data, const char *what)
+{
+    const bool replaces = old_data == OLD_DATA_REPLACED;
+    char before[MACHINE_TAGS_BYTES];
+    char after[MACHINE_TAGS_BYTES];
+    struct data_dir data_dir = must_open("old");
+    write_file("old/cluster", "key");
+    write_file("old/log-0000000000000001", "entries");
+    write_file("old/tags", "0000abcd");
+    int error = data_dir_mark_as_clone(&data_dir);
+    data_dir_close(&data_dir);
+    data_dir = must_open("old");
+    tap_ok(!error && data_dir.is_clone && data_dir.has_log,
+           "a marked directory is a copy before %s", what);
+    attempt(&data_dir, 3, 1);
+    data_dir.identity = 7;
+    error = data_dir_finish_join(&data_dir, in_scratch("old"), old_data);
+    data_dir_close(&data_dir);
+    data_dir = must_open("old");
+    tap_ok(!error && !data_dir.is_clone && !data_dir.has_log && data_dir.identity == 7,
+           "%s leaves an original with the new identity and no log", what);
+    tap_equal(files_count(in_scratch("old"), "cluster"), replaces, "%s %s the file 'cluster'", what,
+              replaces ? "keeps" : "removes");
+    tap_equal(files_count(in_scratch("old"), "abandoned-*"), old_data == OLD_DATA_SET_ASIDE,
+              "%s sets the old data aside only if they are of another cluster", what);
+    data_dir_read_tags(&data_dir, false, before);
+    tap_equal(strstr(before, "0000abcd") != NULL, replaces, "%s %s the original's tag", what,
+              replaces ? "keeps" : "drops");
+    if (replaces) {
+        tap_equal(attempt(&data_dir, 3, 2), 1, "the attempt outlasts the old log");
+        error = data_dir_finish_join(&data_dir, in_scratch("old"), old_data);
+        data_dir_read_tags(&data_dir, false, after);
+        tap_ok(!error && strcmp(before, after) == 0, "a repeated replacement adds no second tag");
+    }
+    remove_directory(&data_dir, "old");
 }
 
 int main(void)
@@ -326,6 +410,10 @@ int main(void)
     test_identity();
     test_not_new();
     test_tags();
+    test_attempts();
+    test_old_data(OLD_DATA_REPLACED, "a replacement");
+    test_old_data(OLD_DATA_DELETED, "a rejoin");
+    test_old_data(OLD_DATA_SET_ASIDE, "a join elsewhere");
     test_not_fit();
     remove_all();
     return tap_done();

@@ -7,7 +7,7 @@ lockfs_is_current: test "/proc/$(awk '$1 == "pid" { print $2 }' /locks/.lockfs/s
 # its files `status` and `members`, which lockfs(5) describes.
 lockfs_answers: >-
   {{ lockfs_survey.results | selectattr('stdout', 'defined') | selectattr('stdout', 'search', '(?m)^state ') | list }}
-lockfs_outsiders: "{{ lockfs_answers | selectattr('stdout', 'search', '(?m)^state +no_cluster$') | list }}"
+lockfs_outsiders: "{{ lockfs_answers | selectattr('stdout', 'search', '(?m)^state +(no_cluster|retired)$') | list }}"
 lockfs_members: "{{ lockfs_answers | reject('in', lockfs_outsiders) | list }}"
 
 # A host that has begun to join is not new, since it proves that there is a cluster somewhere.
