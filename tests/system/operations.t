@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import sys
+import time
 
 import system_test as s
 from procedures import Procedure, join_token, sections
@@ -21,6 +22,7 @@ PLAYED_ELSEWHERE = {
 }
 ONLY_A_HEADING = "Other layouts"
 PAGE = {title: Procedure(title) for title in sections()}
+SNAPSHOTS = PAGE["Snapshots, clones and golden images"]
 BACKUP = "/var/backups/lockfs.backup"
 DATA = "/var/lib/lockfs"
 
@@ -92,6 +94,24 @@ def has_no_fault(procedure, box):
 
 def grants_nothing(box, label):
     box.check("lockfs run -w 2s /locks/probe -- touch granted || true; test ! -e granted", label)
+
+
+def is_retired(box, cause, advice):
+    box.soon("grep -x 'cause %s' /locks/.lockfs/status" % cause, "the node is retired as " + cause)
+    box.soon("systemctl status lockfsd | grep 'Status:.*Retired'", "systemd shows that the node is retired")
+    for command in map(SNAPSHOTS.quote, ("lockfs status", "lockfs doctor")):
+        t.ok(re.search("is retired.*" + advice, " ".join(box.output(command).split())),
+             "%s explains the retirement and gives advice" % command)
+    grants_nothing(box, "a retired node grants no locks")
+
+
+def is_removed(box, label):
+    box.soon("systemctl is-failed lockfsd; systemctl show lockfsd | grep -x ExecMainStatus=78", label)
+    grants_nothing(box, "a removed node grants no locks")
+
+
+def identity(box):
+    return box.output("cksum %s/identity" % DATA)
 
 
 def hold(box):
@@ -291,17 +311,22 @@ def move_data(site, web1, web2, web3):
     configure(web2, procedure.quote("data "))
     procedure.type(web2, "systemctl start")
     site.grants(web2)
+    lists(procedure, web1, voter="web1 web2 web3")
 
     new = site.machine("new")
     for box in (web3, new):
         procedure.type(box, "systemctl stop")
     s.must("cp", "-a", web3.path(DATA), new.path("/var/lib"))
+    site.network.isolate(new.node)
     procedure.type(new, "systemctl start")
+    is_retired(new, "copied", "reaches a quorum")
+    site.network.heal()
     site.grants(new)
-    web3.run("systemctl start lockfsd")
-    grants_nothing(web3, "the original of a moved node grants no locks")
-    web3.shut_down()
     lists(procedure, web1, voter="web1 web2 web3")
+    t.ok(identity(new) != identity(web3), "the moved node is a new member")
+    web3.run("systemctl start lockfsd")
+    is_removed(web3, "the original of a moved node learns that it was removed")
+    web3.shut_down()
     return new
 
 
@@ -312,11 +337,10 @@ def move_all_data(site, places):
         box.check("cp -a {0} copy; rm -r {0}; mv copy {0}".format(data))
     for box in places:
         procedure.type(box, "systemctl start")
-    grants_nothing(next(iter(places)), "a cluster of nothing but copies grants no locks")
+    for box in places:
+        is_retired(box, "copied", "remove the file 'original'")
     for box, data in places.items():
-        procedure.type(box, "systemctl stop")
-        box.check("rm " + procedure.quote(DATA + "/original").replace(DATA, data))
-        procedure.type(box, "systemctl start")
+        box.check("rm -f " + procedure.quote(DATA + "/original").replace(DATA, data))
     site.grants(*places)
 
 
@@ -357,14 +381,6 @@ def keeps_old_data(procedure, box):
     box.check("ls %s/cluster" % procedure.quote(DATA + "/abandoned"), procedure.title + ": the old data are kept")
 
 
-def roll_back(site, box):
-    """Writes older contents into the same files, as the return to a snapshot of the disk would."""
-    box.check("systemctl stop lockfsd; cp -a %s snapshot; systemctl start lockfsd" % DATA)
-    site.grants(box, box)
-    box.check("systemctl stop lockfsd; cp -a snapshot/. %s; systemctl start lockfsd || true" % DATA)
-    PAGE["A disk was rolled back"].type(box, "systemctl stop")
-
-
 def damaged_nodes():
     site = Site(3)
     web1, web2, web3 = site.cluster()
@@ -381,16 +397,72 @@ def damaged_nodes():
         damage(script % DATA)
         replace_with_itself(site, web1, web3)
     keeps_old_data(PAGE["A node has lost its data"], web3)
-    roll_back(site, web3)
-    replace_with_itself(site, web1, web3)
+    web3.check("systemctl stop lockfsd; rm %s/log-*; systemctl start lockfsd" % DATA)
+    site.grants(web3)
+    lists(PAGE["A node has lost its data"], web1, voter="web1 web2 web3")
     release(web1, "a lock has stayed held through the repairs of another node")
 
-    web1.check("lockfs member remove web2 web3")
-    roll_back(site, web1)
-    PAGE["Recover from a lost quorum"].type(web1, "lockfs recover --others-stopped", answer="yes")
-    site.grants(web1)
-    add(web1, web2)
-    lists(PAGE["A disk was rolled back"], web1, voter="web1", spare="web2")
+
+def take_snapshot(site, box):
+    box.check("systemctl stop lockfsd; cp -a %s snapshot; systemctl start lockfsd" % DATA)
+    site.grants(box, box)
+    time.sleep(2)  # the next ping reports the new log position
+
+
+def revert(box):
+    """Writes older contents into the same files, as the return to a snapshot of the disk would."""
+    box.check("""systemctl stop lockfsd
+        for file in {0}/*; do [ -e snapshot/$(basename $file) ] || rm -r $file; done
+        cp -a snapshot/. {0}; systemctl start lockfsd || true""".format(DATA))
+
+
+def clone(site, original):
+    box = site.machine("clone")
+    box.check("systemctl stop lockfsd")
+    s.must("cp", "-a", original.path(DATA), box.path("/var/lib"))
+    box.run("systemctl start lockfsd")
+    is_removed(box, "the clone of a running node gives way")
+    add(original, box)
+    lists(SNAPSHOTS, original, voter="web1 web2 web3", spare="clone")
+
+
+def snapshots():
+    site = Site(4)
+    web1, web2, web3 = site.cluster()
+    hold(web1)
+    take_snapshot(site, web3)
+    former = identity(web3)
+    revert(web3)
+    site.grants(web3)
+    lists(SNAPSHOTS, web1, voter="web1 web2 web3")
+    t.ok(identity(web3) != former, "the reverted node is a new member")
+
+    revert(web3)
+    is_removed(web3, "a node that returns to the same snapshot again learns that it was replaced")
+    procedure = PAGE["Replace a node"]
+    procedure.type(web3, "lockfs join", join_token(procedure.type(web1, "lockfs member replace")))
+    lists(SNAPSHOTS, web1, voter="web1 web2 web3")
+    clone(site, web1)
+    release(web1, "a lock has stayed held while its node was cloned and another was reverted")
+
+
+def quorum_reverted():
+    procedure = PAGE["Recover from a lost quorum"]
+    site = Site(3)
+    web1, *reverted = site.cluster()
+    for box in reverted:
+        take_snapshot(site, box)
+    for box in reverted:
+        box.check("systemctl stop lockfsd")
+    for box in reverted:
+        revert(box)
+        is_retired(box, "outdated", "lockfs recover")
+        procedure.type(box, "systemctl stop")
+    procedure.type(web1, "lockfs recover --others-stopped", answer="yes")
+    for box in reverted:
+        procedure.type(box, "lockfs join", join_token(procedure.type(web1, "lockfs member add")), answer="yes")
+    lists(SNAPSHOTS, web1, voter="web1 web2 web3")
+    site.grants(web1, *reverted)
 
 
 def log_position(box):
@@ -428,8 +500,12 @@ def two_voters_lost():
     site.grants(web3)
     token = join_token(procedure.type(web3, "lockfs member add", {"add": "add " + procedure.quote("--learner")}))
     t.note(procedure.type(app1, "lockfs join", token, answer="yes"))
+    web1.boot()
+    is_removed(web1, "a lost voter that comes back learns that it was removed")
+    web1.shut_down()
     for name in ("web1", "web2"):
         add(web3, site.machine(name))
+    procedure.type(web3, "lockfs member rekey")
     lists(procedure, web3, voter="web1 web2 web3", learner="app1")
     for box in (web3, app1):
         keeps_old_data(procedure, box)
@@ -491,7 +567,8 @@ def whole_page():
 
 
 def test():
-    parts = (routine, far_apart, membership, moves, damaged_nodes, two_voters_lost, all_nodes_lost, whole_page)
+    parts = (routine, far_apart, membership, moves, damaged_nodes, snapshots, quorum_reverted, two_voters_lost,
+             all_nodes_lost, whole_page)
     t.separately(*([globals()[name] for name in sys.argv[1:]] or parts))
 
 
