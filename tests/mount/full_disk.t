@@ -193,6 +193,9 @@ def restarts(node, disk):
             t.note("it says: " + node.log().strip().splitlines()[-1])
             disk.free()
             node.start()
+        if how == "kill":
+            # If the full disk has cost the file `holders`, the claims stay until their leases expire.
+            t.comes_true(lambda: not t.cat(node.path("kept", "holders")))
         t.same(t.cat(node.path("kept", "holders")), "", how + ": no claim is wrongly there")
         t.ok(os.path.isdir(node.path("busy")), how + ": every lock is there")
         if os.path.exists(disk.path + "/filler"):
