@@ -351,8 +351,8 @@ bool requests_reconcile(struct requests *requests)
         session_incarnation_applied(requests->session, &begun);
         return !session.ended;
     }
-    /* A learner retires, whatever the cause. Another node may have the newest data, so it only
-     * stops. */
+    /* Either a clone has begun a session under this id, or the voters have lost entries. A learner
+     * retires in both cases. A voter or spare only stops, because its data may be the newest. */
     if (!same && requests->step->config.never_votes) {
         step_fence(requests->step);
         return true;
