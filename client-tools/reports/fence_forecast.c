@@ -145,46 +145,49 @@ static void take_line(struct search *search, const struct fields *line)
     }
 }
 
-static void take_result(const struct finder_tree *tree, struct forecast *forecast)
+static void take_result(const struct finder_result *found, struct forecast *forecast)
 {
     static const char *const spared[] = {[SPARED_NOT] = "ended",
                                          [SPARED_RIGHTS] = "rights",
                                          [SPARED_SHELL] = "shell",
                                          [SPARED_SYSTEM] = "system"};
 
-    *forecast = (struct forecast){.count = tree->count, .named = tree->named};
-    if (tree->why_spared == SPARED_HIDDEN) { /* list none: the daemon may see more than we do */
+    *forecast = (struct forecast){.count = found->count, .named = found->named};
+    if (found->why_spared == SPARED_HIDDEN) { /* list none: the daemon may see more than we do */
         forecast->count = forecast->named = 0;
         set_reason(forecast, "hidden");
         return;
     }
-    for (size_t i = 0; i < tree->named; i++)
-        proc_describe(&tree->processes[i], forecast->stops[i], sizeof forecast->stops[i]);
-    if (tree->why_spared)
-        proc_describe(&tree->spared, forecast->spares, sizeof forecast->spares);
-    if (tree->why_spared || tree->count == 0)
-        set_reason(forecast, spared[tree->why_spared]);
+    for (size_t i = 0; i < found->named; i++)
+        proc_describe(&found->processes[i], forecast->stops[i], sizeof forecast->stops[i]);
+    if (found->why_spared)
+        proc_describe(&found->spared, forecast->spares, sizeof forecast->spares);
+    if (found->why_spared || found->count == 0)
+        set_reason(forecast, spared[found->why_spared]);
 }
 
 static void find_jobs(const struct lock_path *lock_path, const struct search *search)
 {
-    struct finder *finder = search->tree_count > 0 ? finder_new() : NULL;
+    const enum read_rights rights =
+        search->daemon_is_root && search->daemon_lacks_kill ? RIGHTS_ROOT_ONLY : RIGHTS_ALL;
+    struct finder *finder = search->tree_count > 0 ? finder_new(rights) : NULL;
     struct sys_statx directory;
 
     if (finder != NULL &&
         sys_statx(AT_FDCWD, lock_path->directory, AT_STATX_DONT_SYNC, 0, &directory) == 0) {
-        const struct finder_mount mount = {
+        const struct fenced_mount mount = {
             .device = makedev(directory.stx_dev_major, directory.stx_dev_minor),
             .files = search->files,
-            .file_count = search->file_count,
-            .signals_only_root = search->daemon_is_root && search->daemon_lacks_kill};
+            .file_count = search->file_count};
         for (size_t i = 0; i < search->tree_count; i++) {
             const struct finder_tree *tree = &search->trees[i];
             for (int wait_ms = 0; tree->state == FINDER_WORKING && wait_ms >= 0;) {
                 poll(NULL, 0, wait_ms);
-                wait_ms = finder_round(finder, &mount, search->trees, search->tree_count);
+                wait_ms =
+                    finder_round(finder, &mount, search->trees, search->tree_count, UINT64_MAX);
             }
-            take_result(tree, search->holders->rows[tree->fence.id - 1].forecast);
+            const struct finder_result found = finder_result(finder, tree);
+            take_result(&found, search->holders->rows[tree->fence.id - 1].forecast);
         }
     }
     finder_free(finder);

@@ -12,9 +12,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fence_file.h"
+#include "fs/base/sorted.h"
 #include "fs/io/os/array.h"
 #include "fs/io/os/clock.h"
 #include "fs/io/os/compat.h"
@@ -23,15 +25,22 @@
 #include "fs/io/proc/finder.h"
 
 /* Each round reads all rows, so the interval between rounds grows by 1 ms for every ROWS_PER_MS
- * rows. */
-enum { ROWS_PER_MS = 2048 };
+ * rows, up to LIMIT_FINDER_WATCH_MS. A round is always due when a lease changes a verdict. */
+enum { ROWS_PER_MS = 128 };
 
 /* The fencer's own state for a process tree, in addition to struct finder_tree. */
 struct progress {
     uint32_t row;
-    /* The most recent FENCE_PAUSED report for this process tree; all zeros while the tree is not
-     * paused. */
-    struct fence_report paused;
+    bool is_in_table; /* in this round */
+    /* The most recent FENCE_PAUSED report for this process tree, or NULL while it is not paused. */
+    struct fence_report *paused;
+    uint32_t outcome_version; /* of the row, when that report was written */
+};
+
+/* An item of the index by which the fencer recognizes a fence that has moved to another row. */
+struct tree_by_id {
+    uint64_t id;
+    size_t at;
 };
 
 struct fencer {
@@ -47,7 +56,10 @@ struct fencer {
     size_t count;
     size_t trees_capacity;
     size_t progress_capacity;
+    struct tree_by_id *by_id; /* sorted; only during a round in which fences may have moved */
+    size_t by_id_count;
     uint64_t now_ms;
+    int64_t next_verdict_ms; /* when the next verdict changes by itself, on the clock of `times` */
     struct fence_times times;
     /* The table's rebuild counter at the start of this round; odd while a new worker rewrites the
      * rows. */
@@ -65,10 +77,8 @@ struct fencer {
     uint32_t lines;
     struct report_limit limit;
     bool has_tree[FENCE_TABLE_ROWS];
-    /* The list of open files that each round copies from the table for the finder, with room for
-     * one item per table row. It is on the heap, because a static array would count against the
-     * memory of every lockfsd process. */
-    struct fence_open_file *files;
+    struct fence_open_file *files; /* copied from the table for the finder in each round */
+    size_t files_capacity;
 };
 
 /* Reports */
@@ -113,27 +123,41 @@ static void log_spared(struct fencer *self, const struct fence_report *report)
                    fence_spared_text(report->why_spared));
 }
 
-static bool is_known_as_paused(const struct fencer *self, size_t at, struct fence_report *ret_last)
+/* Whether the last report in a tree's row is still the one that says that it is paused. */
+static bool is_known_as_paused(const struct fencer *self, const struct progress *progress)
 {
-    return fence_table_get_outcome(self->table, self->progress[at].row, ret_last) &&
-           ret_last->fence.id == self->trees[at].fence.id && ret_last->outcome == FENCE_PAUSED;
+    return progress->paused && progress->paused->row == progress->row &&
+           self->table->rows[progress->row].outcome_version == progress->outcome_version;
+}
+
+/* Remembers a FENCE_PAUSED report that is in the table, and forgets it after any other report. */
+static void remember(const struct fencer *self, struct progress *progress,
+                     const struct fence_report *report)
+{
+    free(progress->paused);
+    progress->paused = report->outcome == FENCE_PAUSED ? malloc(sizeof *report) : NULL;
+    if (progress->paused)
+        *progress->paused = *report;
+    progress->outcome_version = self->table->rows[progress->row].outcome_version;
 }
 
 static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
 {
     const struct finder_tree *tree = &self->trees[at];
+    const struct finder_result found = finder_result(self->finder, tree);
     struct progress *progress = &self->progress[at];
-    struct fence_report report = progress->paused;
+    struct fence_report report = progress->paused ? *progress->paused : (struct fence_report){0};
+    const bool is_news = outcome != report.outcome;
 
     /* Take the list of processes from the finder, unless the earlier pause report has more. The
      * finder does not know about processes that died together with a previous fencer. */
-    if (outcome == FENCE_PAUSED || (outcome == FENCE_KILLED && tree->count >= report.count)) {
-        report.count = tree->count;
-        report.named = tree->named;
-        memcpy(report.processes, tree->processes, sizeof report.processes);
+    if (outcome == FENCE_PAUSED || (outcome == FENCE_KILLED && found.count >= report.count)) {
+        report.count = found.count;
+        report.named = found.named;
+        memcpy(report.processes, found.processes, sizeof report.processes);
     }
-    report.why_spared = tree->why_spared;
-    report.spared = tree->spared;
+    report.why_spared = found.why_spared;
+    report.spared = found.spared;
     /* If no process of the holder was found, say so in the report. This is omitted for `lockfs
      * run`, which normally has already terminated its command. */
     if (!report.count && !report.why_spared && tree->fence.kind != FENCE_COMMAND)
@@ -143,42 +167,61 @@ static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
     report.outcome = outcome;
     report.heard_ms = self->times.heard_ms;
     fence_table_put_outcome(self->table, &report);
-    if (outcome != progress->paused.outcome)
+    if (is_news)
         log_outcome(self, &report);
-    if (report.why_spared && outcome != FENCE_RESUMED && outcome != progress->paused.outcome)
+    if (is_news && report.why_spared && outcome != FENCE_RESUMED)
         log_spared(self, &report);
-    memset(&progress->paused, 0, sizeof report);
-    if (outcome == FENCE_PAUSED)
-        progress->paused = report;
+    remember(self, progress, &report);
 }
 
-/* Publishes the outcome of this round for one process tree. Returns true if the tree needs no
- * further attention. */
-static bool conclude(struct fencer *self, size_t at)
+/* Returns the outcome that is due to be published for a process tree, or 0 if there is none. */
+static enum fence_outcome outcome_of(const struct fencer *self, size_t at)
 {
-    struct finder_tree *tree = &self->trees[at];
-    struct fence_report last;
+    const struct finder_tree *tree = &self->trees[at];
+    const struct progress *progress = &self->progress[at];
 
-    if (tree->verdict < FENCE_PAUSE) {
-        if (self->progress[at].paused.outcome)
-            publish(self, at, FENCE_RESUMED);
-        return tree->verdict == FENCE_RUN;
-    }
+    if (tree->verdict < FENCE_PAUSE)
+        return progress->paused ? FENCE_RESUMED : 0;
     if (tree->state == FINDER_KILLED)
-        publish(self, at, FENCE_KILLED);
-    else if (tree->verdict == FENCE_PAUSE && tree->state == FINDER_UNTRACEABLE)
-        tree->fence.cause = FENCE_CANNOT_PAUSE;
-    else if (tree->verdict == FENCE_PAUSE && tree->state == FINDER_PAUSED &&
-             (!is_known_as_paused(self, at, &last) || last.heard_ms != self->times.heard_ms))
-        publish(self, at, FENCE_PAUSED);
-    return tree->state == FINDER_KILLED;
+        return FENCE_KILLED;
+    const bool is_known =
+        is_known_as_paused(self, progress) && progress->paused->heard_ms == self->times.heard_ms;
+    return tree->state == FINDER_PAUSED && !is_known ? FENCE_PAUSED : 0;
+}
+
+/* Publishes the outcomes of this round, and forgets the trees that need no further attention.
+ * Returns whether the next round is due at once. Reports of pauses can wait for that round, so that
+ * thousands of them do not keep the fencer from pausing somebody else. */
+static bool conclude(struct fencer *self)
+{
+    const uint64_t end_ms = clock_ms() + LIMIT_FINDER_WATCH_MS;
+    bool is_urgent = false;
+
+    for (size_t at = self->count; at--;) {
+        struct finder_tree *tree = &self->trees[at];
+        const enum fence_outcome outcome = outcome_of(self, at);
+        if (outcome == FENCE_PAUSED && clock_ms() >= end_ms)
+            is_urgent = true;
+        else if (outcome)
+            publish(self, at, outcome);
+        if (tree->state == FINDER_UNTRACEABLE) {
+            tree->fence.cause = FENCE_CANNOT_PAUSE;
+            is_urgent = true;
+        }
+        if (tree->verdict != FENCE_RUN && tree->state != FINDER_KILLED)
+            continue;
+        self->trees[at] = self->trees[--self->count];
+        self->progress[at] = self->progress[self->count];
+        is_urgent |= self->count == 0; /* the finder frees a tree when a round no longer has it */
+    }
+    return is_urgent;
 }
 
 /* Verdicts */
 
 /* Returns the verdict for a fence. This is fence_verdict(), adjusted for a mount that has ended or
  * a daemon that has died. For FENCE_KILL, `fence->cause` says why. */
-static enum fence_verdict judge(const struct fencer *self, struct fence *fence, bool is_paused)
+static enum fence_verdict judge(struct fencer *self, struct fence *fence, bool is_paused)
 {
     int64_t until_ms;
 
@@ -189,6 +232,7 @@ static enum fence_verdict judge(const struct fencer *self, struct fence *fence, 
             return FENCE_RUN;
     }
     const enum fence_verdict verdict = fence_verdict(fence, &self->times, &until_ms);
+    self->next_verdict_ms = MIN(self->next_verdict_ms, until_ms);
     if (verdict == FENCE_PAUSE && self->daemon_state != DAEMON_ALIVE)
         fence->cause = self->ended;
     return fence->cause ? FENCE_KILL : verdict;
@@ -201,68 +245,65 @@ static bool add_tree(struct fencer *self, uint32_t row, const struct fence *fenc
                        sizeof *self->progress))
         return false;
     self->trees[self->count] = (struct finder_tree){.fence = *fence};
-    self->progress[self->count++] = (struct progress){.row = row};
+    self->progress[self->count++] = (struct progress){.row = row, .is_in_table = true};
     return true;
 }
 
-static void decide(struct fencer *self, size_t at)
+static int compare_ids(const void *left, const void *right)
 {
-    struct finder_tree *tree = &self->trees[at];
+    const struct tree_by_id *a = left;
+    const struct tree_by_id *b = right;
 
-    tree->verdict = judge(self, &tree->fence, tree->verdict >= FENCE_PAUSE);
+    return (a->id > b->id) - (a->id < b->id);
 }
 
-static bool may_have_moved(const struct fencer *self, const struct fence *fence)
+/* A new worker may put the fence of a lockfile into another row. Returns the index of the tree that
+ * such a fence already has, or SIZE_MAX. */
+static size_t find_moved_tree(struct fencer *self, const struct fence *fence)
 {
-    return fence->kind == FENCE_LOCKFILE && self->table->rebuilds != self->settled_rebuilds;
-}
-
-/* Returns the table row in which a tree's fence is now, or 0 if the fence is gone. */
-static uint32_t find_row(const struct fencer *self, size_t at, struct fence *ret_fence)
-{
-    const struct fence *known = &self->trees[at].fence;
-
-    if (fence_table_get(self->table, self->progress[at].row, ret_fence) &&
-        ret_fence->id == known->id)
-        return self->progress[at].row;
-    for (uint32_t row = 1; may_have_moved(self, known) && row < self->table->rows_end; row++)
-        if (fence_table_get(self->table, row, ret_fence) && ret_fence->id == known->id)
-            return row;
-    return 0;
-}
-
-/* Updates the verdict for a known process tree. A kill that has begun is completed even if the
- * fence has left the table, for example because the holder died first. */
-static void review_tree(struct fencer *self, size_t at)
-{
-    struct finder_tree *tree = &self->trees[at];
-    struct progress *progress = &self->progress[at];
-    struct fence fence;
-    struct fence_report last;
-    const uint32_t row = find_row(self, at, &fence);
-
-    if (row) {
-        if (row != progress->row && is_known_as_paused(self, at, &last))
-            fence_table_put_outcome(self->table, &(struct fence_report){.row = progress->row});
-        progress->row = row;
-        self->has_tree[row] = true;
-        if (!tree->fence.cause)
-            tree->fence = fence;
+    if (fence->kind != FENCE_LOCKFILE || self->table->rebuilds == self->settled_rebuilds)
+        return SIZE_MAX;
+    if (!self->by_id) {
+        if (!(self->by_id = calloc(self->count + 1, sizeof *self->by_id)))
+            return SIZE_MAX;
+        self->by_id_count = self->count;
+        for (size_t at = 0; at < self->count; at++)
+            self->by_id[at] = (struct tree_by_id){self->trees[at].fence.id, at};
+        qsort(self->by_id, self->count, sizeof *self->by_id, compare_ids);
     }
-    if (row || tree->fence.cause || self->rebuilds % 2 || self->rebuilds != self->table->rebuilds)
-        decide(self, at);
-    else
-        tree->verdict = FENCE_RUN;
+    const size_t i =
+        sorted_lower_bound(self->by_id, self->by_id_count, sizeof *self->by_id, fence->id);
+    return i < self->by_id_count && self->by_id[i].id == fence->id ? self->by_id[i].at : SIZE_MAX;
 }
 
-static bool has_tree_elsewhere(const struct fencer *self, const struct fence *fence)
+/* Notes that the fence of a tree is in `row`. */
+static void take_row(struct fencer *self, size_t at, uint32_t row, const struct fence *fence)
 {
-    for (size_t at = 0; may_have_moved(self, fence) && at < self->count; at++)
-        if (self->trees[at].fence.id == fence->id)
-            return true;
-    return false;
+    struct progress *progress = &self->progress[at];
+
+    if (row != progress->row && is_known_as_paused(self, progress))
+        fence_table_put_outcome(self->table, &(struct fence_report){.row = progress->row});
+    progress->row = row;
+    progress->is_in_table = self->has_tree[row] = true;
+    if (!self->trees[at].fence.cause)
+        self->trees[at].fence = *fence;
 }
 
+static void take_new_row(struct fencer *self, uint32_t row, struct fence *fence)
+{
+    const size_t moved = find_moved_tree(self, fence);
+
+    if (self->daemon_state == DAEMON_ALIVE && !self->table->ended)
+        /* Forget that an earlier mount has ended. The daemon has mounted again, and this claim may
+         * belong to the new mount. */
+        self->ended = FENCE_NO_CAUSE;
+    if (moved == SIZE_MAX && judge(self, fence, false) != FENCE_RUN)
+        add_tree(self, row, fence);
+    else if (moved != SIZE_MAX && !self->progress[moved].is_in_table)
+        take_row(self, moved, row, fence);
+}
+
+/* Gives each tree its verdict, and adds trees for the fences that may no longer simply run. */
 static void read_table(struct fencer *self)
 {
     const struct fence_table *table = self->table;
@@ -270,19 +311,28 @@ static void read_table(struct fencer *self)
 
     self->rebuilds = table->rebuilds;
     self->times = fence_table_times(table, self->now_ms);
+    self->next_verdict_ms = self->times.now_ms + LIMIT_TTL_MS;
     memset(self->has_tree, 0, table->rows_end);
-    for (size_t at = 0; at < self->count; at++)
-        review_tree(self, at);
-    for (uint32_t row = 1; row < table->rows_end; row++) {
-        if (self->has_tree[row] || !fence_table_get_live(table, row, &fence))
-            continue;
-        if (self->daemon_state == DAEMON_ALIVE && !table->ended)
-            /* Forget that an earlier mount has ended. The daemon has mounted again, and this claim
-             * may belong to the new mount. */
-            self->ended = FENCE_NO_CAUSE;
-        if (judge(self, &fence, false) != FENCE_RUN && !has_tree_elsewhere(self, &fence) &&
-            add_tree(self, row, &fence))
-            decide(self, self->count - 1);
+    for (size_t at = 0; at < self->count; at++) {
+        struct progress *progress = &self->progress[at];
+        progress->is_in_table = false;
+        if (fence_table_get(table, progress->row, &fence) && fence.id == self->trees[at].fence.id)
+            take_row(self, at, progress->row, &fence);
+    }
+    for (uint32_t row = 1; row < table->rows_end; row++)
+        if (!self->has_tree[row] && fence_table_get_live(table, row, &fence))
+            take_new_row(self, row, &fence);
+    free(self->by_id);
+    self->by_id = NULL;
+    /* A kill that has begun is completed even if the fence has left the table, for example because
+     * the holder died first. */
+    const bool is_rebuilding = self->rebuilds % 2 || self->rebuilds != table->rebuilds;
+    for (size_t at = 0; at < self->count; at++) {
+        struct finder_tree *tree = &self->trees[at];
+        if (self->progress[at].is_in_table || tree->fence.cause || is_rebuilding)
+            tree->verdict = judge(self, &tree->fence, tree->verdict >= FENCE_PAUSE);
+        else
+            tree->verdict = FENCE_RUN;
     }
     if (self->rebuilds % 2 == 0)
         self->settled_rebuilds = self->rebuilds;
@@ -310,29 +360,45 @@ static void check_daemon(struct fencer *self)
         self->ended = FENCE_DAEMON_DIED;
 }
 
+/* Copies the open files from the table. Returns false if memory runs out. */
+static bool read_mount(struct fencer *self, struct fenced_mount *ret_mount)
+{
+    const uint32_t end = self->count ? self->table->files_end : 0;
+    size_t count = 0;
+
+    if (!array_reserve(&self->files, &self->files_capacity, end, sizeof *self->files))
+        return false;
+    for (uint32_t row = 1; row < end; row++)
+        count += fence_table_get_file(self->table, row, &self->files[count]);
+    *ret_mount = (struct fenced_mount){.device = self->table->device,
+                                       .files = self->files,
+                                       .file_count = count,
+                                       .has_ended = self->ended != FENCE_NO_CAUSE};
+    return true;
+}
+
 /* Runs one round, and returns the milliseconds until the next. */
 static int run_round(struct fencer *self)
 {
-    struct finder_mount mount = {.files = self->files};
-    const int tick_ms = LIMIT_FENCER_TICK_MS + (int)(self->table->rows_end / ROWS_PER_MS);
+    const int64_t tick_ms =
+        MIN(LIMIT_FENCER_TICK_MS + self->table->rows_end / ROWS_PER_MS, LIMIT_FINDER_WATCH_MS);
+    struct fenced_mount mount;
 
     self->table->rounds++;
     self->now_ms = clock_ms();
     check_daemon(self);
     read_table(self);
-    mount.device = self->table->device;
-    mount.has_ended = self->ended != FENCE_NO_CAUSE;
-    for (uint32_t row = 1; row < self->table->files_end; row++)
-        mount.file_count += fence_table_get_file(self->table, row, &self->files[mount.file_count]);
-    const int due_ms = finder_round(self->finder, &mount, self->trees, self->count);
-    self->finder_is_busy = due_ms >= 0;
-    for (size_t at = self->count; at--;) {
-        if (!conclude(self, at) || at == --self->count)
-            continue;
-        self->trees[at] = self->trees[self->count];
-        self->progress[at] = self->progress[self->count];
-    }
-    return due_ms >= 0 && due_ms < tick_ms ? due_ms : tick_ms;
+    if (!read_mount(self, &mount))
+        return LIMIT_FENCER_TICK_MS;
+    const uint64_t verdict_ms =
+        self->now_ms + (uint64_t)(self->next_verdict_ms - self->times.now_ms);
+    const int due_ms = finder_round(self->finder, &mount, self->trees, self->count, verdict_ms);
+    const bool is_urgent = conclude(self);
+    self->finder_is_busy = due_ms >= 0 || is_urgent;
+    const int64_t left_ms = (int64_t)verdict_ms - (int64_t)clock_ms();
+    if (is_urgent || left_ms <= 0)
+        return 0;
+    return (int)MIN(MIN(tick_ms, left_ms), due_ms >= 0 ? due_ms : tick_ms);
 }
 
 /* Takes over the trees that a previous fencer had paused. The kernel killed those processes when
@@ -347,7 +413,7 @@ static void succeed_dead_fencer(struct fencer *self)
         if (last.count)
             last.fence.cause = FENCE_FENCER_DIED;
         if (add_tree(self, row, &last.fence))
-            self->progress[self->count - 1].paused = last;
+            remember(self, &self->progress[self->count - 1], &last);
     }
 }
 
@@ -377,9 +443,8 @@ enum exit_code fencer_run(const char *variable)
         report_by_children((enum report_target)target, REPORT_TEXT);
     process_correct_start_times();
     self.table = fence_table_map(STDIN_FILENO);
-    self.finder = finder_new();
-    self.files = calloc(FENCE_TABLE_ROWS, sizeof *self.files);
-    if (!self.table || !self.finder || !self.files) {
+    self.finder = finder_new(RIGHTS_OURS);
+    if (!self.table || !self.finder) {
         report_error("programs may keep running without their locks: the fencer is out of memory");
         /* Wait before exiting to avoid a tight restart loop: the daemon starts a new fencer as soon
          * as this process exits. */

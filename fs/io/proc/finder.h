@@ -5,7 +5,7 @@
  *
  * The finder works in rounds. In each round the caller passes a verdict for every fence (run,
  * prepare, pause or kill), and the finder remembers which processes it has paused for which fence.
- * It never blocks on a filesystem or on another process.
+ * It never blocks on a filesystem or on another process. README.md in this folder explains it.
  *
  * All calls must come from the same thread. That thread becomes the ptrace(2) tracer of the paused
  * processes, and the kernel kills them if it exits.
@@ -13,19 +13,9 @@
 #ifndef FS_IO_PROC_FINDER_H
 #define FS_IO_PROC_FINDER_H
 
-#include "fs/node/events/fence.h"
+#include "decide.h"
 #include "proc.h"
-
-/* The mount that the fences belong to. */
-struct finder_mount {
-    uint64_t device;                     /* st_dev of the mount */
-    const struct fence_open_file *files; /* the mount's open files; may have unused rows */
-    size_t file_count;
-    /* Set when predicting what a daemon would do, if that daemon runs as root without CAP_KILL and
-     * so can signal only root's processes. */
-    bool signals_only_root;
-    bool has_ended; /* the daemon is gone, so `files` may list files that have since been closed */
-};
+#include "read.h"
 
 enum finder_state {
     FINDER_WORKING, /* another round is needed */
@@ -37,34 +27,40 @@ enum finder_state {
     FINDER_KILLED,
 };
 
-/* The request and the result for the process tree of one fence. */
+/* The request for one fence. The caller initializes it to zeros, sets `fence` and `verdict`, and
+ * may move it and change these two between rounds. */
 struct finder_tree {
-    /* The caller sets `fence` and `verdict`. finder_round() fills in the other fields. */
     struct fence fence;
     enum fence_verdict verdict;
 
     enum finder_state state;
+    struct fence_search *search; /* belongs to the finder */
+};
+
+/* The processes that the finder has found for a fence. */
+struct finder_result {
     uint32_t count; /* number of processes in the tree, including killed ones */
     /* Number of entries in `processes`, which lists holders before their descendants. */
     uint32_t named;
     struct process processes[LIMIT_FENCE_NAMED];
     enum fence_spared why_spared;
     struct process spared; /* the first process that was exempted from fencing */
+    uint64_t stopped_ms;   /* when, by clock_ms(), the last process was stopped; 0 if none was */
 };
 
 struct finder;
 
-/* Creates a finder, or returns NULL if memory runs out. Call process_correct_start_times()
- * first. */
-struct finder *finder_new(void);
+/* Creates a finder, or returns NULL if memory runs out. Call process_correct_start_times() first.
+ * A finder with other rights than RIGHTS_OURS is only for predictions with FENCE_PREPARE. */
+struct finder *finder_new(enum read_rights rights);
 /* Frees the finder. Paused processes are not resumed. */
 void finder_free(struct finder *finder);
 
 /*
- * Runs one round, spending at most a few times LIMIT_FINDER_ROUND_MS on each user. Process trees
- * are identified across rounds by `fence.id` and `fence.inode`. A tree that is no longer in
- * `trees`, or has the verdict FENCE_RUN, is resumed and forgotten. /proc is read only for trees
- * whose verdict has not been carried out yet.
+ * Runs one round. A tree with the verdict FENCE_RUN is resumed and forgotten. So is one that is no
+ * longer in `trees`, whose struct must then not be used again. /proc is read only while some
+ * verdict has not been carried out. `next_verdict_ms` is the time, by clock_ms(), at which the
+ * caller will have new verdicts, or UINT64_MAX. The round tries to end by then.
  *
  * Returns the number of milliseconds until the next round is due even if no verdict changes, or -1
  * if no further round is needed.
@@ -74,7 +70,13 @@ void finder_free(struct finder *finder);
  * may also start a child, which a later round reaps. Pausing uses SIGALRM and ITIMER_REAL, so other
  * threads must block SIGALRM.
  */
-int finder_round(struct finder *finder, const struct finder_mount *mount, struct finder_tree *trees,
-                 size_t count);
+int finder_round(struct finder *finder, const struct fenced_mount *mount, struct finder_tree *trees,
+                 size_t count, uint64_t next_verdict_ms);
+
+/* Describes one of the trees of the last round. */
+struct finder_result finder_result(const struct finder *finder, const struct finder_tree *tree);
+
+/* How often the finder has read a process or a descriptor from /proc, for tests of its growth. */
+uint64_t finder_reads(const struct finder *finder);
 
 #endif

@@ -1,182 +1,42 @@
 /*
- * Searches /proc/PID/fd for descriptors of the files whose lock holders are being fenced. One pass
- * serves all fences. Each open file that the daemon knows is a "row", which names the processes
- * that opened and locked it.
+ * Searches /proc/PID/fd for descriptors of the fenced files, and asks the kernel which of them
+ * share an open file description.
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/kcmp.h>
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "finder_internal.h"
 #include "fs/base/inode_numbers.h"
+#include "fs/io/os/clock.h"
 #include "fs/io/os/compat.h"
+#include "read_internal.h"
 
-static bool is_about_file(const struct fence *fence)
+struct seen_file *read_watch_file(struct reader *reader, uint64_t inode)
 {
-    return fence->kind == FENCE_OPEN_FILE || fence->kind == FENCE_LOCKER;
+    struct seen_file *file = facts_file(&reader->facts, inode);
+
+    if (!file && !(file = facts_add_file(&reader->facts, inode)))
+        return NULL;
+    file->watchers++;
+    file->watched_pass = reader->facts.pass + 1;
+    return file;
 }
 
-bool finder__needs_descriptors(const struct fence *fence)
+void read_unwatch_file(struct reader *reader, struct seen_file *file)
 {
-    return fence->kind == FENCE_OPEN_FILE ||
-           (fence->kind == FENCE_LOCKER && fence->processes[FENCE_CLOSER_AT].pid);
+    if (--file->watchers == 0)
+        facts_remove_file(&reader->facts, file);
 }
 
-size_t finder__first_row(const struct finder *finder, uint64_t inode)
-{
-    size_t low = 0;
-
-    for (size_t high = finder->row_count; low < high;) {
-        const size_t middle = (low + high) / 2;
-        if (finder->rows[middle].file.inode < inode)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
-}
-
-bool finder__is_wanted(const struct finder *finder, uint64_t inode)
-{
-    const size_t first = finder__first_row(finder, inode);
-
-    return first < finder->row_count && finder->rows[first].file.inode == inode;
-}
-
-static int compare_rows(const void *left, const void *right)
-{
-    const struct row *a = left;
-    const struct row *b = right;
-
-    if (a->file.inode != b->file.inode)
-        return COMPARE(a->file.inode, b->file.inode);
-    return a->file.handle != b->file.handle ? COMPARE(a->file.handle, b->file.handle)
-                                            : COMPARE(b->verdict, a->verdict);
-}
-
-/* Builds the sorted list of the open files of all fenced inodes. Each fence also contributes its
- * own open file, which the mount may no longer list. */
-static bool collect_rows(struct finder *finder, const struct finder_mount *mount)
-{
-    struct row *rows =
-        reallocarray(finder->rows, finder->tree_count + mount->file_count, sizeof *rows);
-    size_t count = 0;
-
-    finder->row_count = 0;
-    if (!rows)
-        return false;
-    finder->rows = rows;
-    for (size_t i = 0; i < finder->tree_count; i++) {
-        const struct finder_tree *tree = &finder->trees[i].shown;
-        const struct fence *fence = &tree->fence;
-        if (is_about_file(fence) && tree->state != FINDER_KILLED)
-            rows[count++] = (struct row){.file = {fence->handle, fence->inode,
-                                                  fence->processes[FENCE_OPENER_AT],
-                                                  fence->processes[FENCE_LOCKER_AT]},
-                                         .verdict = tree->verdict};
-    }
-    qsort(rows, count, sizeof *rows, compare_rows);
-    finder->row_count = count;
-    for (size_t i = 0; i < mount->file_count; i++)
-        if (mount->files[i].handle && finder__is_wanted(finder, mount->files[i].inode))
-            rows[count++] = (struct row){.file = mount->files[i], .is_open = true};
-    qsort(rows, count, sizeof *rows, compare_rows);
-    finder->row_count = 0;
-    for (size_t i = 0; i < count; i++)
-        if (i == 0 || rows[i].file.handle != rows[i - 1].file.handle ||
-            rows[i].file.inode != rows[i - 1].file.inode)
-            rows[finder->row_count++] = rows[i];
-        else
-            rows[finder->row_count - 1].is_open |= rows[i].is_open;
-    return true;
-}
-
-/*
- * Returns the inode of a descriptor if it refers to a fenced file, and 0 otherwise.
- *
- * The inode number in /proc/PID/fdinfo is checked first, to avoid most calls of statx(2), for which
- * some filesystems contact their server despite AT_STATX_DONT_SYNC. This check is skipped before
- * Linux 5.14, where fdinfo has no inode number, and on 32-bit machines, where the number is folded
- * to 32 bits.
- */
-static uint64_t wanted_inode(const struct finder *finder, uint32_t task, uint32_t fd)
-{
-    char path[PROC_PATH_BYTES];
-    char text[256];
-    struct sys_statx file;
-
-    snprintf(path, sizeof path, "/proc/%u/fdinfo/%u", task, fd);
-    if (proc_read_file(path, text, sizeof text) != 0)
-        return 0;
-    const char *flags = strstr(text, "\nflags:");
-    const char *inode = sizeof(long) < sizeof(uint64_t) ? NULL : strstr(text, "\nino:");
-    if ((flags && (strtoul(flags + strlen("\nflags:"), NULL, 8) & O_PATH)) ||
-        (inode &&
-         !finder__is_wanted(finder, ino_true(strtoull(inode + strlen("\nino:"), NULL, 10)))))
-        return 0;
-    snprintf(path, sizeof path, "/proc/%u/fd/%u", task, fd);
-    if (sys_statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &file) != 0 ||
-        makedev(file.stx_dev_major, file.stx_dev_minor) != finder->device)
-        return 0;
-    const uint64_t number = ino_true(file.stx_ino);
-    return finder__is_wanted(finder, number) ? number : 0;
-}
-
-bool finder__is_still_open(const struct finder *finder, const struct descriptor *descriptor)
-{
-    return wanted_inode(finder, descriptor->entry->task, descriptor->fd) == descriptor->inode;
-}
-
-static int compare_descriptors(const void *left, const void *right)
-{
-    const struct descriptor *a = left;
-    const struct descriptor *b = right;
-
-    if (a->inode != b->inode)
-        return COMPARE(a->inode, b->inode);
-    return a->entry->pid != b->entry->pid ? COMPARE(a->entry->pid, b->entry->pid)
-                                          : COMPARE(a->fd, b->fd);
-}
-
-/* Notes that a descriptor of `inode` was found, and returns whether it counts against its user's
- * descriptor limit. The first descriptor of each file does not, so that a holder is found however
- * many locks it has. The node already limits the number of such files. */
-static bool is_counted(struct finder *finder, uint64_t inode)
-{
-    struct row *first = &finder->rows[finder__first_row(finder, inode)];
-    const bool had_descriptor = first->has_descriptor;
-
-    first->has_descriptor = true;
-    return had_descriptor;
-}
-
-/* Records the descriptor `fd` if it refers to a fenced file and is not known yet. The first
- * `sorted` items of `finder->descriptors` are from earlier rounds. */
-static void note(struct finder *finder, size_t sorted, struct entry *entry, uint32_t fd)
-{
-    const struct descriptor found = {wanted_inode(finder, entry->task, fd), entry, fd, 0,
-                                     finder->round};
-    struct descriptor *all = finder->descriptors;
-
-    if (!found.inode || (sorted && bsearch(&found, all, sorted, sizeof found, compare_descriptors)))
-        return;
-    const bool counts = is_counted(finder, found.inode);
-    all = !counts || finder->charged_user->descriptors < LIMIT_FINDER_DESCRIPTORS
-              ? array_grow(all, finder->descriptor_count, sizeof found)
-              : NULL;
-    if (!all) {
-        entry->is_opaque = entry->has_missed = true;
-        return;
-    }
-    finder->charged_user->descriptors += counts;
-    finder->descriptors = all;
-    all[finder->descriptor_count++] = found;
-}
+/* Scanning the descriptors of one process */
 
 /* Whether a descriptor with this link target in /proc/PID/fd could refer to a fenced file. This
  * rules out most descriptors cheaply: reading the link costs a third as much as reading fdinfo, and
@@ -187,104 +47,211 @@ static bool may_be_file(const char *link)
            strncmp(link, "/dev/pts/", strlen("/dev/pts/")) != 0;
 }
 
-static void search(struct finder *finder, size_t sorted, struct entry *entry)
+/*
+ * Records the descriptor `fd` if it refers to a fenced file. `name` is its name in `directory`,
+ * which is /proc/PID/fd. Returns false if the descriptor could not be examined or recorded.
+ *
+ * The inode number in /proc/PID/fdinfo is checked first, to avoid most calls of statx(2), for which
+ * some filesystems contact their server despite AT_STATX_DONT_SYNC. This check is skipped before
+ * Linux 5.14, where fdinfo has no inode number, and on 32-bit machines, where the number is folded
+ * to 32 bits.
+ */
+static bool examine(struct reader *reader, struct seen_process *process, int directory,
+                    const char *name, uint32_t fd)
 {
+    const struct facts *facts = &reader->facts;
+    char path[PROC_PATH_BYTES];
+    char link[16] = "";
+    char text[256];
+    struct sys_statx status;
+
+    reader->reads++;
+    if (readlinkat(directory, name, link, sizeof link - 1) < 0 && errno == EACCES)
+        return false;
+    if (link[0] && !may_be_file(link))
+        return true;
+    snprintf(path, sizeof path, "/proc/%u/fdinfo/%u", process->reading.task, fd);
+    const int error = proc_read_file(path, text, sizeof text);
+    if (error)
+        return error == -ENOENT || error == -ESRCH;
+    const char *flags = strstr(text, "\nflags:");
+    const char *inode = sizeof(long) < sizeof(uint64_t) ? NULL : strstr(text, "\nino:");
+    if ((flags && (strtoul(flags + strlen("\nflags:"), NULL, 8) & O_PATH)) ||
+        (inode && !facts_file(facts, ino_true(strtoull(inode + strlen("\nino:"), NULL, 10)))))
+        return true;
+    if (sys_statx(directory, name, AT_STATX_DONT_SYNC, STATX_INO, &status) != 0 ||
+        makedev(status.stx_dev_major, status.stx_dev_minor) != reader->device)
+        return true;
+    struct seen_file *file = facts_file(facts, ino_true(status.stx_ino));
+    const struct seen_descriptor found = {process, fd, DESCRIPTION_UNKNOWN, facts->pass};
+    return !file || facts_add_descriptor(file, found);
+}
+
+bool read__descriptors(void *context, struct seen_process *process)
+{
+    const uint64_t end_ms = clock_ms() + LIMIT_FINDER_SLICE_MS;
+    struct reader *reader = context;
     uint32_t fd;
 
-    if (!finder__may_work(finder, entry->status.real) || !finder__refresh(finder, entry) ||
-        entry->status.is_in_exec)
-        return;
-    DIR *files = proc_list(entry->task, "fd");
-    if (!entry->searching_round) {
-        entry->searching_round = finder->round;
-        entry->has_missed = !files && errno != ENOENT;
+    if (!read__is_frozen(process, FACT_STATUS) && !read__status(reader, process))
+        return true;
+    DIR *files = proc_list(process->reading.task, "fd");
+    if (!process->reading.scan_pass) {
+        process->reading.scan_pass = reader->facts.pass;
+        process->reading.has_missed = false;
     } else if (files) {
-        seekdir(files, entry->position);
+        seekdir(files, process->reading.position);
     }
+    process->reading.has_missed |= !files && errno != ENOENT;
     for (const struct dirent *name; files && (name = proc_next(files, &fd));) {
-        char link[16] = "";
-        const bool has_link = readlinkat(dirfd(files), name->d_name, link, sizeof link - 1) > 0;
-        if (!has_link && errno == EACCES)
-            entry->is_opaque = entry->has_missed = true;
-        else if (!has_link || may_be_file(link))
-            note(finder, sorted, entry, fd);
-        if (!finder__may_work(finder, entry->status.real)) {
-            entry->position = telldir(files);
+        process->reading.has_missed |= !examine(reader, process, dirfd(files), name->d_name, fd);
+        if (clock_ms() >= end_ms) {
+            process->reading.position = telldir(files);
             closedir(files);
-            return;
+            return false;
         }
     }
-    entry->is_opaque = entry->has_missed;
-    entry->searched_round = entry->searching_round;
-    entry->searching_round = 0;
+    process->is_opaque = process->reading.has_missed;
+    process->read_pass[FACT_DESCRIPTORS] = process->reading.scan_pass;
+    process->reading.scan_pass = 0;
+    return true;
 }
 
-/* Drops the descriptors that are closed or whose file is no longer fenced, and charges the
- * remaining ones to their users' quotas. */
-static void review(struct finder *finder)
-{
-    size_t kept = 0;
+/* Dropping descriptors */
 
-    for (size_t i = 0; i < finder->descriptor_count; i++) {
-        const struct descriptor descriptor = finder->descriptors[i];
-        if (descriptor.fd == FD_CLOSED || descriptor.entry->is_gone ||
-            !finder__is_wanted(finder, descriptor.inode))
-            continue;
-        finder__may_work(finder, descriptor.entry->status.real);
-        finder->charged_user->descriptors += is_counted(finder, descriptor.inode);
-        finder->charged_user = NULL;
-        finder->descriptors[kept++] = descriptor;
-    }
-    finder->descriptor_count = kept;
+/* Sorts by process and descriptor, with the newest record of each descriptor first. */
+static int compare_records(const void *left, const void *right)
+{
+    const struct seen_descriptor *a = left;
+    const struct seen_descriptor *b = right;
+
+    if (a->process->process.pid != b->process->process.pid)
+        return a->process->process.pid < b->process->process.pid ? -1 : 1;
+    if (a->fd != b->fd)
+        return a->fd < b->fd ? -1 : 1;
+    return (a->read_pass < b->read_pass) - (a->read_pass > b->read_pass);
 }
 
-void finder__search_descriptors(struct finder *finder, const struct finder_mount *mount)
+/* Whether the process has exited, or a later scan has not found the descriptor again. */
+static bool is_closed(const struct seen_descriptor *descriptor)
 {
-    uint64_t oldest_start = UINT64_MAX;
-    uint64_t needed_round = 0;
-    uint64_t wanted_round = 0;
+    const enum fact fact =
+        descriptor->description == DESCRIPTION_MAPPING ? FACT_MAPPINGS : FACT_DESCRIPTORS;
 
-    finder->is_listed &= collect_rows(finder, mount);
-    for (size_t i = 0; i < finder->tree_count; i++) {
-        const struct proc_tree *tree = &finder->trees[i];
-        if (!tree->is_active)
+    return descriptor->process->life != LIFE_ALIVE ||
+           descriptor->read_pass < descriptor->process->read_pass[fact];
+}
+
+static void drop_from(const struct facts *facts, struct seen_file *file,
+                      uint32_t charged[LIMIT_FINDER_USERS])
+{
+    struct seen_descriptor *all = file->descriptors;
+    uint32_t kept = 0;
+
+    if (file->has_changed && file->count > 1)
+        qsort(all, file->count, sizeof *all, compare_records);
+    file->is_unsteady = false;
+    for (uint32_t i = 0; i < file->count; i++) {
+        struct seen_process *process = all[i].process;
+        if (i && process == all[i - 1].process && all[i].fd == all[i - 1].fd)
             continue;
-        needed_round = MAX(needed_round, tree->first_round);
-        wanted_round = MAX(wanted_round, tree->verdict_round);
-        if (tree->wide_round)
-            oldest_start = 0;
-        else if (finder__needs_descriptors(&tree->shown.fence))
-            oldest_start = MIN(oldest_start, tree->shown.fence.processes[FENCE_OPENER_AT].start);
+        if (is_closed(&all[i]))
+            file->is_unsteady = true;
+        else if (kept < LIMIT_FINDER_FREE_DESCRIPTORS * file->watchers ||
+                 charged[facts_quota_of(facts, process->real)]++ < LIMIT_FINDER_DESCRIPTORS)
+            all[kept++] = all[i];
+        else
+            process->is_opaque = process->reading.has_missed = true;
     }
-    finder__renew_budgets(finder);
-    review(finder);
-    const size_t sorted = finder->descriptor_count;
-    /* Search the processes that opened or locked the files before all others. The first pass covers
-     * the handles that are being fenced, and the second the remaining handles, such as waiters. */
-    for (int of_trees = 1; of_trees >= 0; of_trees--)
-        for (size_t i = 0; i < 2 * finder->row_count; i++) {
-            const struct row *row = &finder->rows[i / 2];
-            if ((row->verdict != FENCE_RUN) != of_trees)
-                continue;
-            struct entry *entry =
-                finder__look_up(finder, i % 2 ? row->file.opener.pid : row->file.locker.pid);
-            if (!entry)
-                continue;
-            entry->named_round = finder->round;
-            if (entry->searched_round < wanted_round)
-                search(finder, sorted, entry);
-        }
-    /* Search the other processes in three passes: those never searched, those not searched since
-     * the newest fence was added, and those not searched since the last verdict changed. The third
-     * pass catches descriptors that were passed to another process after the search for
-     * FENCE_PREPARE. No result waits for that pass. */
-    const uint64_t rounds[] = {1, needed_round, wanted_round};
-    for (size_t i = 0; i < sizeof rounds / sizeof *rounds; i++)
-        for (struct entry *entry = finder->entries; entry; entry = entry->next)
-            if (entry->read_round && entry->searched_round < rounds[i] &&
-                entry->stat.process.start >= oldest_start && !proc_has_ended(&entry->stat))
-                search(finder, sorted, entry);
-    if (finder->descriptor_count > sorted)
-        qsort(finder->descriptors, finder->descriptor_count, sizeof *finder->descriptors,
-              compare_descriptors);
+    file->has_changed |= kept != file->count;
+    file->count = kept;
+}
+
+void read__drop_old_descriptors(struct reader *reader)
+{
+    uint32_t charged[LIMIT_FINDER_USERS] = {0};
+
+    for (uint32_t i = 0; i < reader->facts.file_count; i++)
+        drop_from(&reader->facts, reader->facts.files[i], charged);
+}
+
+/* Numbering the open file descriptions */
+
+/* Returns 0 if two descriptors share their description, 1 if that of `a` sorts first, 2 if that of
+ * `b` does, and -1 on error. */
+static long ask_kernel(const struct seen_descriptor *a, const struct seen_descriptor *b)
+{
+    return syscall(SYS_kcmp, a->process->reading.task, b->process->reading.task, KCMP_FILE,
+                   (unsigned long)a->fd, (unsigned long)b->fd);
+}
+
+/* An item of the search tree that has one descriptor of each description. */
+struct sample {
+    const struct seen_descriptor *descriptor;
+    struct seen_file *file;
+};
+
+static int compare_samples(const void *left, const void *right)
+{
+    const struct sample *a = left;
+    const struct sample *b = right;
+    const long order = ask_kernel(a->descriptor, b->descriptor);
+
+    a->file->is_split |= order < 0;
+    return order == 0 ? 0 : order == 1 ? -1 : 1;
+}
+
+static void keep_sample(void *sample)
+{
+    (void)sample;
+}
+
+/* Whether kcmp(2) works for a descriptor. It would block for a process that is in execve(2). */
+static bool is_comparable(struct reader *reader, struct seen_file *file,
+                          const struct seen_descriptor *descriptor)
+{
+    if (!read__is_frozen(descriptor->process, FACT_STATUS) &&
+        !read__status(reader, descriptor->process)) {
+        file->is_unsteady = true;
+        return false;
+    }
+    if (ask_kernel(descriptor, descriptor) == 0)
+        return true;
+    file->is_unsteady |= errno == EBADF || errno == ESRCH;
+    return false;
+}
+
+static void number_descriptions(struct reader *reader, struct seen_file *file)
+{
+    struct sample *samples = calloc(file->count + 1, sizeof *samples);
+    uint32_t next = DESCRIPTION_FIRST;
+    void *root = NULL;
+
+    file->is_split = false;
+    file->is_unsteady |= !samples;
+    for (uint32_t i = 0; i < file->count; i++) {
+        struct seen_descriptor *descriptor = &file->descriptors[i];
+        if (descriptor->description == DESCRIPTION_MAPPING)
+            continue;
+        descriptor->description = DESCRIPTION_UNKNOWN;
+        if (!samples || !is_comparable(reader, file, descriptor))
+            continue;
+        samples[i] = (struct sample){descriptor, file};
+        struct sample *const *same = tsearch(&samples[i], &root, compare_samples);
+        if (same)
+            descriptor->description =
+                *same == &samples[i] ? next++ : (*same)->descriptor->description;
+    }
+    tdestroy(root, keep_sample);
+    free(samples);
+}
+
+void read__number_descriptions(struct reader *reader)
+{
+    for (uint32_t i = 0; i < reader->facts.file_count; i++) {
+        struct seen_file *file = reader->facts.files[i];
+        if (file->has_changed && reader->has_kcmp)
+            number_descriptions(reader, file);
+        file->has_changed = file->is_unsteady || file->is_split;
+    }
 }

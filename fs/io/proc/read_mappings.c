@@ -5,7 +5,8 @@
  * Reading /proc/PID/maps waits for a kernel lock that the target process can hold indefinitely, and
  * only a fatal signal interrupts the wait. A child process, the scanner, therefore does the reading
  * with a timer set, and reports through a pipe. If the timer kills the scanner, a new one continues
- * with the remaining processes.
+ * with the remaining processes. Only on a machine that can start no more processes does the finder
+ * take the risk of reading the mappings itself.
  */
 #include <fcntl.h>
 #include <signal.h>
@@ -17,21 +18,32 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "finder_internal.h"
 #include "fs/base/inode_numbers.h"
+#include "read_internal.h"
 
 struct finding {
     uint64_t pid;
     uint64_t inode; /* a mapped file, or 0 to announce that the scanner is starting on `pid` */
 };
 
-/* Code that runs in the scanner process */
-
-static void report(int pipe, uint32_t pid, uint64_t inode)
+/* Records a finding. One with the PID 0 says that the scanner has finished. */
+static void take_finding(struct reader *reader, struct finding finding)
 {
-    const struct finding finding = {pid, inode};
+    struct scanner *scanner = &reader->scanner;
+    struct seen_process *process = facts_pid(&reader->facts, scanner->current);
+    struct seen_file *file = facts_file(&reader->facts, finding.inode);
 
-    if (write(pipe, &finding, sizeof finding) != sizeof finding)
+    if (process && !finding.inode)
+        process->read_pass[FACT_MAPPINGS] = MAX(process->read_pass[FACT_MAPPINGS], scanner->pass);
+    else if (process && file)
+        facts_add_descriptor(file, (struct seen_descriptor){process, UINT32_MAX,
+                                                            DESCRIPTION_MAPPING, scanner->pass});
+    scanner->current = (uint32_t)finding.pid;
+}
+
+static void send_finding(struct reader *reader, struct finding finding)
+{
+    if (write(reader->scanner.pipe, &finding, sizeof finding) != sizeof finding)
         _exit(1);
 }
 
@@ -50,124 +62,122 @@ static uint64_t inode_in(const char *line, uint64_t device)
     return makedev(high, low) == device ? ino_true(strtoull(end, NULL, 10)) : 0;
 }
 
-static void scan_process(const struct finder *finder, const struct entry *entry, int pipe)
+static void scan_process(struct reader *reader, const struct seen_process *process,
+                         void (*report)(struct reader *reader, struct finding finding))
 {
-    const struct itimerval timer = {.it_value.tv_usec = 1000L * LIMIT_FINDER_MAPS_MS};
+    struct finding last = {.pid = process->process.pid};
     char path[PROC_PATH_BYTES];
     char *line = NULL;
     size_t size = 0;
-    uint64_t last = 0;
 
-    setitimer(ITIMER_REAL, &timer, NULL);
-    report(pipe, entry->pid, 0);
-    proc_path(entry->task, "maps", path);
+    report(reader, last);
+    proc_path(process->reading.task, "maps", path);
     FILE *maps = fopen(path, "re");
     if (!maps)
         return;
     while (getline(&line, &size, maps) > 0) {
-        const uint64_t inode = inode_in(line, finder->device);
-        if (inode && inode != last && finder__is_wanted(finder, inode))
-            report(pipe, entry->pid, last = inode);
+        const uint64_t inode = inode_in(line, reader->device);
+        if (!inode || inode == last.inode || !facts_file(&reader->facts, inode))
+            continue;
+        last.inode = inode;
+        report(reader, last);
     }
     free(line);
     fclose(maps);
 }
 
-static bool is_due(const struct entry *entry, uint64_t wanted_round)
+static bool work_in_scanner(void *context, struct seen_process *process)
 {
-    return entry->mapped_round < wanted_round && entry->read_round && !entry->is_gone;
+    const struct itimerval timer = {.it_value.tv_usec = 1000L * LIMIT_FINDER_MAPS_MS};
+
+    setitimer(ITIMER_REAL, &timer, NULL);
+    scan_process(context, process, send_finding);
+    return true;
 }
 
-static _Noreturn void scan(const struct finder *finder, uint64_t wanted_round, int pipe)
+static bool work_without_scanner(void *context, struct seen_process *process)
+{
+    if (read__status(context, process))
+        scan_process(context, process, take_finding);
+    take_finding(context, (struct finding){.pid = 0});
+    return true;
+}
+
+static _Noreturn void run_scanner(struct reader *reader, struct fair_queue *queue, int pipe)
 {
     sigset_t none;
 
     signal(SIGALRM, SIG_DFL);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    for (const struct entry *entry = finder->entries; entry; entry = entry->next)
-        if (is_due(entry, wanted_round))
-            scan_process(finder, entry, pipe);
+    reader->scanner.pipe = pipe;
+    fair_queue_run(queue, LIMIT_FINDER_OWN_MS, work_in_scanner, reader);
     _exit(0);
 }
 
-/* Code that runs in the parent */
-
-static void start_scanner(struct finder *finder, uint64_t wanted_round)
+static bool start_scanner(struct reader *reader, struct fair_queue *queue)
 {
-    const struct entry *entry = finder->entries;
     int ends[2];
 
-    while (entry && !is_due(entry, wanted_round))
-        entry = entry->next;
-    if (!entry || pipe2(ends, O_CLOEXEC) != 0)
-        return;
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return false;
     const pid_t child = fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0 ? fork() : -1;
     if (child == 0)
-        scan(finder, wanted_round, ends[1]);
+        run_scanner(reader, queue, ends[1]);
     close(ends[1]);
-    if (child > 0)
-        finder->scanner = (struct scanner){.pid = child, .pipe = ends[0], .round = finder->round};
-    else
+    if (child < 0) {
         close(ends[0]);
-}
-
-void finder__stop_scanner(struct finder *finder)
-{
-    const pid_t pid = finder->scanner.pid;
-
-    if (!pid)
-        return;
-    /* Kill the scanner only if it is still our child. finder_round() may already have reaped it,
-     * and its PID may have been reused. */
-    if (waitpid(pid, NULL, WNOHANG) == 0 && kill(pid, SIGKILL) == 0)
-        waitpid(pid, NULL, 0);
-    close(finder->scanner.pipe);
-    finder->scanner = (struct scanner){.pid = 0};
-}
-
-static void add_mapper(struct proc_tree *tree, const struct entry *entry)
-{
-    if (tree->mapper_count && tree->mappers[tree->mapper_count - 1].pid == entry->pid)
-        return;
-    struct process_id *mappers = array_grow(tree->mappers, tree->mapper_count, sizeof *mappers);
-    if (!mappers)
-        return;
-    tree->mappers = mappers;
-    mappers[tree->mapper_count++] = (struct process_id){entry->pid, entry->stat.process.start};
-}
-
-static void take_finding(struct finder *finder, const struct finding *finding)
-{
-    struct entry *entry = finder__look_up(finder, (uint32_t)finding->pid);
-
-    finder->scanner.reads = (uint32_t)finding->pid;
-    if (!entry)
-        return;
-    entry->mapped_round = MAX(entry->mapped_round, finder->scanner.round);
-    for (size_t i = 0; finding->inode && i < finder->tree_count; i++) {
-        struct proc_tree *tree = &finder->trees[i];
-        if (tree->shown.fence.inode == finding->inode && tree->wide_round &&
-            tree->wide_round <= finder->scanner.round)
-            add_mapper(tree, entry);
+        return false;
     }
+    reader->scanner.pid = child;
+    reader->scanner.pipe = ends[0];
+    return true;
 }
 
-void finder__search_mappings(struct finder *finder)
+static void end_scanner(struct scanner *scanner)
 {
-    uint64_t wanted_round = 0;
+    /* Kill the scanner only if it is still our child. resume_processes() may already have reaped
+     * it, and its PID may have been reused. */
+    if (waitpid(scanner->pid, NULL, WNOHANG) == 0 && kill(scanner->pid, SIGKILL) == 0)
+        waitpid(scanner->pid, NULL, 0);
+    close(scanner->pipe);
+    *scanner = (struct scanner){.pid = 0};
+}
+
+static void collect_findings(struct reader *reader)
+{
     struct finding findings[LIMIT_FINDER_FINDINGS];
+    const ssize_t len = read(reader->scanner.pipe, findings, sizeof findings);
 
-    for (size_t i = 0; i < finder->tree_count; i++)
-        if (finder->trees[i].due_ms != UINT64_MAX)
-            wanted_round = MAX(wanted_round, finder->trees[i].wide_round);
-    if (finder->scanner.pid) {
-        const ssize_t len = read(finder->scanner.pipe, findings, sizeof findings);
-        for (ssize_t i = 0; i < len / (ssize_t)sizeof *findings; i++)
-            take_finding(finder, &findings[i]);
-        if (len == 0 || !wanted_round)
-            finder__stop_scanner(finder);
+    for (ssize_t i = 0; i < len / (ssize_t)sizeof *findings; i++)
+        take_finding(reader, findings[i]);
+    if (len != 0)
+        return;
+    take_finding(reader, (struct finding){.pid = 0});
+    end_scanner(&reader->scanner);
+}
+
+void read__mappings(struct reader *reader, uint64_t since_pass)
+{
+    struct fair_queue queue = {.facts = &reader->facts};
+    bool is_any_due = false;
+
+    if (reader->scanner.pid && since_pass)
+        collect_findings(reader);
+    else if (reader->scanner.pid)
+        end_scanner(&reader->scanner);
+    if (reader->scanner.pid || !since_pass)
+        return;
+    for (uint32_t i = 0; i < reader->facts.process_count; i++) {
+        struct seen_process *process = reader->facts.processes[i];
+        const uint64_t due_pass = MAX(since_pass, process->reading.wanted_pass[FACT_MAPPINGS]);
+        if (process->life != LIFE_ALIVE || process->read_pass[FACT_MAPPINGS] >= due_pass)
+            continue;
+        fair_queue_add(&queue, process);
+        is_any_due = true;
     }
-    if (!finder->scanner.pid && wanted_round)
-        start_scanner(finder, wanted_round);
+    reader->scanner.pass = reader->facts.pass;
+    if (is_any_due && !start_scanner(reader, &queue))
+        reader->is_behind |=
+            !fair_queue_run(&queue, LIMIT_FINDER_SLICE_MS, work_without_scanner, reader);
 }

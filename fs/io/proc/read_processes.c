@@ -1,245 +1,260 @@
-/*
- * Maintains the finder's table of all processes on this machine, and the per-user quotas on search
- * time. The table is kept for as long as any process tree is being fenced, so that each round reads
- * only new processes and those it is about to stop.
- */
-#include <errno.h>
-#include <fcntl.h>
-#include <linux/nsfs.h>
+/* A pass of the reader: lists the processes, and chooses which of their facts to read first. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "finder_internal.h"
-#include "fs/io/os/clock.h"
+#include "read_internal.h"
 
-void finder__renew_budgets(struct finder *finder)
+bool read_wants(struct seen_process *process, enum fact fact, uint64_t pass)
 {
-    memset(finder->budgets, 0, sizeof finder->budgets);
-    finder->budget_count = 1; /* slot 0 is reserved for root */
-    finder->charged_user = NULL;
-}
-
-bool finder__may_work(struct finder *finder, uint32_t uid)
-{
-    const uint64_t now_ns = clock_ns();
-    size_t i = 0;
-
-    if (finder->charged_user)
-        finder->charged_user->spent_ns += now_ns - finder->charged_ns;
-    while (i < finder->budget_count && finder->budgets[i].uid != uid)
-        i++;
-    if (i == finder->budget_count && i < LIMIT_FINDER_USERS)
-        finder->budgets[finder->budget_count++].uid = uid;
-    finder->charged_user = &finder->budgets[i];
-    finder->charged_ns = now_ns;
-    const bool is_spent =
-        finder->charged_user->spent_ns >= LIMIT_FINDER_ROUND_MS * UINT64_C(1000000);
-    finder->is_behind |= is_spent;
-    return !is_spent;
-}
-
-struct entry *finder__look_up(const struct finder *finder, uint32_t pid)
-{
-    struct entry *entry = finder->buckets[pid % FINDER_BUCKETS];
-
-    while (entry && (entry->pid != pid || entry->is_gone))
-        entry = entry->next_in_bucket;
-    return entry;
-}
-
-struct entry *finder__find(struct finder *finder, struct process_id id)
-{
-    struct entry *entry = finder__look_up(finder, id.pid);
-
-    return entry && finder__refresh(finder, entry) && entry->stat.process.start == id.start ? entry
-                                                                                            : NULL;
-}
-
-/* Returns the owner of the outermost user namespace that contains the thread and is nested in ours,
- * or 0 if there is none. The loop ends at our own namespace, because the kernel refuses to return
- * its parent. */
-static uint32_t read_namespace_owner(uint32_t tid)
-{
-    char path[PROC_PATH_BYTES];
-    uid_t owner = 0;
-
-    proc_path(tid, "ns/user", path);
-    for (int inner = open(path, O_RDONLY | O_CLOEXEC); inner >= 0;) {
-        const int outer = ioctl(inner, NS_GET_PARENT);
-        if (outer >= 0 && ioctl(inner, NS_GET_OWNER_UID, &owner) != 0)
-            owner = 0;
-        close(inner);
-        inner = outer;
-    }
-    return owner;
-}
-
-bool finder__read(const struct finder *finder, struct entry *entry)
-{
-    struct proc_stat stat = entry->stat;
-    const uint64_t start = stat.process.start;
-
-    int error = entry->is_gone ? -ESRCH : proc_read_status(entry->pid, &entry->status);
-    if (!error && !entry->status.is_in_exec)
-        error = proc_read_stat(entry->pid, &stat);
-    entry->is_gone = error == -ESRCH || (start != START_UNKNOWN && start != stat.process.start);
-    if (entry->is_gone)
+    if (!process)
         return false;
-    entry->read_round = finder->round;
-    entry->stat = stat;
-    entry->task = entry->pid;
-    if (error)
-        entry->stat.state = 'X'; /* treat an unreadable process as dead, so that it is left alone */
-    if (error || proc_has_ended(&stat))
-        return false;
-    if (stat.state == 'Z') {
-        DIR *threads = proc_list(entry->pid, "task");
-        for (uint32_t tid; proc_next(threads, &tid);)
-            if (entry->task == entry->pid)
-                entry->task = tid;
-    }
-    if (!entry->status.is_in_exec)
-        entry->namespace_owner = entry->status.real ? read_namespace_owner(entry->task) : 0;
-    return true;
+    process->reading.wanted_pass[fact] = MAX(process->reading.wanted_pass[fact], pass);
+    return process->read_pass[fact] < pass;
 }
 
-bool finder__refresh(const struct finder *finder, struct entry *entry)
+static bool is_wanted(const struct seen_process *process, enum fact fact)
 {
-    if (entry->read_round != finder->round)
-        return finder__read(finder, entry);
-    return !entry->is_gone && !proc_has_ended(&entry->stat);
+    return process->read_pass[fact] < process->reading.wanted_pass[fact];
 }
 
-static struct entry *add(struct finder *finder, uint32_t pid)
+/* Listing the processes */
+
+static struct seen_process *add_process(struct facts *facts, DIR *all, const char *name,
+                                        uint32_t pid)
 {
-    struct entry **bucket = &finder->buckets[pid % FINDER_BUCKETS];
-    struct entry *entry = malloc(sizeof *entry);
-    char path[PROC_PATH_BYTES];
+    struct seen_process *process = facts_add_process(facts, pid);
     struct stat directory;
 
-    if (!entry)
+    if (!process)
         return NULL;
-    *entry = (struct entry){.next = finder->entries,
-                            .next_in_bucket = *bucket,
-                            .pid = pid,
-                            .mapped_round = finder->round - 1,
-                            .stat.process = {.pid = pid, .start = START_UNKNOWN}};
-    /* The owner of /proc/PID is a cheap way to learn whose quota to charge for reading the
-     * process. */
-    proc_path(pid, "", path);
-    if (stat(path, &directory) == 0)
-        entry->status.real = directory.st_uid;
-    finder->entries = *bucket = entry;
-    return entry;
+    /* A search of the mappings that has already begun skips this process. It would otherwise never
+     * end on a machine that keeps starting processes. */
+    process->read_pass[FACT_MAPPINGS] = facts->pass - 1;
+    process->reading.task = pid;
+    /* The owner of /proc/PID is a cheap way to learn whose time to spend on reading it. */
+    if (fstatat(dirfd(all), name, &directory, 0) == 0)
+        process->real = directory.st_uid;
+    return process;
 }
 
-static void list_processes(struct finder *finder)
+void read_begin_pass(struct reader *reader)
 {
-    DIR *processes = opendir("/proc");
+    struct facts *facts = &reader->facts;
+    DIR *all = opendir("/proc");
     uint32_t pid;
 
-    finder->is_listed = processes != NULL;
-    for (const struct dirent *name; (name = proc_next(processes, &pid));) {
-        struct entry *entry = finder__look_up(finder, pid);
-        if (entry && entry->proc_inode != name->d_ino)
-            finder__read(finder, entry);
-        if (!entry || entry->is_gone)
-            entry = add(finder, pid);
-        if (!entry) {
-            finder->is_listed = false;
+    facts->pass++;
+    facts->user_count = 0;
+    facts_add_user(facts, 0);
+    reader->is_listed = all != NULL;
+    for (const struct dirent *name; all && (name = proc_next(all, &pid));) {
+        struct seen_process *process = facts_pid(facts, pid);
+        if (process && process->reading.proc_inode != name->d_ino)
+            read__status(reader, process);
+        if (!process || process->life == LIFE_GONE)
+            process = add_process(facts, all, name->d_name, pid);
+        if (!process) {
+            reader->is_listed = false;
             continue;
         }
-        entry->proc_inode = name->d_ino;
-        entry->listed_round = finder->round;
+        process->reading.proc_inode = name->d_ino;
+        process->reading.listed_pass = facts->pass;
+        process->group = (uint32_t)getpgid((pid_t)pid);
+    }
+    for (uint32_t i = 0; reader->is_listed && i < facts->process_count; i++)
+        if (facts->processes[i]->reading.listed_pass != facts->pass)
+            facts->processes[i]->life = LIFE_GONE;
+}
+
+/* Frees the entries that nothing refers to: those of gone processes, or all of them. */
+static void sweep(struct facts *facts, bool only_gone)
+{
+    for (uint32_t i = facts->process_count; i-- > 0;) {
+        struct seen_process *process = facts->processes[i];
+        bool is_kept = process->stopping.hold || (only_gone && process->life != LIFE_GONE);
+        for (enum fence_verdict verdict = FENCE_RUN; verdict <= FENCE_KILL; verdict++)
+            is_kept |= process->stopping.trees[verdict] != 0;
+        if (!is_kept)
+            facts_remove_process(facts, process);
     }
 }
 
-static struct entry *parent_of(const struct finder *finder, const struct entry *entry)
+void read_forget(struct reader *reader)
 {
-    struct entry *parent = finder__look_up(finder, entry->status.parent);
-
-    return parent && !proc_has_ended(&parent->stat) ? parent : NULL;
+    assert(!reader->facts.file_count);
+    read__mappings(reader, 0);
+    sweep(&reader->facts, false);
 }
 
-void finder__scan_processes(struct finder *finder)
+/* Reading their status */
+
+static bool work_on_status(void *context, struct seen_process *process)
 {
-    list_processes(finder);
-    for (struct entry *entry = finder->entries; entry; entry = entry->next) {
-        entry->children = entry->followers = NULL;
-        if (entry->listed_round != finder->round && finder->is_listed)
-            entry->is_gone = true;
-    }
-    finder__renew_budgets(finder);
-    for (struct entry *entry = finder->entries; entry; entry = entry->next) {
-        const bool is_orphan = entry->status.parent && !parent_of(finder, entry);
-        if ((!entry->read_round || entry->status.is_in_exec || is_orphan) &&
-            finder__may_work(finder, entry->status.real))
-            finder__refresh(finder, entry);
-        if (entry->is_gone)
-            continue;
-        struct entry *parent = parent_of(finder, entry);
-        if (parent) {
-            entry->next_child = parent->children;
-            parent->children = entry;
-        }
-        entry->stat.group = (uint32_t)getpgid((pid_t)entry->pid);
-        struct entry *leader = finder__look_up(finder, entry->stat.group);
-        if (leader) {
-            entry->next_follower = leader->followers;
-            leader->followers = entry;
-        }
-    }
-}
-
-void finder__sweep(struct finder *finder, bool all)
-{
-    size_t kept = 0;
-
-    for (size_t i = 0; i < finder->descriptor_count && !all; i++)
-        if (!finder->descriptors[i].entry->is_gone)
-            finder->descriptors[kept++] = finder->descriptors[i];
-    finder->descriptor_count = kept;
-    for (struct entry **link = &finder->entries, *entry; (entry = *link);) {
-        struct entry **bucket = &finder->buckets[entry->pid % FINDER_BUCKETS];
-        const struct entry *reuser = entry->is_gone ? finder__look_up(finder, entry->pid) : NULL;
-        /* If another traced process has reused this dead process's PID, forget that the dead
-         * process was paused. Resuming works by PID, and would resume the new process instead. */
-        if (reuser && reuser->hold)
-            entry->hold = HOLD_NONE;
-        if (entry->pauses || entry->hold || !(all || entry->is_gone)) {
-            link = &entry->next;
-            continue;
-        }
-        while (*bucket != entry)
-            bucket = &(*bucket)->next_in_bucket;
-        *bucket = entry->next_in_bucket;
-        *link = entry->next;
-        free(entry);
-    }
-}
-
-bool finder__is_older(const struct entry *entry, struct process_id than)
-{
-    /* Start times have a resolution of 10 ms. Within one tick the lower PID is older, unless the
-     * PIDs have wrapped around. */
-    const int64_t half_of_least_pid_max = 16384;
-    const int64_t ahead = (int64_t)than.pid - entry->pid;
-
-    if (entry->stat.process.start != than.start)
-        return entry->stat.process.start < than.start;
-    return ahead > 0 ? ahead < half_of_least_pid_max : ahead < -half_of_least_pid_max;
-}
-
-bool finder__users_may_signal(const struct fence *fence, const struct entry *entry)
-{
-    for (size_t i = 0; i < FENCE_USERS; i++) {
-        const uint32_t user = fence->users[i];
-        if (user && user != entry->status.real && user != entry->status.saved &&
-            user != entry->namespace_owner)
-            return false;
-    }
+    read__status(context, process);
     return true;
+}
+
+/* Whether the parent that we know of has exited, so that the process must have a new one. */
+static bool has_lost_parent(const struct facts *facts, const struct seen_process *process)
+{
+    const struct seen_process *parent = facts_pid(facts, process->parent);
+
+    return process->parent && (!parent || parent->life == LIFE_ENDED);
+}
+
+enum urgency { NEW_AND_WANTED, NEW, OUT_OF_DATE, UP_TO_DATE };
+
+static enum urgency urgency_of_status(const struct facts *facts, const struct seen_process *process)
+{
+    if (process->life == LIFE_UNREAD)
+        return is_wanted(process, FACT_STATUS) ? NEW_AND_WANTED : NEW;
+    if (process->life != LIFE_ALIVE)
+        return UP_TO_DATE;
+    return has_lost_parent(facts, process) || process->is_in_exec || is_wanted(process, FACT_STATUS)
+               ? OUT_OF_DATE
+               : UP_TO_DATE;
+}
+
+static void read_all_status(struct reader *reader, const struct read_needs *needs)
+{
+    const struct facts *facts = &reader->facts;
+    struct fair_queue queue = {.facts = facts};
+
+    for (enum urgency urgency = NEW_AND_WANTED; urgency < UP_TO_DATE; urgency++)
+        for (uint32_t i = 0; i < facts->process_count; i++)
+            if (urgency_of_status(facts, facts->processes[i]) == urgency)
+                fair_queue_add(&queue, facts->processes[i]);
+    reader->is_behind |= !fair_queue_run(&queue, needs->status_ms, work_on_status, reader);
+}
+
+/* Reading their descriptors */
+
+static bool may_have_file(const struct seen_process *process, const struct read_needs *needs)
+{
+    return process->process.start >= needs->oldest_start ||
+           process->reading.wanted_pass[FACT_DESCRIPTORS];
+}
+
+static bool has_old_descriptors(const struct seen_process *process, const struct read_needs *needs)
+{
+    const uint64_t pass = process->read_pass[FACT_DESCRIPTORS];
+
+    return pass < needs->since_pass[FACT_DESCRIPTORS] ||
+           (pass < needs->refresh_pass && !read__is_frozen(process, FACT_DESCRIPTORS));
+}
+
+static int compare_by_last_scan(const void *left, const void *right)
+{
+    const struct seen_process *a = *(struct seen_process *const *)left;
+    const struct seen_process *b = *(struct seen_process *const *)right;
+
+    if (a->read_pass[FACT_DESCRIPTORS] != b->read_pass[FACT_DESCRIPTORS])
+        return a->read_pass[FACT_DESCRIPTORS] < b->read_pass[FACT_DESCRIPTORS] ? -1 : 1;
+    return (a->process.pid > b->process.pid) - (a->process.pid < b->process.pid);
+}
+
+/* The wanted processes and the others each get their own time, and the process that has waited
+ * longest goes first. New fences therefore cannot keep any process from being read. */
+static void read_all_descriptors(struct reader *reader, const struct read_needs *needs)
+{
+    const struct facts *facts = &reader->facts;
+    struct fair_queue wanted = {.facts = facts};
+    struct fair_queue others = {.facts = facts};
+
+    for (uint32_t i = 0; i < facts->file_count; i++) {
+        struct seen_file *file = facts->files[i];
+        for (uint32_t k = 0; file->needs_rereading && k < file->count; k++)
+            if (!read__is_frozen(file->descriptors[k].process, FACT_DESCRIPTORS))
+                read_wants(file->descriptors[k].process, FACT_DESCRIPTORS, facts->pass);
+        file->needs_rereading = false;
+    }
+    if (facts->process_count)
+        qsort(facts->processes, facts->process_count, sizeof(struct seen_process *),
+              compare_by_last_scan);
+    for (uint32_t i = 0; i < facts->process_count; i++) {
+        struct seen_process *process = facts->processes[i];
+        process->index = i;
+        if (process->life != LIFE_ALIVE)
+            continue;
+        if (is_wanted(process, FACT_DESCRIPTORS))
+            fair_queue_add(&wanted, process);
+        else if (may_have_file(process, needs) && has_old_descriptors(process, needs))
+            fair_queue_add(&others, process);
+    }
+    reader->is_behind |= !fair_queue_run(&wanted, needs->descriptors_ms, read__descriptors, reader);
+    reader->is_behind |= !fair_queue_run(&others, needs->descriptors_ms, read__descriptors, reader);
+}
+
+/* What is still missing */
+
+/* Whether a process may belong to the tree of another ordinary user, or may wait for its lock. */
+static bool matters_to_others(const struct seen_process *process)
+{
+    return process->life == LIFE_UNREAD || process->is_in_exec || process->namespace_owner ||
+           process->saved != process->real || process->reading.wanted_pass[FACT_DESCRIPTORS];
+}
+
+/* A status from an earlier pass is good enough, unless the process has got a new parent since. */
+static bool lacks_status(const struct facts *facts, const struct seen_process *process)
+{
+    return process->process.start == START_UNKNOWN ||
+           (process->read_pass[FACT_STATUS] < facts->pass && has_lost_parent(facts, process));
+}
+
+/* Notes the age of the oldest facts, so that read_lack() need not visit any process. */
+static void summarize(struct reader *reader, const struct read_needs *needs)
+{
+    const struct facts *facts = &reader->facts;
+
+    memset(reader->oldest, 0xff, sizeof reader->oldest);
+    memset(reader->oldest_common, 0xff, sizeof reader->oldest_common);
+    memset(reader->oldest_of_user, 0xff, sizeof reader->oldest_of_user);
+    for (uint32_t i = 0; i < facts->process_count; i++) {
+        const struct seen_process *process = facts->processes[i];
+        uint64_t *of_user = reader->oldest_of_user[facts_quota_of(facts, process->real)];
+        const uint64_t passes[FACT_KINDS] = {
+            [FACT_STATUS] = lacks_status(facts, process) ? 0 : facts->pass,
+            [FACT_DESCRIPTORS] =
+                may_have_file(process, needs) ? process->read_pass[FACT_DESCRIPTORS] : facts->pass,
+            [FACT_MAPPINGS] = process->read_pass[FACT_MAPPINGS]};
+        for (enum fact fact = 0; fact < FACT_KINDS && process->life <= LIFE_ALIVE; fact++) {
+            reader->oldest[fact] = MIN(reader->oldest[fact], passes[fact]);
+            if (matters_to_others(process))
+                reader->oldest_common[fact] = MIN(reader->oldest_common[fact], passes[fact]);
+            if (!process->is_in_exec)
+                of_user[fact] = MIN(of_user[fact], passes[fact]);
+        }
+    }
+}
+
+enum lack read_lack(const struct reader *reader, uint32_t uid,
+                    const uint64_t since_pass[FACT_KINDS])
+{
+    const uint64_t *of_user = reader->oldest_of_user[facts_quota_of(&reader->facts, uid)];
+    enum lack lack = LACKS_NOTHING;
+
+    for (enum fact fact = 0; fact < FACT_KINDS; fact++) {
+        if (!reader->is_listed || MIN(reader->facts.pass, of_user[fact]) < since_pass[fact])
+            return LACKS_OWN;
+        if ((uid ? reader->oldest_common : reader->oldest)[fact] < since_pass[fact])
+            lack = LACKS_OTHERS;
+    }
+    return lack;
+}
+
+void read_finish_pass(struct reader *reader, const struct read_needs *needs)
+{
+    reader->is_behind = false;
+    for (uint32_t i = 0; i < reader->facts.process_count; i++)
+        facts_add_user(&reader->facts, reader->facts.processes[i]->real);
+    read_all_status(reader, needs);
+    read_all_descriptors(reader, needs);
+    read__mappings(reader, needs->since_pass[FACT_MAPPINGS]);
+    read__drop_old_descriptors(reader);
+    sweep(&reader->facts, true); /* no descriptor refers to a gone process now */
+    read__number_descriptions(reader);
+    summarize(reader, needs);
 }

@@ -3,8 +3,7 @@
  * uses real processes and a plain file, in a separate PID namespace.
  *
  * Each scenario starts processes that are named by letters. Those with a capital letter belong to
- * the holder's process tree, and the others must be left alone. FINDER_CROWD=2000 also measures how
- * long a pause takes among that many processes.
+ * the holder's process tree, and the others must be left alone.
  */
 #include <assert.h>
 #include <ctype.h>
@@ -45,7 +44,7 @@ static struct {
 
 static const char path[] = "/tmp/file";
 static struct finder *finder;
-static struct finder_mount place;
+static struct fenced_mount place;
 static struct finder_tree trees[2];
 static int self;
 
@@ -495,16 +494,16 @@ static void copies_descriptor(int count)
 
 static void greedy_user(void)
 {
-    CHILD('A', takes(HOLDER); BRIEFLY(CHILD('B', stay())));
     CHILD('g', takes(OTHER); copies_descriptor(LIMIT_FINDER_DESCRIPTORS + 1); becomes(STRANGER);
           CHILD('h', stay()));
+    CHILD('A', becomes(USER); takes(HOLDER); BRIEFLY(CHILD('B', stay())));
 }
 
 /* What the test does */
 
 static int run_round(void)
 {
-    const int due_ms = finder_round(finder, &place, trees, 2);
+    const int due_ms = finder_round(finder, &place, trees, 2, UINT64_MAX);
 
     if (due_ms != 0)
         usleep(1000);
@@ -584,7 +583,7 @@ static void set_scene(void (*scene)(void))
     memset(shared, 0, sizeof *shared);
     must(stat(path, &file) == 0 && proc_read_stat(1, &first) == 0);
     place =
-        (struct finder_mount){.device = file.st_dev, .files = shared->files, .file_count = ROWS};
+        (struct fenced_mount){.device = file.st_dev, .files = shared->files, .file_count = ROWS};
     shared->ids['1'] = (struct process_id){1, first.process.start};
     shared->fence = (struct fence){.kind = FENCE_OPEN_FILE, .inode = file.st_ino};
     BRIEFLY(CHILD('s', setsid(); scene()));
@@ -604,18 +603,20 @@ static bool is_fenced(void (*scene)(void))
     for (int name = 'A'; name <= 'Z'; name++)
         size += pid_of(name) != 0;
     if (ask(0, FENCE_PREPARE) != FINDER_FOUND || count_in('t') ||
-        ask(0, FENCE_PAUSE) != FINDER_PAUSED || !tree_is('t') || trees[0].count != size)
+        ask(0, FENCE_PAUSE) != FINDER_PAUSED || !tree_is('t') ||
+        finder_result(finder, trees).count != size)
         return false;
     ask(0, FENCE_RUN);
     return tree_is('r') && ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('-') &&
-           trees[0].count == size;
+           finder_result(finder, trees).count == size;
 }
 
 static void test_scenes(void)
 {
     tap_ok(is_fenced(command_and_waiter),
            "a process tree has the holder's descendants, but neither its caller nor a waiter");
-    tap_ok(trees[0].processes[0].pid == shared->ids['A'].pid, "the holder is named first");
+    tap_ok(finder_result(finder, trees).processes[0].pid == shared->ids['A'].pid,
+           "the holder is named first");
     tap_ok(is_fenced(subshell_and_older_waiter), "the young child of an older waiter is spared");
     tap_ok(is_fenced(daemon_and_waiter), "a waiter whose opener has ended is spared");
     tap_ok(is_fenced(daemon_and_poller),
@@ -660,7 +661,8 @@ static void test_scenes(void)
     tap_ok(is_fenced(command_substitution),
            "a command that inherits an ignored SIGTSTP is no interactive shell");
     tap_ok(is_fenced(other_users), "a process tree has only what its user may signal");
-    tap_ok(is_fenced(root_in_users_lock) && trees[0].why_spared == SPARED_RIGHTS,
+    tap_ok(is_fenced(root_in_users_lock) &&
+               finder_result(finder, trees).why_spared == SPARED_RIGHTS,
            "root's holder in a user's lock is spared, and the result says so");
     tap_ok(is_fenced(container), "the first process of a container can be a holder");
     tap_ok(is_fenced(user_namespace),
@@ -689,7 +691,7 @@ static void test_newcomers(void)
            "a process that opens the file during the search hides no holder");
 }
 
-enum { MANY_FILES = LIMIT_FINDER_DESCRIPTORS + 100 };
+static int many_count;
 
 static const char *many_path(int i)
 {
@@ -702,52 +704,50 @@ static const char *many_path(int i)
 static void opens_many(void)
 {
     copies_descriptor(0);
-    for (int i = 0; i < MANY_FILES; i++)
+    for (int i = 0; i < many_count; i++)
         must(open(many_path(i), O_RDONLY | O_CREAT, 0644) >= 0);
 }
 
-static void many_locks(void)
+static void many_locks_and_processes(void)
 {
-    CHILD('A', opens_many());
+    CHILD('A', opens_many(); CHILD('B', stay()));
+    for (int i = 0; i < many_count / 10; i++)
+        if (fork() == 0)
+            rest_in_thread(NULL);
 }
 
-/* Returns how many of the jobs have the holder when they are first reported as paused. */
-static int count_paused(struct finder_tree *many, enum fence_verdict verdict)
+/* Runs rounds until the finder rests. Returns whether each tree had both of its processes whenever
+ * it was reported. */
+static bool finds_all(struct finder_tree *many, enum fence_verdict verdict)
 {
     const uint64_t end_ms = clock_ms() + TIMEOUT_MS;
-    bool *is_counted = calloc(MANY_FILES, sizeof *is_counted);
-    int done = 0;
-    int found = 0;
 
-    for (int i = 0; i < MANY_FILES; i++)
+    for (int i = 0; i < many_count; i++)
         many[i].verdict = verdict;
-    while (done < MANY_FILES && clock_ms() < end_ms) {
-        finder_round(finder, &place, many, MANY_FILES);
-        for (int i = 0; i < MANY_FILES; i++) {
-            if (!many[i].state || is_counted[i])
-                continue;
-            is_counted[i] = true;
-            done++;
-            found += many[i].count == 1;
+    while (clock_ms() < end_ms) {
+        const int due_ms = finder_round(finder, &place, many, (size_t)many_count, UINT64_MAX);
+        int done = 0;
+        for (int i = 0; i < many_count; i++) {
+            if (many[i].state && finder_result(finder, &many[i]).count != 2)
+                return false;
+            done += many[i].state != FINDER_WORKING;
         }
+        if (done == many_count && due_ms != 0)
+            return true;
     }
-    free(is_counted);
-    return found;
+    return false;
 }
 
-/* The lockers have ended, as after `flock 9`, so only the descriptors lead to the holder. */
-static void test_many_locks(void)
+/* Returns how many reads of /proc it takes to pause the holder of `count` locks. The lockers have
+ * ended, as after `flock 9`, so only the descriptors lead to it. */
+static uint64_t test_many_locks(int count)
 {
-    struct rlimit limit;
+    struct finder_tree *many = calloc((size_t)count, sizeof *many);
     struct stat file;
 
-    if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_max < MANY_FILES + 100) {
-        tap_note("a process may not have enough descriptors for the test of many locks");
-        return;
-    }
-    struct finder_tree *many = calloc(MANY_FILES, sizeof *many);
-    set_scene(many_locks);
-    for (int i = 0; i < MANY_FILES; i++) {
+    many_count = count;
+    set_scene(many_locks_and_processes);
+    for (int i = 0; i < count; i++) {
         must(stat(many_path(i), &file) == 0);
         many[i].fence = (struct fence){.id = 1 + i,
                                        .kind = FENCE_OPEN_FILE,
@@ -755,10 +755,125 @@ static void test_many_locks(void)
                                        .handle = 1 + i,
                                        .processes[FENCE_OPENER_AT] = shared->ids['A']};
     }
-    count_paused(many, FENCE_PREPARE);
-    tap_equal(count_paused(many, FENCE_PAUSE), MANY_FILES,
-              "a process with more locks than the limit of descriptors is paused for each of them");
+    const uint64_t before = finder_reads(finder);
+    tap_ok(finds_all(many, FENCE_PREPARE) && finds_all(many, FENCE_PAUSE),
+           "a process with %d locks is paused for each of them", count);
+    const uint64_t after = finder_reads(finder);
+    for (int i = 0; i < 3; i++)
+        usleep(1000 * (useconds_t)finder_round(finder, &place, many, (size_t)count, UINT64_MAX));
+    tap_ok(finder_reads(finder) == after, "nothing is read while %d trees stay paused", count);
     free(many);
+    return after - before;
+}
+
+static void test_growth(void)
+{
+    const uint64_t small = test_many_locks(400);
+    const uint64_t large = test_many_locks(4000);
+
+    tap_ok(large <= 20 * small, "the reads of /proc are linear in the locks and processes");
+    tap_note("%d reads for 400 locks, and %d for 4,000", (int)small, (int)large);
+}
+
+static void test_known_holders_first(void)
+{
+    set_scene(command_and_waiter);
+    ask(0, FENCE_PREPARE);
+    trees[0].verdict = FENCE_PAUSE;
+    run_round();
+    tap_ok(condition_of(shared->ids['A'].pid) != 'r' && condition_of(shared->ids['C'].pid) != 'r',
+           "the first round of a pause stops the processes that are already known");
+}
+
+/* The orphan 'o' closes the file after it has been found. */
+static void closes_later(void)
+{
+    CHILD('A', takes(HOLDER);
+          BRIEFLY(CHILD('o', shared->is_ready['o'] = true; await(&shared->goes_on); closes(HOLDER);
+                        opens(OTHER); shared->is_ready['!'] = true)));
+}
+
+static void test_old_facts(void)
+{
+    set_scene(closes_later);
+    must(ask(0, FENCE_PREPARE) == FINDER_FOUND && finder_result(finder, trees).count == 2);
+    shared->goes_on = true;
+    await(&shared->is_ready['!']);
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && comes_to('o', 'r') && tree_is('-'),
+           "a holder that has become a waiter since the search is not killed");
+}
+
+static void lockfile_with_child(void)
+{
+    shared->fence.kind = FENCE_LOCKFILE;
+    CHILD('A', takes(HOLDER); CHILD('B', stay()));
+}
+
+/* The keeper is '0'. Its parent adopts the command, but never reaps a child. */
+static void command_of_idle_opener(void)
+{
+    shared->fence.kind = FENCE_COMMAND;
+    must(prctl(PR_SET_CHILD_SUBREAPER, 1) == 0);
+    opens(HOLDER);
+    CHILD('0', locks(HOLDER); CHILD('A', stay()));
+}
+
+static void kill_from_outside(int name)
+{
+    kill(pid_of(name), SIGKILL);
+    while (process_alive(shared->ids[name].pid, shared->ids[name].start))
+        usleep(500);
+}
+
+static void test_deaths_during_search(void)
+{
+    set_scene(lockfile_with_child);
+    ask(0, FENCE_PREPARE);
+    trees[0].verdict = FENCE_KILL;
+    run_round();
+    kill_from_outside('A');
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && tree_is('-'),
+           "a child is killed even if somebody else kills its stopped holder first");
+
+    set_scene(command_of_idle_opener);
+    ask(0, FENCE_PREPARE);
+    kill_from_outside('0');
+    tap_ok(ask(0, FENCE_PAUSE) == FINDER_PAUSED && tree_is('t'),
+           "a command is paused if its keeper has become a zombie since the search");
+}
+
+static void test_replaced_fence(void)
+{
+    bool stays_paused = true;
+
+    set_scene(command_and_waiter);
+    must(ask(0, FENCE_PAUSE) == FINDER_PAUSED);
+    trees[1] = (struct finder_tree){.fence = trees[0].fence, .verdict = FENCE_PAUSE};
+    trees[0].verdict = FENCE_RUN;
+    while (trees[1].state == FINDER_WORKING && run_round() >= 0)
+        stays_paused &= condition_of(shared->ids['A'].pid) != 'r';
+    tap_ok(stays_paused, "a holder stays paused when a new fence replaces its old one");
+}
+
+/* An ordinary user without the right to further processes cannot start the scanner. */
+static void kills_without_fork(void)
+{
+    becomes(USER);
+    must(setrlimit(RLIMIT_NPROC, &(struct rlimit){0, 0}) == 0);
+    ask(0, FENCE_KILL);
+}
+
+static void mapping_daemon_of_user(void)
+{
+    becomes(USER);
+    mapping_daemon();
+}
+
+static void test_without_fork(void)
+{
+    set_scene(mapping_daemon_of_user);
+    BRIEFLY(kills_without_fork());
+    tap_ok(tree_is('-'), "a mapping is found on a machine that can start no process");
 }
 
 static void test_last_resort(void)
@@ -959,7 +1074,8 @@ static void test_other_tracers(void)
 
     set_scene(other_users);
     trees[0].fence.users[FENCE_HOLDER_AT] = 0;
-    BRIEFLY(becomes(USER); ask(0, FENCE_KILL); shared->signals = (int)trees[0].count);
+    BRIEFLY(becomes(USER); ask(0, FENCE_KILL);
+            shared->signals = (int)finder_result(finder, trees).count);
     tap_ok(tree_is('-') && shared->signals == 2,
            "a fencer without root kills and counts only its own user's processes");
 }
@@ -976,7 +1092,7 @@ static void forbid(uint32_t call, uint32_t action)
     set_scene(stay);
     must(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){4, filter}) == 0);
     finder_free(finder);
-    finder = finder_new();
+    finder = finder_new(RIGHTS_OURS);
 }
 
 static void test_forbidden_calls(void)
@@ -992,35 +1108,6 @@ static void test_forbidden_calls(void)
     tap_ok(ask(0, FENCE_PAUSE) == FINDER_UNTRACEABLE && ask(0, FENCE_KILL) == FINDER_KILLED &&
                tree_is('-'),
            "a process tree is killed where ptrace is forbidden");
-}
-
-static long crowd_size;
-
-static void crowd(void)
-{
-    CHILD('A', opens(HOLDER); BRIEFLY(locks(HOLDER)); BRIEFLY(CHILD('B', stay())));
-    CHILD('w', takes(OTHER));
-    for (int i = 3; i < 22; i++)
-        must(open("/etc/passwd", O_RDONLY) >= 0);
-    for (long i = 0; i < crowd_size; i++)
-        if (fork() == 0)
-            rest_in_thread(NULL);
-}
-
-static void measure(void)
-{
-    set_scene(crowd);
-    must(setsid() > 0);
-    ability_raise_priority();
-    for (int i = 0; i < 5; i++) {
-        const uint64_t start_ms = clock_ms();
-        ask(0, FENCE_PREPARE);
-        const uint64_t found_ms = clock_ms();
-        must(ask(0, FENCE_PAUSE) == FINDER_PAUSED && trees[0].count == 2);
-        tap_note("the search took %d ms, and the pause %d ms", (int)(found_ms - start_ms),
-                 (int)(clock_ms() - found_ms));
-        ask(0, FENCE_RUN);
-    }
 }
 
 /* Returns in a child. The parent reaps all others, and ends as that child does. */
@@ -1041,8 +1128,6 @@ static void descend(void)
 
 int main(void)
 {
-    const char *size = getenv("FINDER_CROWD");
-
     if (unshare(CLONE_NEWPID | CLONE_NEWNS) != 0) {
         tap_ok(true, "# SKIP only root can make a pid namespace");
         return tap_done();
@@ -1054,10 +1139,15 @@ int main(void)
     descend();
     close(creat(path, 0644));
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    finder = finder_new();
+    finder = finder_new(RIGHTS_OURS);
     test_scenes();
     test_newcomers();
-    test_many_locks();
+    test_growth();
+    test_known_holders_first();
+    test_old_facts();
+    test_deaths_during_search();
+    test_replaced_fence();
+    test_without_fork();
     test_last_resort();
     test_two_trees();
     test_changes();
@@ -1065,9 +1155,6 @@ int main(void)
     test_forks();
     test_waits();
     test_other_tracers();
-    crowd_size = size ? strtol(size, NULL, 10) : 0;
-    if (crowd_size)
-        measure();
     test_forbidden_calls();
     finder_free(finder);
     const int status = tap_done();
