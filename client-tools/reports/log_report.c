@@ -127,9 +127,10 @@ static const struct sentence {
     const char *word;
     const char *text;
 } sentences[] = {
-#define DETAILS "[, token {token}][, reason \"{reason}\"]"
-#define JOB     DETAILS "[, processes {processes}][, {late} before this entry]"
-#define HELD    "[ by {who}][ after {held}]"
+#define DETAILS  "[, token {token}][, reason \"{reason}\"]"
+#define TOO_LATE "[, stopped {late_ms} ms TOO LATE]"
+#define JOB      TOO_LATE DETAILS "[, processes {processes}][, {late} before this entry]"
+#define HELD     "[ by {who}][ after {held}]"
     {"granted", NULL, "granted", "{path}[ to {who}][, {odd_mode}]" DETAILS},
     {"released", "time_over", "expired", "{path}[, held by {who}][ for {held}]" DETAILS},
     {"released", "manual", "unlocked", "{path}[ by {by}][, held by {who}][ for {held}]" DETAILS},
@@ -161,6 +162,7 @@ static const struct sentence {
     {"member", NULL, "member", "[{member} ]{change}[, by {by}]"},
     {"restored", NULL, "restored", "the cluster from a backup[ that was {held} old]"},
 #undef DETAILS
+#undef TOO_LATE
 #undef JOB
 #undef HELD
 };

@@ -60,6 +60,14 @@ groups:
           summary: lockfs has killed programs that could not keep their locks (cause {{ $labels.cause }})
           description: The command "lockfs log" and the metric lockfs_fence_kill_time_seconds name them.
 
+      - alert: LockfsFencingLate
+        expr: increase(lockfs_fence_late_total[1h]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: Holders on {{ $labels.instance }} ran on after their lease had ended
+          description: A lock may have had two holders. Look for TOO LATE in "lockfs log", and for overload or a suspension of the machine.
+
       - alert: LockfsLongWait
         # The metric leaves out standbys: "lockfs run" with --standby or --once-per.
         expr: max by (job) (lockfs_longest_wait_seconds) > 3600

@@ -110,6 +110,22 @@ tests:
               description: The command "lockfs log" and the metric lockfs_fence_kill_time_seconds name them.
       - {eval_time: 10m, alertname: LockfsProgramsKilled, exp_alerts: []}
 
+  - name: a holder is paused too late
+    interval: 1m
+    input_series:
+      - series: lockfs_fence_late_total{job="lockfs", instance="a:7102"}
+        values: 0x4 1x90
+    alert_rule_test:
+      - {eval_time: 3m, alertname: LockfsFencingLate, exp_alerts: []}
+      - eval_time: 6m
+        alertname: LockfsFencingLate
+        exp_alerts:
+          - exp_labels: {job: lockfs, instance: "a:7102", severity: critical}
+            exp_annotations:
+              summary: Holders on a:7102 ran on after their lease had ended
+              description: A lock may have had two holders. Look for TOO LATE in "lockfs log", and for overload or a suspension of the machine.
+      - {eval_time: 80m, alertname: LockfsFencingLate, exp_alerts: []}
+
   - name: a program waits for hours
     interval: 1m
     input_series:

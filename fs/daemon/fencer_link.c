@@ -154,6 +154,7 @@ static void deliver(struct fencer_link *self)
     struct fence_report report;
     struct fence fence;
 
+    self->counts->late_pauses = table->late_pauses;
     for (uint32_t row = 1; written != self->outcomes_delivered && row < table->rows_end; row++) {
         const uint32_t version = table->rows[row].outcome_version;
         if (version == table->rows[row].delivered_version ||
@@ -163,7 +164,10 @@ static void deliver(struct fencer_link *self)
             report.row = 0;
         if (report.outcome == FENCE_KILLED)
             want_save(self);
-        if (self->handler.fenced(self->context, &report))
+        const uint32_t late_ms = fence_table_late_ms(table, row);
+        /* If the fencer has written again meanwhile, `late_ms` may belong to another report. */
+        if (version == table->rows[row].outcome_version &&
+            self->handler.fenced(self->context, &report, late_ms))
             table->rows[row].delivered_version = version;
         else
             is_complete = false;
@@ -354,6 +358,7 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
         self.watch.table->promises_queued = clock_ns();
     counts->promises_queued = self.watch.table->promises_queued;
     counts->promises_written = self.watch.table->promises_written;
+    counts->late_pauses = self.watch.table->late_pauses;
     uv_timer_init(loop, &self.timer);
     self.timer.data = &self;
     return &self;

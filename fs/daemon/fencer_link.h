@@ -24,7 +24,7 @@ struct fencer_link;
 struct fencer_link_handler {
     /* Delivers a report from the fencer to the node. Returns false if the node cannot accept the
      * report yet, in which case the report is offered again later. */
-    bool (*fenced)(void *context, const struct fence_report *report);
+    bool (*fenced)(void *context, const struct fence_report *report, uint32_t late_ms);
     void (*promises_written)(void *context); /* more promises have been saved to the file */
 };
 

@@ -584,6 +584,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .op_timeout_ms = NODES_OP_TIMEOUT_MS,
         .version = "test",
         .has_fencer = true,
+        .io_counts = &server->io_counts,
         .members = members,
         .members_count = server->dropped_log ? 0 : nodes->count,
         .joins = server->dropped_log,

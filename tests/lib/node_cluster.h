@@ -186,6 +186,7 @@ struct nodes_server {
     uint32_t watched_pid; /* the last process whose exit the node asked to watch */
     uint32_t on_loss_pid; /* the last process registered to get a signal if it loses its lock */
     uint32_t losses;
+    struct node_io_counts io_counts;
     struct fence fences[NODES_FENCES];
     int64_t heard_ms;
     size_t notices_count;

@@ -88,8 +88,34 @@ void fence_table_put_file(struct fence_table *table, uint32_t row,
     put(&table->files[row].version, table->files[row].file, file, sizeof *file);
 }
 
-void fence_table_put_outcome(struct fence_table *table, const struct fence_report *report)
+uint32_t fence_table_late_ms(const struct fence_table *table, uint32_t row)
 {
+    const uint32_t version = table->rows[row].outcome_version;
+    const struct fence_lateness *lateness = &table->lateness[row][version % 2];
+
+    return lateness->outcome_version == version ? lateness->ms : 0;
+}
+
+/* Whether an earlier report of the same pause has already said that it was late. */
+static bool is_known_as_late(const struct fence_table *table, const struct fence_report *report)
+{
+    struct fence_report last;
+
+    return fence_table_get_outcome(table, report->row, &last) &&
+           last.fence.id == report->fence.id && last.outcome != FENCE_RESUMED &&
+           fence_table_late_ms(table, report->row);
+}
+
+void fence_table_put_outcome(struct fence_table *table, const struct fence_report *report,
+                             uint32_t late_ms)
+{
+    const uint32_t version = table->rows[report->row].outcome_version + 1;
+
+    /* Count here, because the node may get a report twice, or miss one that the next replaces. */
+    if (late_ms && !is_known_as_late(table, report))
+        table->late_pauses++;
+    table->lateness[report->row][version % 2].ms = late_ms;
+    table->lateness[report->row][version % 2].outcome_version = version;
     for (uint32_t i = 0; report->outcome == FENCE_KILLED && i < report->named; i++) {
         table->killed[table->killed_end % LIMIT_FENCE_MEMORIES] =
             (struct process_id){report->processes[i].pid, report->processes[i].start};

@@ -99,6 +99,14 @@ struct fence_table {
     /* The processes that the fencer has killed. Their lockfiles cannot be removed without a quorum,
      * so a later daemon may need this list to remove them. */
     struct process_id killed[LIMIT_FENCE_MEMORIES];
+    /* Release 0.11.0 maps the table only up to here. */
+    _Atomic uint64_t late_pauses; /* how many process trees were stopped after their lease */
+    /* The `late_ms` of each copy in `outcomes`. An older fencer does not write it, so it is valid
+     * only for the outcome with this version. */
+    struct fence_lateness {
+        _Atomic uint32_t outcome_version;
+        _Atomic uint32_t ms;
+    } lateness[FENCE_TABLE_ROWS][2];
 };
 
 /* Maps the table from `file`, extending the file if necessary. Only rows that are used take memory.
@@ -108,7 +116,10 @@ struct fence_table *fence_table_map(int file);
 void fence_table_put(struct fence_table *table, uint32_t row, const struct fence *fence);
 void fence_table_put_file(struct fence_table *table, uint32_t row,
                           const struct fence_open_file *file);
-void fence_table_put_outcome(struct fence_table *table, const struct fence_report *report);
+/* `late_ms` is how long after the end of its lease the tree's last process was stopped, or 0 if
+ * that was in time. Pass it with every report of that pause, and with the one that ends it. */
+void fence_table_put_outcome(struct fence_table *table, const struct fence_report *report,
+                             uint32_t late_ms);
 void fence_table_put_promise(struct fence_table *table, uint32_t row,
                              const struct lease_promise *promise);
 
@@ -120,6 +131,8 @@ bool fence_table_get_outcome(const struct fence_table *table, uint32_t row,
                              struct fence_report *ret_report);
 bool fence_table_get_promise(const struct fence_table *table, uint32_t row,
                              struct lease_promise *ret_promise);
+/* Returns the `late_ms` of the row's latest outcome. */
+uint32_t fence_table_late_ms(const struct fence_table *table, uint32_t row);
 /* Like fence_table_get(), but also returns false if the fence's processes have already been
  * killed. */
 bool fence_table_get_live(const struct fence_table *table, uint32_t row, struct fence *ret_fence);

@@ -35,6 +35,10 @@ struct progress {
     /* The most recent FENCE_PAUSED report for this process tree, or NULL while it is not paused. */
     struct fence_report *paused;
     uint32_t outcome_version; /* of the row, when that report was written */
+    /* When the lease ends. Once it has ended for a tree that must be stopped, a renewal no longer
+     * moves this. It is 0 if nobody else can get the lock, or if the mount has ended. */
+    int64_t lease_end_ms;
+    uint32_t late_ms; /* how long after that the last process was stopped; 0 if it was in time */
 };
 
 /* An item of the index by which the fencer recognizes a fence that has moved to another row. */
@@ -75,7 +79,7 @@ struct fencer {
         DAEMON_REPLACED, /* a new daemon has taken over the fences of lockfiles */
     } daemon_state;
     uint32_t lines;
-    struct report_limit limit;
+    struct report_limit limit, late_limit;
     bool has_tree[FENCE_TABLE_ROWS];
     struct fence_open_file *files; /* copied from the table for the finder in each round */
     size_t files_capacity;
@@ -141,6 +145,22 @@ static void remember(const struct fencer *self, struct progress *progress,
     progress->outcome_version = self->table->rows[progress->row].outcome_version;
 }
 
+/* Notes and logs it if some process of a tree was still running at the end of the lease. */
+static void check_punctuality(struct fencer *self, size_t at, uint64_t stopped_ms)
+{
+    const char *path = self->trees[at].fence.path;
+    struct progress *progress = &self->progress[at];
+    const int64_t late_ms = (int64_t)stopped_ms - progress->lease_end_ms;
+
+    if (!stopped_ms || !progress->lease_end_ms || late_ms <= 0 || progress->late_ms)
+        return;
+    progress->late_ms = (uint32_t)MIN(late_ms, UINT32_MAX);
+    report_limited(&self->late_limit, REPORT_ERROR,
+                   "%s/%s: the holder was stopped %u ms after the end of its lease, and may have "
+                   "worked beside the next holder",
+                   self->table->mount_point, path + (path[0] == '/'), progress->late_ms);
+}
+
 static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
 {
     const struct finder_tree *tree = &self->trees[at];
@@ -149,6 +169,7 @@ static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
     struct fence_report report = progress->paused ? *progress->paused : (struct fence_report){0};
     const bool is_news = outcome != report.outcome;
 
+    check_punctuality(self, at, found.stopped_ms);
     /* Take the list of processes from the finder, unless the earlier pause report has more. The
      * finder does not know about processes that died together with a previous fencer. */
     if (outcome == FENCE_PAUSED || (outcome == FENCE_KILLED && found.count >= report.count)) {
@@ -166,12 +187,14 @@ static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
     report.fence = tree->fence;
     report.outcome = outcome;
     report.heard_ms = self->times.heard_ms;
-    fence_table_put_outcome(self->table, &report);
+    fence_table_put_outcome(self->table, &report, progress->late_ms);
     if (is_news)
         log_outcome(self, &report);
     if (is_news && report.why_spared && outcome != FENCE_RESUMED)
         log_spared(self, &report);
     remember(self, progress, &report);
+    if (outcome == FENCE_RESUMED)
+        progress->late_ms = 0;
 }
 
 /* Returns the outcome that is due to be published for a process tree, or 0 if there is none. */
@@ -282,7 +305,7 @@ static void take_row(struct fencer *self, size_t at, uint32_t row, const struct 
     struct progress *progress = &self->progress[at];
 
     if (row != progress->row && is_known_as_paused(self, progress))
-        fence_table_put_outcome(self->table, &(struct fence_report){.row = progress->row});
+        fence_table_put_outcome(self->table, &(struct fence_report){.row = progress->row}, 0);
     progress->row = row;
     progress->is_in_table = self->has_tree[row] = true;
     if (!self->trees[at].fence.cause)
@@ -301,6 +324,17 @@ static void take_new_row(struct fencer *self, uint32_t row, struct fence *fence)
         add_tree(self, row, fence);
     else if (moved != SIZE_MAX && !self->progress[moved].is_in_table)
         take_row(self, moved, row, fence);
+}
+
+static void note_lease_end(struct fencer *self, size_t at)
+{
+    const struct finder_tree *tree = &self->trees[at];
+    int64_t *end_ms = &self->progress[at].lease_end_ms;
+
+    if (self->table->alone_ms || self->ended)
+        *end_ms = 0;
+    else if (!*end_ms || tree->verdict < FENCE_PAUSE || self->times.now_ms < *end_ms)
+        *end_ms = self->times.heard_ms + tree->fence.lease_ms;
 }
 
 /* Gives each tree its verdict, and adds trees for the fences that may no longer simply run. */
@@ -333,6 +367,7 @@ static void read_table(struct fencer *self)
             tree->verdict = judge(self, &tree->fence, tree->verdict >= FENCE_PAUSE);
         else
             tree->verdict = FENCE_RUN;
+        note_lease_end(self, at);
     }
     if (self->rebuilds % 2 == 0)
         self->settled_rebuilds = self->rebuilds;
@@ -412,8 +447,10 @@ static void succeed_dead_fencer(struct fencer *self)
             continue;
         if (last.count)
             last.fence.cause = FENCE_FENCER_DIED;
-        if (add_tree(self, row, &last.fence))
-            remember(self, &self->progress[self->count - 1], &last);
+        if (!add_tree(self, row, &last.fence))
+            continue;
+        remember(self, &self->progress[self->count - 1], &last);
+        self->progress[self->count - 1].late_ms = fence_table_late_ms(self->table, row);
     }
 }
 

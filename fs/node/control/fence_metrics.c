@@ -78,5 +78,9 @@ void control__add_fence_metrics(const struct requests *requests, struct text *te
     control__add_sample(text, "counter", "lockfs_fence_unrecorded_total",
                         "Reports of pauses and kills that this node had to drop.", NULL,
                         local.dropped);
+    const struct node_io_counts *io = requests->step->config.io_counts;
+    control__add_sample(text, "counter", "lockfs_fence_late_total",
+                        "Holders on this node that were stopped only after their lease had ended.",
+                        NULL, io ? io->late_pauses : 0);
     add_recent_kills(requests, text);
 }

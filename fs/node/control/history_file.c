@@ -16,7 +16,7 @@ static_assert(2 * (int)EVENT_LINE_BYTES <= (int)LIMIT_CONTROL_LINE_BYTES, "sever
 static bool is_number(enum history_key key)
 {
     return key == HISTORY_CODE || key == HISTORY_OVERTIME || key == HISTORY_BY_UID ||
-           key == HISTORY_BY_PID;
+           key == HISTORY_BY_PID || key == HISTORY_LATE_MS;
 }
 
 static void add_event(struct text *line, const struct history_event *event)
@@ -43,6 +43,7 @@ static void add_event(struct text *line, const struct history_event *event)
         [HISTORY_BY_PID] = "by_pid",
         [HISTORY_BY_COMMAND] = "by_command",
         [HISTORY_PROCESSES] = "processes",
+        [HISTORY_LATE_MS] = "late_ms",
     };
     const struct history_head *head = &event->head;
     struct json json = control__begin_json(line, "event");

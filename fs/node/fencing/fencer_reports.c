@@ -63,10 +63,11 @@ static void holder_paused(struct fencing *fencing, const struct fence_report *re
         session_review_claims(fencing->session);
 }
 
-bool fencing_take_report(struct fencing *fencing, const struct fence_report *report)
+bool fencing_take_report(struct fencing *fencing, const struct fence_report *report,
+                         uint32_t late_ms)
 {
     const bool is_killed = report->outcome == FENCE_KILLED;
-    fencing__note_report(fencing, report);
+    fencing__note_report(fencing, report, late_ms);
     for (uint32_t i = 0; is_killed && i < report->named && i < LIMIT_FENCE_NAMED; i++)
         fencing_add_killed(fencing, process_id_of(&report->processes[i]));
     const struct fence_record *record = fencing_at(fencing, report->row);

@@ -120,7 +120,8 @@ void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause)
 /* Records a report from the fencer, and updates the state of the fence in `report->row`. Returns
  * true if this is the first report that the holder was killed, and a claim or a lockfile still uses
  * the fence. The caller must then deal with that claim or lockfile. */
-bool fencing_take_report(struct fencing *fencing, const struct fence_report *report);
+bool fencing_take_report(struct fencing *fencing, const struct fence_report *report,
+                         uint32_t late_ms);
 /* Whether the fencer has recently killed one of `holders`, an array of LIMIT_HOLDER_PROCESSES
  * elements. */
 bool fencing_was_killed(const struct fencing *fencing, const struct process_id *holders);

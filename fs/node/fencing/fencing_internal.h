@@ -12,8 +12,8 @@ enum fence_note_state {
     NOTE_FREE = 0,
     NOTE_PAUSED,
     NOTE_DUE, /* the holder was killed or resumed, and that is not in the log yet */
-    /* The kill is in the log; its note is kept while there is room, to recognize duplicate
-     * reports. */
+    /* A kill or a late pause is in the log; its note is kept while there is room, to recognize
+     * duplicate reports. */
     NOTE_LOGGED,
 };
 
@@ -35,6 +35,8 @@ struct fence_note {
     struct {
         char text[LIMIT_FENCE_PROCESSES_BYTES + 1];
     } processes;
+    uint32_t late_ms; /* how long the holder ran on after its lease had ended */
+    int64_t heard_ms; /* from the latest report; tells two pauses of one fence apart */
 };
 
 struct fence_notes {
@@ -77,6 +79,7 @@ uint32_t fencing__find(const struct fencing *fencing, const struct fence *like);
 /* Changes the state of a row's process tree, and asserts that the transition is allowed. */
 void fencing__set_state(struct fencing *fencing, uint32_t row, enum fence_state state);
 /* Queues a report of the fencer for the cluster's history, even if its fence no longer exists. */
-void fencing__note_report(struct fencing *fencing, const struct fence_report *report);
+void fencing__note_report(struct fencing *fencing, const struct fence_report *report,
+                          uint32_t late_ms);
 
 #endif

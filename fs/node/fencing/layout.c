@@ -50,7 +50,7 @@ void fencing_init(struct fencing *fencing, struct step *step, const struct lock_
 #define FENCE_NOTE(X, T) \
     X(T, state) X(T, outcome) X(T, fence) X(T, holder) X(T, why_spared) X(T, spared) \
     X(T, first_ms) X(T, last_ms) X(T, incarnation) X(T, seq) X(T, by_fence) X(T, in_list) \
-    X(T, processes)
+    X(T, processes) X(T, late_ms) X(T, heard_ms)
 /* clang-format on */
 
 void fencing_checkpoint(struct fencing *fencing, struct checkpoint *checkpoint)

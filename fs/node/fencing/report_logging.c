@@ -47,17 +47,32 @@ static void set_state(struct fence_notes *notes, uint32_t slot, enum fence_note_
     slab_give(&notes->slots, slot);
 }
 
-/* Returns the slot of the note for the current pause or the kill of the fence `id`, or 0 if there
- * is none. */
-static uint32_t find(const struct fence_notes *notes, uint64_t id)
+/* Returns the slot of the note for the pause or kill that a report is about, or 0 if there is none.
+ */
+static uint32_t find(const struct fence_notes *notes, const struct fence_report *report)
 {
+    const uint64_t id = report->fence.id;
     uint32_t slot = index_first(&notes->by_fence, hash_number(id));
     for (; slot; slot = index_next(&notes->by_fence, slot)) {
         const struct fence_note *note = note_at(notes, slot);
-        if (note->fence.id == id && note->outcome != FENCE_RESUMED)
+        const bool is_repeated =
+            note->outcome == report->outcome && note->heard_ms == report->heard_ms;
+        if (note->fence.id == id && (note->outcome != FENCE_RESUMED || is_repeated))
             break;
     }
     return slot;
+}
+
+/* Makes room for the note of a late pause if the user's quota is used up, by dropping the oldest
+ * note of a list, provided that it is the same user's and was in time. */
+static void make_room(struct fence_notes *notes, const struct list *list, uint32_t account)
+{
+    const struct fence_note *oldest = note_at(notes, list->head);
+    if (quota_allows(&notes->quota, account, 1) || !list->head || oldest->late_ms ||
+        oldest->fence.account != account)
+        return;
+    set_state(notes, list->head, NOTE_FREE);
+    notes->dropped++;
 }
 
 /* Creates a note and returns its slot, or 0 if the user's quota is used up. */
@@ -109,17 +124,22 @@ static bool was_killed_before(const struct fencing *fencing, const struct fence_
            fencing_was_killed(fencing, report->fence.processes);
 }
 
-void fencing__note_report(struct fencing *fencing, const struct fence_report *report)
+void fencing__note_report(struct fencing *fencing, const struct fence_report *report,
+                          uint32_t late_ms)
 {
     struct fence_notes *notes = &fencing->notes;
-    uint32_t slot = find(notes, report->fence.id);
+    uint32_t slot = find(notes, report);
     const bool spares = report->outcome == FENCE_KILLED && report->why_spared &&
                         !was_killed_before(fencing, report);
-    if (!slot && (report->count || spares) && report->outcome != FENCE_RESUMED)
+    if (!slot && late_ms) {
+        make_room(notes, &notes->paused, report->fence.account);
+        make_room(notes, &notes->due, report->fence.account);
+    }
+    if (!slot && (report->count || spares) && (report->outcome != FENCE_RESUMED || late_ms))
         slot = make(fencing, &report->fence);
-    if (!slot || note_at(notes, slot)->outcome == FENCE_KILLED)
+    if (!slot || note_at(notes, slot)->state >= NOTE_DUE)
         return;
-    if (!report->count && !spares && report->outcome != FENCE_RESUMED) {
+    if (!report->count && !spares && report->outcome != FENCE_RESUMED && !late_ms) {
         set_state(notes, slot, NOTE_FREE); /* somebody else has killed the paused holder */
         return;
     }
@@ -127,7 +147,11 @@ void fencing__note_report(struct fencing *fencing, const struct fence_report *re
     note->outcome = report->outcome;
     note->fence.cause = report->fence.cause;
     note->last_ms = fencing->step->now_ms;
-    if (report->outcome != FENCE_RESUMED)
+    note->heard_ms = report->heard_ms;
+    if (late_ms > note->late_ms)
+        note->late_ms = late_ms;
+    /* A late pause is logged with its processes, even if they have exited since. */
+    if (late_ms ? report->count != 0 : report->outcome != FENCE_RESUMED)
         name_processes(note, report);
     if (spares) {
         note->why_spared = report->why_spared;
@@ -198,6 +222,7 @@ static int propose(struct fencing *fencing, struct fence_note *note)
                    .spared_pid = note->spared.pid,
                    .spared_comm = {note->spared.comm, strlen(note->spared.comm)},
                    .paused_ms = (uint32_t)(note->last_ms - note->first_ms),
+                   .late_ms = note->late_ms,
                    .time_ms = step->wall_ms - (int64_t)(step->now_ms - note->last_ms),
                    .processes = {note->processes.text, strlen(note->processes.text)}}};
     add_place(fencing, &note->fence, &(struct text){.data = path, .size = sizeof path}, &command);
@@ -210,7 +235,8 @@ static int propose(struct fencing *fencing, struct fence_note *note)
 }
 
 /* Drops the notes of pauses whose fence no longer exists. A pause has no time limit, and the report
- * of its end is lost if the fencer has already reused the fence's row. */
+ * of its end is lost if the fencer has already reused the fence's row. A late pause is logged as
+ * resumed instead. */
 static void forget_old_pauses(struct fencing *fencing)
 {
     struct fence_notes *notes = &fencing->notes;
@@ -221,7 +247,10 @@ static void forget_old_pauses(struct fencing *fencing)
         const uint32_t row = fencing__find(fencing, &note->fence);
         const bool has_fence = row && fencing__at(fencing, row)->fence.id == note->fence.id;
         note->last_ms = fencing->step->now_ms;
-        set_state(notes, notes->paused.head, has_fence ? NOTE_PAUSED : NOTE_FREE);
+        set_state(notes, notes->paused.head,
+                  has_fence       ? NOTE_PAUSED
+                  : note->late_ms ? NOTE_DUE
+                                  : NOTE_FREE);
     }
 }
 
@@ -268,7 +297,8 @@ void fencing_report_applied(struct fencing *fencing, const struct command *comma
     for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {
         const struct fence_note *note = note_at(notes, slot);
         if (note->incarnation == command->incarnation && note->seq == command->seq) {
-            set_state(notes, slot, note->outcome == FENCE_KILLED ? NOTE_LOGGED : NOTE_FREE);
+            set_state(notes, slot,
+                      note->outcome == FENCE_KILLED || note->late_ms ? NOTE_LOGGED : NOTE_FREE);
             notes->retry_ms = 0;
             return;
         }

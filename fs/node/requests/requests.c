@@ -35,11 +35,11 @@ void requests_process_ended(struct requests *requests, const struct process *pro
     inflight__flush_all_of(requests, process);
 }
 
-void requests_fenced(struct requests *requests, const struct fence_report *report)
+void requests_fenced(struct requests *requests, const struct fence_report *report, uint32_t late_ms)
 {
     if (report->outcome == FENCE_KILLED)
         lockfiles_note_killed(requests, report);
-    if (!fencing_take_report(requests->fencing, report))
+    if (!fencing_take_report(requests->fencing, report, late_ms))
         return;
     const struct fence *fence = &fencing_at(requests->fencing, report->row)->fence;
     if (fence->kind == FENCE_LOCKFILE)

@@ -35,7 +35,8 @@ void requests_hand_over(struct requests *requests);
  * system calls and fcntl locks. */
 void requests_process_ended(struct requests *requests, const struct process *process);
 /* Updates fences and claims after the fencer has reported a pause or a kill (NODE_EVENT_FENCED). */
-void requests_fenced(struct requests *requests, const struct fence_report *report);
+void requests_fenced(struct requests *requests, const struct fence_report *report,
+                     uint32_t late_ms);
 
 /* Serves a request at once, or when a linearizable read is confirmed. */
 void requests_take(struct requests *requests, const struct node_request *request);

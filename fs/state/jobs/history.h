@@ -35,6 +35,7 @@ enum history_key {
     HISTORY_BY_PID,
     HISTORY_BY_COMMAND,
     HISTORY_PROCESSES,
+    HISTORY_LATE_MS,
     HISTORY_KEYS,
 };
 

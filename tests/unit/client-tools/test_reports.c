@@ -244,6 +244,8 @@ static void sentences(void)
         {"lost cause=lease" HOLDER, "after 1m05s: its node was down or cut off"},
         {"revoked" HOLDER CALLER, "BROKEN    db by 4000000 on b, taken from cp"},
         {"revoked by_node=b by_uid=0 by_pid=5 by_command=rm" HOLDER, "by rm (root on b, PID 5),"},
+        {"killed cause=lost late_ms=250" HOLDER, ", stopped 250 ms TOO LATE, token 7"},
+        {"resumed late_ms=250" HOLDER, "PID 9), stopped 250 ms TOO LATE, token 7"},
         {"ran end=exit code=2" HOLDER, "FAILED    db: exit 2 after 1m05s, cp (root"},
         {"kept path=/db holder=ann value=28800000", "locked    db manually by ann for 8h00m\n"},
         {"setting path=/db setting=.limit value=3 by_node=b", "set       limit=3 of db by b\n"},

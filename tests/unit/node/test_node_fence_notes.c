@@ -2,6 +2,7 @@
  * The fencer process reports when it pauses or kills a lock holder. These tests check how its
  * reports reach the history, the events and the metrics (rule C30).
  */
+#include "fs/wire/format.h"
 #include "interleavings.h"
 
 static char text[1 << 20];
@@ -183,6 +184,67 @@ static void test_greedy_user(void)
     nodes_close(nodes);
 }
 
+static void tell_late(struct nodes *nodes, struct fence_report *report, enum fence_outcome outcome)
+{
+    report->outcome = outcome;
+    nodes_event(nodes, B,
+                &(struct node_event){.type = NODE_EVENT_FENCED, .fenced = report, .late_ms = 250});
+    nodes_run(nodes, 500);
+}
+
+static unsigned count_late(struct nodes *nodes)
+{
+    return count_in(nodes, C, "history", "+3\",\"late_ms\":250,");
+}
+
+static void upgrade(struct nodes *nodes, uint32_t format)
+{
+    for (uint32_t at = A; at <= C; at++) {
+        nodes_at(nodes, at)->format = format;
+        rows_checkpoint(nodes, at);
+    }
+    nodes_lead(nodes, A);
+    nodes_run(nodes, NODES_TTL_MS);
+}
+
+static void test_late(void)
+{
+    struct fence_report report;
+    struct nodes *nodes = begin("l", &report);
+    upgrade(nodes, FORMAT_LATE_PAUSES - 1);
+    tell_late(nodes, &report, FENCE_KILLED);
+    tap_ok(count_in(nodes, C, "history", "killed") == 1 && !count_late(nodes),
+           "in the older format, the history has a late kill like any other");
+    upgrade(nodes, FORMAT_LATE_PAUSES);
+    report.fence.id++;
+    tell_late(nodes, &report, FENCE_PAUSED);
+    nodes_take_over(nodes, B, 10);
+    tell(nodes, &report, FENCE_KILLED);
+    nodes_run(nodes, 3000);
+    tap_equal(count_late(nodes), 1, "the history says how late a pause was, after a live restart");
+    report.fence.id++;
+    tell_late(nodes, &report, FENCE_RESUMED);
+    tell_late(nodes, &report, FENCE_RESUMED);
+    tap_equal(count_late(nodes), 2,
+              "a late pause is logged once if only its end is reported, twice");
+    tell_late(nodes, &report, FENCE_PAUSED);
+    tell_late(nodes, &(struct fence_report){.fence = report.fence}, FENCE_PAUSED);
+    nodes_run(nodes, LIMIT_FENCE_NOTE_CHECK_MS + 5000);
+    tap_equal(count_late(nodes), 3, "a late pause is logged although its holder has vanished");
+
+    nodes_cut(nodes, B);
+    while (++report.fence.id < 2 * (uint64_t)LIMIT_FENCE_NOTES)
+        tell(nodes, &report, FENCE_PAUSED);
+    nodes_at(nodes, B)->io_counts.late_pauses = 5;
+    tap_equal(count_in(nodes, B, "metrics", "\nlockfs_fence_late_total 5\n"), 1,
+              "a node that is cut off shows its count of late pauses");
+    tell_late(nodes, &report, FENCE_KILLED);
+    nodes_heal(nodes, B);
+    nodes_run(nodes, 5000);
+    tap_equal(count_late(nodes), 4, "a late pause displaces one that was in time");
+    nodes_close(nodes);
+}
+
 static void test_long_path(void)
 {
     char name[LIMIT_NAME_BYTES + 1] = "";
@@ -217,6 +279,7 @@ int main(void)
     test_killed_twice();
     test_pauses();
     test_greedy_user();
+    test_late();
     test_long_path();
     test_drain();
     return tap_done();

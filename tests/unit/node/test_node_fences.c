@@ -118,13 +118,13 @@ static void test_long_outage(void)
 {
     struct nodes_file file;
     struct nodes *nodes = begin(CLAIM_FLOCK, &file);
-    char text[1 << 16] = "";
+    static char text[NODE_METRICS_BYTES + 1];
     uint64_t token;
     cut_from(nodes, A);
     pause_tree(nodes, true);
     nodes_run(nodes, 2 * (uint64_t)NODE_AWAY_MS_DEFAULT);
     tap_equal(verdict(nodes), FENCE_PAUSE, "a holder stays paused during an outage of ten minutes");
-    nodes_read(nodes, N, ".lockfs", "metrics", OPERATOR, 0, text, sizeof text);
+    node_write_metrics(nodes_at(nodes, N)->node, text);
     tap_ok(strstr(text, "\nlockfs_fence_paused 1\n") != NULL, "the metrics still count its pause");
     tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &token),
            "the holder goes on with its lock afterwards");

@@ -292,7 +292,11 @@ static void test_getlk(void)
 
 static bool shows(struct nodes *nodes, const char *directory, const char *name, const char *words)
 {
-    static char text[1 << 16];
+    static char text[NODE_METRICS_BYTES + 1];
+    if (strcmp(name, "metrics") == 0) { /* too long for one read */
+        text[node_write_metrics(nodes_at(nodes, B)->node, text)] = '\0';
+        return strstr(text, words);
+    }
     return !nodes_read(nodes, B, directory, name, OTHER, 0, text, sizeof text) &&
            strstr(text, words);
 }

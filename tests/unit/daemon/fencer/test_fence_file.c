@@ -89,14 +89,36 @@ static void test_changes(void)
     put_promise(ROW, 9);
     save_and_load();
     tap_equal(loaded_promise(ROW).handle, 9, "a changed promise is written again");
-    fence_table_put_outcome(table, &(struct fence_report){.row = ROW,
-                                                          .fence.id = 7,
-                                                          .outcome = FENCE_KILLED,
-                                                          .named = 1,
-                                                          .processes[0].pid = 13});
+    fence_table_put_outcome(
+        table,
+        &(struct fence_report){
+            .row = ROW, .fence.id = 7, .outcome = FENCE_KILLED, .named = 1, .processes[0].pid = 13},
+        0);
     save_and_load();
     tap_ok(!loaded_fence() && loaded->killed_end == 1 && loaded->killed[0].pid == 13,
            "a killed job leaves its processes in the file, but not its fence");
+}
+
+static void put_outcome(enum fence_outcome outcome, uint32_t late_ms)
+{
+    const struct fence_report report = {.row = ROW, .fence.id = 99, .outcome = outcome};
+
+    fence_table_put_outcome(table, &report, late_ms);
+}
+
+static void test_late_pauses(void)
+{
+    put_outcome(FENCE_PAUSED, 0);
+    tap_equal(table->late_pauses, 0, "a pause that is in time does not count as late");
+    put_outcome(FENCE_PAUSED, 30);
+    put_outcome(FENCE_PAUSED, 30);
+    put_outcome(FENCE_RESUMED, 30);
+    tap_equal(table->late_pauses, 1, "all reports of a late pause count once");
+    put_outcome(FENCE_KILLED, 40);
+    tap_equal(table->late_pauses, 2, "a late kill without a pause counts too");
+    tap_equal(fence_table_late_ms(table, ROW), 40, "the table says how late the last outcome was");
+    table->rows[ROW].outcome_version += 2;
+    tap_equal(fence_table_late_ms(table, ROW), 0, "the outcome of an older fencer is never late");
 }
 
 static void test_foreign_file(void)
@@ -220,6 +242,7 @@ int main(void)
     table = new_table();
     writer = fence_file_new(directory);
     test_changes();
+    test_late_pauses();
     test_foreign_file();
     test_failures();
     test_ring();
