@@ -7,7 +7,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "fs/io/os/compat.h"
@@ -141,16 +140,6 @@ static bool is_watched(struct watches *watches, const struct process *process)
     return false;
 }
 
-/* Whether the daemon can afford to keep this descriptor open. Any user can cause processes to be
- * watched, so half of RLIMIT_NOFILE is reserved for the log, peers and callers. The kernel always
- * assigns the lowest free descriptor, so the value of `file` shows how many descriptors are in
- * use. */
-static bool is_spare(int file)
-{
-    struct rlimit limit;
-    return getrlimit(RLIMIT_NOFILE, &limit) == 0 && (rlim_t)file < limit.rlim_cur / 2;
-}
-
 int watches_add(struct watches *watches, const struct process *process)
 {
     if (is_watched(watches, process))
@@ -164,7 +153,7 @@ int watches_add(struct watches *watches, const struct process *process)
     /* Check the start time after opening the pidfd, in case the process has exited and its PID was
      * reused. */
     const bool lives = process_alive(process->pid, process->start);
-    if (watch->file >= 0 && !(lives && is_spare(watch->file))) {
+    if (watch->file >= 0 && !(lives && process_may_keep_open(watch->file))) {
         close(watch->file);
         watch->file = -1;
     }

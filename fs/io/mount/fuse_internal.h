@@ -145,6 +145,7 @@ struct fuse_io {
     struct fuse_buf buffer; /* the request that was read last */
     void *own_buffer;       /* the memory of `buffer` while there is no shared file */
     struct process_cache processes;
+    uint32_t shortages; /* proc_shortages() before the current request */
     struct accounts accounts;
     struct submounts submounts;
     struct announcer announcer;

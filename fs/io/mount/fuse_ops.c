@@ -27,6 +27,7 @@ static struct node_event request_event(fuse_req_t request, enum node_op op, fuse
     struct fuse_io *io = fuse_req_userdata(request);
     struct node_event event;
 
+    io->shortages = proc_shortages();
     memset(&event, 0, sizeof event); /* an initialiser need not clear all of a union */
     event.type = NODE_EVENT_REQUEST;
     event.request.op = op;
@@ -41,7 +42,7 @@ static struct node_event request_event(fuse_req_t request, enum node_op op, fuse
     return event;
 }
 
-/* Finds the process of the calling thread. If that fails, the PID is 0 and the request proceeds. */
+/* Finds the process of the calling thread. If that fails, the PID is 0. */
 static void identify(fuse_req_t request, struct process *ret_process)
 {
     struct fuse_io *io = fuse_req_userdata(request);

@@ -169,6 +169,7 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
     }
     if (needs->lineage && process_lineage(asked, needs->number, &io->lineage))
         asked->lineage = &io->lineage;
+    asked->lacks_facts = io->shortages != proc_shortages();
 }
 
 /* Deferred requests, which are kept in their slots and submitted later */
@@ -294,6 +295,7 @@ static void repeat_deferred(struct fuse_io *io, struct fuse_slot *slot)
         asked->fcntl.start = slot->range_start;
         asked->fcntl.end = slot->range_end;
     }
+    io->shortages = proc_shortages();
     process_cache_identify(&io->processes, slot->tid, uv_now(io->readable.loop), &asked->process);
     const struct node_needs needs = io->handler->needs(io->context, asked);
     fuse_io__add_facts(slot->request, asked, &needs);

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -62,6 +63,22 @@ int process_of_thread(uint32_t tid, uint32_t *ret_pid)
     return error;
 }
 
+bool process_may_keep_open(int file)
+{
+    struct rlimit limit;
+
+    return getrlimit(RLIMIT_NOFILE, &limit) == 0 && (rlim_t)file < limit.rlim_cur / 2;
+}
+
+/* Returns `file`, or closes it and returns -1 if the cache must do without it. */
+static int keep_if_spare(int file)
+{
+    if (file < 0 || process_may_keep_open(file))
+        return file;
+    close(file);
+    return -1;
+}
+
 /*
  * The cache detects PID reuse by keeping /proc/PID/comm open. That descriptor is tied to one
  * process, and reads fail once the process has been reaped. To validate an entry, the cache first
@@ -103,11 +120,11 @@ static bool is_in_process(const struct process_known *known)
 static void open_pidfd(struct process_known *known)
 {
     if (known->tid != known->pid)
-        known->pidfd = sys_pidfd_open((pid_t)known->tid, PIDFD_OF_THREAD);
+        known->pidfd = keep_if_spare(sys_pidfd_open((pid_t)known->tid, PIDFD_OF_THREAD));
     known->pidfd_tracks_thread = known->pidfd >= 0;
     if (known->pidfd_tracks_thread)
         return;
-    known->pidfd = sys_pidfd_open((pid_t)known->pid, 0);
+    known->pidfd = keep_if_spare(sys_pidfd_open((pid_t)known->pid, 0));
     known->pidfd_tracks_thread = known->pidfd >= 0 && known->tid == known->pid;
 }
 
@@ -200,7 +217,7 @@ int process_cache_identify(struct process_cache *cache, uint32_t tid, uint64_t n
         return error;
 
     proc_path(pid, "comm", path);
-    int file = open(path, O_RDONLY | O_CLOEXEC);
+    int file = keep_if_spare(open(path, O_RDONLY | O_CLOEXEC));
     error = identify_process(pid, ret_process);
     if (file < 0)
         return error;
@@ -255,8 +272,10 @@ static void translate_number(void *data)
     struct namespace_read *task = data;
     const int file = open(task->path, O_RDONLY | O_CLOEXEC);
 
-    if (file < 0)
+    if (file < 0) {
+        proc_note_failure();
         return;
+    }
     const int found = ioctl(file, GET_TGID_FROM_PIDNS, (unsigned long)task->number);
     task->is_translated = found > 0 || errno == ESRCH;
     task->found = found > 0 ? (uint32_t)found : 0;
@@ -292,7 +311,10 @@ static uint32_t find_init(uint32_t pid, uint64_t inode)
             return pid;
         pid = status.parent;
     }
-    for (DIR *processes = opendir("/proc"); proc_next(processes, &pid);)
+    DIR *processes = opendir("/proc");
+    if (!processes)
+        proc_note_failure();
+    while (proc_next(processes, &pid))
         if (found == 0 && process_namespace_inode(pid) == inode && has_number(pid, depth, 1))
             found = pid;
     return found;
@@ -329,7 +351,7 @@ struct pid_namespace process_cache_namespace(struct process_cache *cache, uint32
     struct process_known *known = &cache->known[tid % LIMIT_PROCESSES_KNOWN];
 
     if (process->pid == 0)
-        return (struct pid_namespace){0};
+        return tid != 0 && proc_is_ours() ? find_namespace(cache, tid) : (struct pid_namespace){0};
     if (known->pid != process->pid || known->start != process->start)
         return find_namespace(cache, process->pid);
     if (known->pid_namespace.pid == 0)

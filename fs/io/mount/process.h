@@ -21,6 +21,12 @@ int process_identify(uint32_t tid, struct process *ret_process);
  * execve(2). */
 int process_of_thread(uint32_t tid, uint32_t *ret_pid);
 
+/* Whether the daemon can afford to keep a descriptor open for some process. Any user can cause
+ * processes to be cached or watched, so half of RLIMIT_NOFILE is reserved for the log, peers and
+ * reads of /proc. The kernel always assigns the lowest free descriptor, so the value of `file`
+ * shows how many are in use. */
+bool process_may_keep_open(int file);
+
 /* A cache of the threads that sent earlier requests, indexed by thread ID modulo its size.
  * Initialize it to zeros. */
 struct process_cache {
@@ -65,7 +71,8 @@ void process_cache_close(struct process_cache *cache);
 /* Returns the inode of the process's PID namespace, or 0 if it is unknown. The kernel reuses the
  * inodes of namespaces that have ended. */
 uint64_t process_namespace_inode(uint32_t pid);
-/* The PID namespace of the process that process_cache_identify() has found for `tid`. */
+/* The PID namespace of the process that process_cache_identify() has found for `tid`. If it has
+ * found none, this still recognizes a cached namespace, which needs no descriptor. */
 struct pid_namespace process_cache_namespace(struct process_cache *cache, uint32_t tid,
                                              const struct process *process);
 

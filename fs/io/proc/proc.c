@@ -17,6 +17,20 @@
 
 #include "fs/io/os/compat.h"
 
+static _Atomic uint32_t shortages;
+
+uint32_t proc_shortages(void)
+{
+    return shortages;
+}
+
+int proc_note_failure(void)
+{
+    if (errno == EMFILE || errno == ENFILE || errno == ENOMEM)
+        shortages++;
+    return -errno;
+}
+
 bool proc_is_ours(void)
 {
     static _Atomic bool is_ours;
@@ -171,6 +185,8 @@ static void read_link(void *data)
     char *text = data;
     const ssize_t len = readlink(strcpy(path, text), text, PATH_MAX - 1);
 
+    if (len < 0)
+        proc_note_failure();
     text[len > 0 ? len : 0] = '\0';
 }
 
@@ -273,9 +289,9 @@ int proc_read_file(const char *path, char *buffer, size_t size)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return -errno;
+        return proc_note_failure();
     ssize_t len = read(fd, buffer, size - 1);
-    int error = len < 0 ? -errno : 0;
+    int error = len < 0 ? proc_note_failure() : 0;
     close(fd);
     if (error == 0)
         buffer[len] = '\0';
@@ -390,9 +406,13 @@ static bool visit_children(uint32_t pid, uint32_t tid, size_t max, proc_child_vi
 
     snprintf(word, sizeof word, "task/%u/children", tid);
     proc_path(pid, word, path);
-    FILE *children = pid == PROC_SELF || proc_is_ours() ? fopen(path, "re") : NULL;
-    if (children == NULL)
+    if (pid != PROC_SELF && !proc_is_ours())
         return false;
+    FILE *children = fopen(path, "re");
+    if (children == NULL) {
+        proc_note_failure();
+        return false;
+    }
     for (; max > 0 && fscanf(children, "%15s", word) == 1; max--)
         visitor(context, (uint32_t)strtoul(word, NULL, 10));
     fclose(children);

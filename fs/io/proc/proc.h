@@ -20,6 +20,13 @@
  * to the functions that build paths or list children, and to proc_read_shown_status(). */
 #define PROC_SELF UINT32_MAX
 
+/* Counts the reads of /proc, on any thread, that have failed for lack of descriptors or memory.
+ * Most functions answer as for a hidden process then. To tell the two apart, compare the count
+ * before and after. Code that opens a file of /proc itself calls proc_note_failure() if that fails,
+ * which returns the negated errno. */
+uint32_t proc_shortages(void);
+int proc_note_failure(void);
+
 /* Whether /proc belongs to the caller's PID namespace, so that its PIDs match those in system
  * calls. After `unshare --pid`, for example, it does not. */
 bool proc_is_ours(void);

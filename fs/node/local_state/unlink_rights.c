@@ -120,6 +120,9 @@ enum unlinker local__judge_unlink(const struct requests *requests,
                                   const struct handle *handle)
 {
     const size_t to_creator = handle ? local__generations_to(request, &handle->opener) : SIZE_MAX;
+    /* A daemon that has run out of descriptors knows only the caller's thread and PID namespace. */
+    if (handle && handle->create.thread && !request->process.pid && request->pid_namespace.pid)
+        return request->thread == handle->create.thread ? UNLINKER_HOLDER : UNLINKER_OTHER;
     if (handle && (!handle->create.thread || !request->process.pid))
         return has_former_holder(requests, request, lock, to_creator) ? UNLINKER_LATE
                                                                       : UNLINKER_UNKNOWN;

@@ -136,7 +136,7 @@ static bool finish(struct requests *requests, const struct restarted_call *call,
         finish_unlink(requests, call, request, is_in_directory);
         return true;
     }
-    if (is_in_directory && is_second_attempt(call, request))
+    if (is_in_directory && is_second_attempt(call, request) && !request->lacks_facts)
         return finish_create(requests, call, request);
     inflight__undo_restarted(requests, call);
     return false;

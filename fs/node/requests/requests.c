@@ -117,6 +117,11 @@ void requests_take(struct requests *requests, const struct node_request *request
     arrived->acquires = node_asks_for_claim(request) && target.type != TARGET_ORDINARY;
     if (operations__serve_restarted(requests, request))
         return;
+    const int error = requests__check_fenceable(requests, request);
+    if (error) {
+        local__reply_error(requests, request->slot, error);
+        return;
+    }
     if (waits(request))
         local__begin_wait(requests, request->slot);
     requests__read_linearizably(requests, &target);

@@ -136,6 +136,12 @@ unsigned requests__caller_facts(enum node_op op);
  * groups of the calling user. */
 bool requests__needs_all_groups(const struct node_request *request);
 
+/* unfenceable.c */
+
+/* Returns -ENOLCK, and logs why, if a new request could lead to a holder that should be fenced but
+ * cannot be. Otherwise returns 0. */
+int requests__check_fenceable(struct requests *requests, const struct node_request *request);
+
 /* unaffected_reads.c */
 /* Whether this node knows, without asking other nodes, that its answer to this read is up to date:
  * no entry that may be committed but is not yet applied would change it. */
