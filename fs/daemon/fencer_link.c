@@ -336,7 +336,7 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
     if (!error)
         error = self.file ? runner_open(loop, save, on_saved, &self, &self.saver) : -ENOMEM;
     if (error) {
-        report_warning("programs on this node are not fenced: %s",
+        report_warning("cannot set up fencing, so only locks with fencing off are granted: %s",
                        error == -EFBIG ? "the file size limit is too low (ulimit -f)"
                                        : strerror(-error));
         free(self.file);
@@ -349,6 +349,7 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
         if ((error = fence_file_remove(directory)))
             exit_for_stale_file(config->data, error);
         counts->promises_written = UINT64_MAX;
+        counts->lacks_fencer = true;
         return NULL;
     }
     /* In a new table, initialize the promise counter from the clock. The counter is then higher

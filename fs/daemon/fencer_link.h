@@ -28,8 +28,8 @@ struct fencer_link_handler {
     void (*promises_written)(void *context); /* more promises have been saved to the file */
 };
 
-/* Maps the table and starts the thread that saves it. On failure, logs a warning and returns
- * NULL. */
+/* Maps the table and starts the thread that saves it. On failure, logs a warning, sets
+ * `lacks_fencer` in `counts`, and returns NULL. */
 struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *config, int directory,
                                      struct node_io_counts *counts,
                                      struct fencer_link_handler handler, void *context);

@@ -158,6 +158,9 @@ def file_size():
     node.start().make_unlimited()
     resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     user = t.Agent()
+    t.same(t.outcome(user.acquire, node.unlimited("size")), "ENOLCK",
+           "a fenced lock is refused if the file size limit is too low for fencing")
+    t.put(node.unlimited(".fence"), "off")
     fds, error = user.fill_many(node.unlimited("size"), 4000)
     t.same(error, errno.ENOSPC, "claims get ENOSPC when the file size limit keeps the reserve from growing")
     t.ok(len(fds) > 1000, "over a thousand claims fit under the file size limit")

@@ -86,4 +86,9 @@ void step_set_timer(struct step *step);
 /* Clears the requested deadline. Call this when the timer has fired. */
 void step_forget_timer(struct step *step);
 
+static inline bool step_lacks_fencer(const struct step *step)
+{
+    return step->config.io_counts && step->config.io_counts->lacks_fencer;
+}
+
 #endif

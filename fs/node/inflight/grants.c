@@ -153,11 +153,24 @@ static bool lacks_inode(const struct requests *requests, const struct request *r
     return request->kind == KIND_CREATE && !tree_has_room(&requests->tree);
 }
 
+/* Whether a grant is a new lock whose holder no fencer could stop. It stays pending until the next
+ * renewal, and is then given up, so that other nodes can have the lock. An upgrade of a flock is
+ * new only if it has had to wait, because its shared claim ended before that. */
+static bool lacks_fencer(const struct requests *requests, const struct request *request,
+                         const struct effect *claim)
+{
+    const struct handle *handle = local__handle(requests, request->handle);
+    const bool upgrades =
+        request->state == REQUEST_COMMAND && request->seq == handle->flock.give_back_seq;
+    return local__handle_lacks_fencer(requests, handle, &request->process) && !claim->converted &&
+           !upgrades && !local__is_reported(requests, handle, claim);
+}
+
 /* Keeps a grant pending until the lease covers it, and asks for a renewal soon. */
 static void keep_granted(struct requests *requests, struct request *request,
                          const struct effect *claim)
 {
-    assert(!is_covered(requests, claim));
+    assert(!is_covered(requests, claim) || lacks_fencer(requests, request, claim));
     request->token = claim->token;
     request->ttl_ms = claim->ttl_ms;
     request->claim_kind = claim->kind;
@@ -313,7 +326,7 @@ enum outcome {
     OUTCOME_NO_CALLER,      /* the request has already been cancelled */
     OUTCOME_REFUSE,         /* the lock table has refused the request */
     OUTCOME_GIVE_UP,        /* the claim was granted, but there is no inode for the reply */
-    OUTCOME_WAIT_FOR_LEASE, /* the lease does not cover the claim yet */
+    OUTCOME_WAIT_FOR_LEASE, /* the lease does not cover the claim yet, or no fencer runs */
     OUTCOME_REPORT,         /* the caller gets a new claim */
     OUTCOME_CONFIRM,        /* the claim has already been reported */
     /* The claim is already held, but was granted to a cancelled request and never reported. */
@@ -330,6 +343,8 @@ static enum outcome outcome_of(const struct requests *requests, const struct han
     if (local__is_reported(requests, handle, claim))
         return session_lease_ran_out(requests->session, claim->ttl_ms) ? OUTCOME_WAIT_FOR_LEASE
                                                                        : OUTCOME_CONFIRM;
+    if (lacks_fencer(requests, request, claim))
+        return OUTCOME_WAIT_FOR_LEASE;
     if (claim->already_held) {
         const bool may_report = claim->kind == CLAIM_FCNTL || is_pending(requests, claim->token);
         return may_report && !is_covered(requests, claim) ? OUTCOME_WAIT_FOR_LEASE
@@ -396,6 +411,10 @@ static void answer_pending(struct requests *requests, struct request *request)
          * convert it back. */
         request->origin = GRANT_ALREADY_HELD;
         inflight__retry_or_fail(requests, request);
+        return;
+    }
+    if (lacks_fencer(requests, request, &claim)) {
+        inflight__cancel(requests, request, local__refuse_without_fencer(requests));
         return;
     }
     int error = lacks_inode(requests, request) ? -ENOLCK : 0;

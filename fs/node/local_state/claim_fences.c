@@ -3,6 +3,8 @@
  * pauses or kills a holder whose lease runs out (rule C30). A claim has a fence from the moment its
  * grant is reported until the caller asks to release it.
  */
+#include <errno.h>
+
 #include "local.h"
 
 static uint64_t ino_of(const struct requests *requests, const struct handle *handle,
@@ -43,6 +45,27 @@ enum fence_exemption local__fence_exemption(const struct requests *requests,
     if (handle->on_loss.signal && !handle->on_loss.guards_command)
         return EXEMPT_ON_LOSS;
     return handle->opener.pid || handle->locker.pid ? EXEMPT_NOT : EXEMPT_INVISIBLE;
+}
+
+bool local__lacks_fencer(const struct requests *requests, uint64_t lock,
+                         const struct process *caller)
+{
+    return step_lacks_fencer(requests->step) && caller->pid &&
+           lock_table_fence_of(requests->table, lock) != FENCE_OFF;
+}
+
+bool local__handle_lacks_fencer(const struct requests *requests, const struct handle *handle,
+                                const struct process *caller)
+{
+    return local__lacks_fencer(requests, tree_at(&requests->tree, handle->inode)->lock,
+                               caller->pid ? caller : &handle->opener) &&
+           local__fence_exemption(requests, handle) != EXEMPT_ON_LOSS;
+}
+
+int local__refuse_without_fencer(struct requests *requests)
+{
+    step_notice(requests->step, (struct node_notice){.type = NODE_NOTICE_NO_FENCER});
+    return -ENOLCK;
 }
 
 static uint32_t lease_ms_of(const struct requests *requests, const struct handle *handle)

@@ -577,6 +577,14 @@ enum fence_exemption {
 };
 enum fence_exemption local__fence_exemption(const struct requests *requests,
                                             const struct handle *handle);
+/* Whether no fencer runs, although `caller` would be fenced as a holder in this lock. */
+bool local__lacks_fencer(const struct requests *requests, uint64_t lock,
+                         const struct process *caller);
+/* The same for a claim that `caller` requests through an open file. */
+bool local__handle_lacks_fencer(const struct requests *requests, const struct handle *handle,
+                                const struct process *caller);
+/* Logs that a lock is refused for that reason, and returns the error. */
+int local__refuse_without_fencer(struct requests *requests);
 struct fence_open_file local__describe_open_file(const struct requests *requests,
                                                  const struct handle *handle);
 /* Updates the fencer's record of an open file. Call it when the file is opened or closed, or when

@@ -24,11 +24,35 @@ static bool names_holder(const struct requests *requests, const struct node_requ
            takes_lockfile(requests, request);
 }
 
+/* Whether a request would create a holder for the missing fencer. A caller that already has a lock
+ * on the file may only be converting it, which fs/node/inflight/grants.c checks at the grant. */
+static bool needs_fencer(const struct requests *requests, const struct node_request *request)
+{
+    if (request->op == NODE_OP_FLOCK || request->op == NODE_OP_SETLK) {
+        const struct handle *handle = local__handle(requests, request->handle);
+        return node_asks_for_claim(request) && handle && handle->type == HANDLE_FILE &&
+               !local__handle_holds(handle) &&
+               !(request->op == NODE_OP_SETLK &&
+                 local__holds_fcntl(requests, handle->inode, request->fcntl.owner)) &&
+               local__handle_lacks_fencer(requests, handle, &request->process);
+    }
+    struct inode_view file;
+    if (lock_table_get_inode(requests->table, local__ordinary_inode(requests, request->inode),
+                             &file))
+        return takes_lockfile(requests, request) &&
+               local__lacks_fencer(requests, file.lock, &request->process);
+    const struct kernel_inode *directory = tree_inode(&requests->tree, request->inode);
+    return directory && node_asks_for_claim(request) &&
+           local__lacks_fencer(requests, directory->lock, &request->process);
+}
+
 int requests__check_fenceable(struct requests *requests, const struct node_request *request)
 {
     if (request->lacks_facts && names_holder(requests, request)) {
         step_notice(requests->step, (struct node_notice){.type = NODE_NOTICE_UNIDENTIFIED});
         return -ENOLCK;
     }
+    if (step_lacks_fencer(requests->step) && needs_fencer(requests, request))
+        return local__refuse_without_fencer(requests);
     return 0;
 }

@@ -503,6 +503,50 @@ static void test_guard(void)
     nodes_close(nodes);
 }
 
+static int try_lock(struct nodes *nodes, enum claim_kind kind, uint32_t pid)
+{
+    struct nodes_file file;
+    return nodes_wait(nodes, N, rows_ask_claim(nodes, N, "a", kind, false, pid, &file), 1000);
+}
+
+static int convert(struct nodes *nodes, const struct nodes_file *file, enum claim_kind kind,
+                   enum node_flock how)
+{
+    return nodes_wait(nodes, N,
+                      kind == CLAIM_FLOCK
+                          ? nodes_ask_flock(nodes, file, how, false, HOLDER)
+                          : nodes_ask_fcntl(nodes, file, how, false, HOLDER, HOLDER),
+                      1000);
+}
+
+static void test_no_fencer(enum claim_kind kind)
+{
+    struct nodes_file file;
+    struct nodes_file waiter;
+    struct nodes *nodes = begin(kind, &file);
+    bool *lacks_fencer = &nodes_at(nodes, N)->io_counts.lacks_fencer;
+    *lacks_fencer = true;
+    tap_equal(try_lock(nodes, kind, WAITER), -ENOLCK, "%s is refused without a fencer",
+              kinds[kind]);
+    tap_ok(nodes_noticed(nodes, N, NODE_NOTICE_NO_FENCER), "the refusal is logged");
+    if (kind == CLAIM_CREATE) {
+        nodes_release(nodes, &file);
+    } else {
+        tap_equal(convert(nodes, &file, kind, NODE_FLOCK_SHARED), 0, "a holder can downgrade");
+        tap_equal(convert(nodes, &file, kind, NODE_FLOCK_EXCLUSIVE), 0, "a holder can upgrade");
+        *lacks_fencer = false;
+        const uint32_t slot = rows_ask_claim(nodes, N, "a", kind, true, WAITER, &waiter);
+        nodes_run(nodes, 500);
+        *lacks_fencer = true;
+        tap_equal(convert(nodes, &file, kind, NODE_FLOCK_UNLOCK), 0, "a holder can unlock");
+        tap_equal(nodes_wait(nodes, N, slot, 1000), -ENOLCK, "a waiter is refused in its turn");
+    }
+    nodes_set(nodes, A, ".lockfs", "settings", "fence off\n");
+    nodes_run(nodes, 500);
+    tap_equal(try_lock(nodes, kind, SHARER), 0, "the lock is free, and granted with fencing off");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     test_verdicts();
@@ -529,6 +573,9 @@ int main(void)
     test_stall_before_report();
     test_many_fences();
     test_closer();
+    test_no_fencer(CLAIM_CREATE);
+    test_no_fencer(CLAIM_FLOCK);
+    test_no_fencer(CLAIM_FCNTL);
     test_exemptions();
     for (int closes = 0; closes < 2; closes++) {
         test_promise(FENCE_LOCK_BROKEN, closes);

@@ -543,8 +543,23 @@ static void test_killed_tree(const char *text, bool stays)
               stays ? "keeps" : "loses");
 }
 
+static void test_no_fencer(void)
+{
+    begin("fence on");
+    create_in(directory, "j.lock");
+    nodes_at(nodes, N)->io_counts.lacks_fencer = true;
+    tap_equal(write_text("7\n"), -ENOLCK, "without a fencer, a lockfile gets no PID");
+    tap_equal(remove_own(), 0, "without a fencer, a lockfile can be removed");
+    tap_equal(create_in(directory, "j.lock"), -ENOLCK, "without a fencer, no lockfile is created");
+    tap_equal(create_in(directory, "data"), 0, "other files need no fencer");
+    nodes_set(nodes, A, "l", ".fence", "off");
+    nodes_run(nodes, 500);
+    tap_equal(create_in(directory, "j.lock"), 0, "a lockfile with fencing off needs no fencer");
+}
+
 int main(void)
 {
+    test_no_fencer();
     test_who_is_fenced();
     test_whose_pid(false, NODE_OP_WRITE, HOLDER + 1, HOLDER + 1);
     test_whose_pid(false, NODE_OP_WRITE, SCRIPT, HOLDER);
