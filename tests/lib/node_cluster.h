@@ -23,7 +23,7 @@ enum {
     NODES_WATCHED = 8,
     NODES_RULES = 16,
     NODES_NOTICES = 32,
-    NODES_FENCES = 64, /* fences recorded per server; any beyond these are ignored */
+    NODES_FENCES = 1024, /* fences recorded per server; any beyond these are ignored */
     NODES_TTL_MS = 10000,
     NODES_ELECTION_MS = 500,
     NODES_HEARTBEAT_MS = 100,

@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#include "fs/node/fencing/fencing_internal.h"
 #include "fs/node/lockfiles/lockfiles_internal.h"
 #include "fs/node/node_internal.h"
 #include "fs/node/replicated_log/replica_internal.h"
@@ -151,6 +152,13 @@ void node_inspect_make_busy(struct node *node, uint64_t inode)
                                            ino_of_id(local__ordinary_inode(node->requests, inode)));
 
     use->busy_until_ms = node->step.now_ms + LIMIT_BUSY_MS;
+}
+
+void node_inspect_count_visits(struct node *node, uint64_t *visits)
+{
+    node->requests->handles.visits = visits;
+    node->requests->summaries.visits = visits;
+    node->fencing->records.visits = visits;
 }
 
 uint64_t node_inspect_kept_back(const struct node *node)

@@ -45,8 +45,10 @@ uint64_t node_inspect_incarnation(const struct node *node);
 uint64_t node_inspect_seq(const struct node *node);
 bool node_inspect_has_deferred_removals(const struct node *node);
 /* Makes the node treat a directory as busy, so that it has the kernel retry creates and unlinks
- * there (rule C34). This is the only function here that changes a node. */
+ * there (rule C34). Only this function and the next change a node. */
 void node_inspect_make_busy(struct node *node, uint64_t inode);
+/* From now on, adds each visit to a handle, a handle's summary or a fence to `*visits`. */
+void node_inspect_count_visits(struct node *node, uint64_t *visits);
 /* Returns the sequence number of the first command that the node is deferring, or 0. */
 uint64_t node_inspect_kept_back(const struct node *node);
 /* Returns true if a batch of the node's commands is in flight. */

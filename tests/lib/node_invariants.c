@@ -133,6 +133,33 @@ static uint32_t handle_slot(const struct audit *audit, uint64_t number)
 
 /* Open files and their claims */
 
+static struct handle_summary summary_of(const struct audit *audit, uint32_t slot)
+{
+    const struct slab *summaries = &audit->requests->summaries;
+    return slot <= summaries->used ? ((const struct summary_slot *)peek(summaries, slot))->own
+                                   : (struct handle_summary){0};
+}
+
+/* Whether reviews skip the handle until the lease is renewed, as if its holders were paused. */
+static bool counts_as_paused(const struct audit *audit, const struct handle *handle)
+{
+    const struct handle_summary summary = summary_of(audit, (uint32_t)handle->number);
+    return !(summary.flags & SUMMARY_CHANGED) && summary.due_ms == INT64_MAX;
+}
+
+/* Checks that a handle has not changed without a call of local__review_handle(). */
+static void check_summary(struct audit *audit, uint32_t slot, const struct handle *handle)
+{
+    const struct handle_summary summary = summary_of(audit, slot);
+    if (summary.flags & SUMMARY_CHANGED)
+        return;
+    REQUIRE(summary.ttl_ms == (local__handle_holds(handle) ? handle->ttl_ms : 0));
+    REQUIRE(summary.covered_ttl_ms == summary.ttl_ms || summary.due_ms);
+    REQUIRE(!handle->commands || summary.flags & SUMMARY_BUSY);
+    REQUIRE(!handle->withheld_until_ms ||
+            (summary.due_ms && summary.due_ms <= handle->withheld_until_ms));
+}
+
 static void use_fence(struct audit *audit, const struct handle *handle, uint32_t row)
 {
     const struct slab *records = &audit->requests->fencing->records;
@@ -141,6 +168,7 @@ static void use_fence(struct audit *audit, const struct handle *handle, uint32_t
         return;
     const struct fence_record *record = peek(records, row);
     REQUIRE(record->fence.handle == handle->number && record->fence.kind != FENCE_LOCKFILE);
+    REQUIRE(record->state == HOLDER_PAUSED || !counts_as_paused(audit, handle));
     audit->fence_uses[row]++;
 }
 
@@ -158,6 +186,7 @@ static uint32_t check_claims(struct audit *audit, const struct handle *handle)
     REQUIRE(!handle->flock.fence || handle->flock.token);
     REQUIRE(!handle->withheld_until_ms || (holds && handle_is_lost(handle)));
     REQUIRE(!handle->run.token || handle_is_open(handle));
+    bool is_fenced = handle->create.fence || handle->flock.fence;
     use_fence(audit, handle, handle->create.fence);
     use_fence(audit, handle, handle->flock.fence);
     for (uint32_t slot = handle->fcntl.records.head; slot && !audit->broken;) {
@@ -165,8 +194,10 @@ static uint32_t check_claims(struct audit *audit, const struct handle *handle)
         REQUIRE(record->token && record->handle == handle->number);
         REQUIRE(record->inode == handle->inode);
         use_fence(audit, handle, record->fence);
+        is_fenced |= record->fence != 0;
         slot = record->in_handle.next;
     }
+    REQUIRE(is_fenced || !counts_as_paused(audit, handle));
     audit->claims_reported += (handle->create.token != 0) + (handle->flock.token != 0) + count;
     audit->acquires += handle->run.token != 0;
     return count;
@@ -239,6 +270,7 @@ static void check_handles(struct audit *audit)
     } count = {0};
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         const struct handle *handle = peek(&requests->handles, slot);
+        check_summary(audit, slot, handle);
         if (!audit->is_handle[slot]) {
             REQUIRE(handle->state == HANDLE_FREE && !handle->type);
             continue;

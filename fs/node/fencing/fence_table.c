@@ -181,7 +181,6 @@ void fencing_leave(struct fencing *fencing, uint32_t *row)
     record->uses--;
     list_if_unused(fencing, *row);
     *row = 0;
-    session_review_claims(fencing->session);
 }
 
 void fencing__set_state(struct fencing *fencing, uint32_t row, enum fence_state state)

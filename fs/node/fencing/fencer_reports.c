@@ -59,8 +59,6 @@ static void holder_paused(struct fencing *fencing, const struct fence_report *re
     if (record->state >= HOLDER_KILLING || report->heard_ms != session_heard_ms(fencing->session))
         return;
     fencing__set_state(fencing, report->row, report->count ? HOLDER_PAUSED : HOLDER_NOT_FOUND);
-    if (!report->count)
-        session_review_claims(fencing->session);
 }
 
 bool fencing_take_report(struct fencing *fencing, const struct fence_report *report,

@@ -14,8 +14,8 @@ void requests_answer_granted(struct requests *requests);
  * often enough. */
 void requests_note_ttls(struct requests *requests);
 /* Ends the claims whose lease has run out, unless their holder is paused or about to be. Also ends
- * the claims that were taken away and have been withheld from others for long enough. Returns how
- * many handles still hold a claim. */
-uint32_t requests_lose_uncovered(struct requests *requests);
+ * the claims that were taken away and have been withheld from others for long enough. Returns
+ * whether any handle still holds a claim. */
+bool requests_lose_uncovered(struct requests *requests);
 
 #endif

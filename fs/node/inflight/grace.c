@@ -35,17 +35,6 @@ static uint64_t deadline_ms(struct requests *requests, struct handle *handle)
     return handle->withheld_until_ms ? handle->withheld_until_ms : UINT64_MAX;
 }
 
-static void note_held(struct requests *requests, struct handle *handle)
-{
-    const uint64_t due_ms = deadline_ms(requests, handle);
-    if (due_ms != UINT64_MAX)
-        session_review_claims_at(requests->session, due_ms);
-    if (local__is_in_doubt(requests, handle))
-        session_note_ttl(requests->session, handle->ttl_ms);
-    else
-        session_note_held(requests->session, handle->ttl_ms);
-}
-
 static bool has_fence(const struct requests *requests, struct handle *handle)
 {
     return local__next_fence_of(requests, handle, &(struct fence_walk){0});
@@ -55,6 +44,7 @@ static void withhold(struct requests *requests, struct handle *handle, uint64_t 
 {
     assert(local__handle_holds(handle) && handle_is_lost(handle));
     handle->withheld_until_ms = requests->step->now_ms + for_ms;
+    local__review_handle(requests, handle);
     session_review_claims_at(requests->session, handle->withheld_until_ms);
 }
 
@@ -106,40 +96,84 @@ static void overrule_guard(struct requests *requests, struct handle *handle)
     withhold(requests, handle, session_lease_left_ms(requests->session, handle->ttl_ms));
 }
 
-uint32_t requests_lose_uncovered(struct requests *requests)
+/* Reviews. Each visits only the handles that have changed, or that the time or the lease affects
+ * (fs/node/local_state/handle_summaries.c). */
+
+static bool is_due(const struct requests *requests, const struct handle_summary *summary)
 {
-    uint32_t holding = 0;
+    if (summary->covered_ttl_ms &&
+        session_lease_ran_out(requests->session, summary->covered_ttl_ms))
+        return true;
+    /* A grace period is valid only for the lease under which it began. */
+    return summary->due_ms && (summary->due_ms <= requests->step->now_ms ||
+                               requests->summaries_heard_ms != session_heard_ms(requests->session));
+}
+
+static bool is_due_or_busy(const struct requests *requests, const struct handle_summary *summary)
+{
+    return summary->flags & SUMMARY_BUSY || is_due(requests, summary);
+}
+
+static struct handle_summary summarize(struct requests *requests, struct handle *handle)
+{
+    struct handle_summary summary = {0};
+    if (handle->type != HANDLE_FILE)
+        return summary;
+    if (handle->commands || local__waits_in_table(requests, handle))
+        summary.flags |= SUMMARY_BUSY;
+    if (!local__handle_holds(handle))
+        return summary;
+    const uint64_t due_ms = deadline_ms(requests, handle);
+    if (due_ms != UINT64_MAX)
+        summary.due_ms = due_ms ? due_ms : 1;
+    summary.ttl_ms = handle->ttl_ms;
+    summary.covered_ttl_ms = local__is_in_doubt(requests, handle) ? 0 : handle->ttl_ms;
+    return summary;
+}
+
+/* Passes the shortest TTLs and the time of the next review to the session. */
+static void end_review(struct requests *requests)
+{
+    const struct handle_summary all = local__summary_of_all(requests);
+    requests->summaries_heard_ms = session_heard_ms(requests->session);
+    session_note_ttl(requests->session, all.ttl_ms);
+    if (all.covered_ttl_ms)
+        session_note_held(requests->session, all.covered_ttl_ms);
+    /* A loss may have changed a handle that this review had already passed. */
+    if (all.due_ms)
+        session_review_claims_at(requests->session, all.flags & SUMMARY_CHANGED ? 0 : all.due_ms);
+}
+
+bool requests_lose_uncovered(struct requests *requests)
+{
     session_forget_held(requests->session);
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    for (uint32_t slot = 0; (slot = local__next_handle_where(requests, is_due, slot));) {
         struct handle *handle = local__handle_at(requests, slot);
-        if (handle->type != HANDLE_FILE || !local__handle_holds(handle))
-            continue;
-        overrule_guard(requests, handle);
-        if (deadline_ms(requests, handle) <= requests->step->now_ms) {
-            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
-        } else {
-            holding++;
-            note_held(requests, handle);
+        if (handle->type == HANDLE_FILE && local__handle_holds(handle)) {
+            overrule_guard(requests, handle);
+            if (deadline_ms(requests, handle) <= requests->step->now_ms)
+                inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
         }
+        local__set_summary(requests, slot, summarize(requests, handle));
     }
-    return holding;
+    end_review(requests);
+    return local__summary_of_all(requests).ttl_ms != 0;
 }
 
 void requests_note_ttls(struct requests *requests)
 {
     struct lock_view lock;
     session_forget_ttls(requests->session);
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    for (uint32_t slot = 0; (slot = local__next_handle_where(requests, is_due_or_busy, slot));) {
         struct handle *handle = local__handle_at(requests, slot);
-        if (handle->type != HANDLE_FILE)
-            continue;
-        if (local__handle_holds(handle))
-            note_held(requests, handle);
-        if ((handle->commands || local__waits_in_table(requests, handle)) &&
+        const struct handle_summary summary = summarize(requests, handle);
+        local__set_summary(requests, slot, summary);
+        if (summary.flags & SUMMARY_BUSY &&
             lock_table_get_lock(requests->table, tree_at(&requests->tree, handle->inode)->lock,
                                 &lock))
             session_note_ttl(requests->session, lock.ttl_ms ? lock.ttl_ms : handle->options.ttl_ms);
     }
+    end_review(requests);
 }
 
 /* Ends the claims of a holder that the fencer has killed. A lease that LOCKFS_IOC_LEASE has

@@ -214,8 +214,8 @@ static void keep_replacement(struct requests *requests, struct handle *handle,
         is_wanted = inflight__may_become_claim(request);
     local__note_reported(requests, handle, claim);
     if (!is_wanted)
-        fencing_leave(
-            requests->fencing,
+        local__leave_fence(
+            requests, handle,
             &local__find_fcntl(requests, handle->inode, claim->owner, claim->token)->fence);
     if (handle_is_lost(handle))
         inflight__withhold_replacement(requests, handle);

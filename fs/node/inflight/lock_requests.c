@@ -198,7 +198,7 @@ static int unlock_flock(struct requests *requests, const struct node_request *re
         return error;
     handle->flock.unlock_seq = session_seq(requests->session);
     note_given_back(requests, handle);
-    fencing_leave(requests->fencing, &handle->flock.fence);
+    local__leave_fence(requests, handle, &handle->flock.fence);
     return 0;
 }
 

@@ -134,8 +134,10 @@ int inflight__propose_when(struct requests *requests, struct command *command, b
     if (error)
         return error;
     struct handle *handle = inflight__count_command(requests, command, 1);
-    if (handle)
+    if (handle) {
         handle->commands++;
+        local__review_handle(requests, handle);
+    }
     return 0;
 }
 

@@ -100,6 +100,7 @@ uint32_t local__fence_claim(struct requests *requests, const struct handle *hand
     fence.margin_ms = fence.lease_ms / LIMIT_FENCE_MARGIN_PARTS;
     lock_table_add_lock_path(requests->table, claim.lock, &path);
     text_add(&path, lock_table_shown_name(requests->table, name, shown));
+    local__review_handle(requests, handle);
     return fencing_use(requests->fencing, &fence);
 }
 
@@ -131,11 +132,17 @@ void local__shorten_fences_of(struct requests *requests, struct handle *handle)
         fencing_shorten(requests->fencing, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
 }
 
+void local__leave_fence(struct requests *requests, const struct handle *handle, uint32_t *row)
+{
+    fencing_leave(requests->fencing, row);
+    local__review_handle(requests, handle);
+}
+
 void local__leave_fences_of(struct requests *requests, struct handle *handle)
 {
     struct fence_walk walk = {0};
     for (uint32_t *row; (row = local__next_fence_of(requests, handle, &walk));)
-        fencing_leave(requests->fencing, row);
+        local__leave_fence(requests, handle, row);
 }
 
 void local__renew_fences(struct requests *requests, struct handle *handle)
@@ -157,5 +164,6 @@ bool local__kill_holders(struct requests *requests, struct handle *handle, enum 
         fencing_kill(requests->fencing, *row, cause);
         is_killing |= fencing_at(requests->fencing, *row)->state == HOLDER_KILLING;
     }
+    local__review_handle(requests, handle);
     return is_killing;
 }

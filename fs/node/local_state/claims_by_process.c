@@ -192,6 +192,7 @@ void local__handle_changed(struct requests *requests, struct handle *handle)
         local__emit_on_loss(requests, handle);
     if (!holds)
         handle->withheld_until_ms = 0;
+    local__review_handle(requests, handle);
 }
 
 void local__emit_on_loss(struct requests *requests, const struct handle *handle)

@@ -515,8 +515,6 @@ bool local__waits_in_table(const struct requests *requests, const struct handle 
 bool local__handle_in_use(const struct requests *requests, const struct handle *handle);
 /* Whether the handle has a claim that was reported to its caller. */
 bool local__handle_holds(const struct handle *handle);
-/* Returns the handle's slot in `handles`, counted from 1. */
-uint32_t local__handle_slot(const struct requests *requests, const struct handle *handle);
 /* Sets the inode by which the kernel knows an open file, and pins it. */
 void local__handle_set_file(struct requests *requests, struct handle *handle, uint32_t file);
 /* Wakes callers that poll the open file. */
@@ -607,11 +605,29 @@ uint32_t *local__next_fence_of(const struct requests *requests, struct handle *h
 void local__shorten_fences_of(struct requests *requests, struct handle *handle);
 /* Drops the references that a handle's claims have to their fences. */
 void local__leave_fences_of(struct requests *requests, struct handle *handle);
+/* Does the same for the one claim of the handle whose fence is in `*row`. */
+void local__leave_fence(struct requests *requests, const struct handle *handle, uint32_t *row);
 /* Recreates the fences of a handle. Call it after LOCKFS_IOC_ON_LOSS, which changes how the handle
  * is fenced. */
 void local__renew_fences(struct requests *requests, struct handle *handle);
 /* Orders the fencer to kill all holders of the handle's claims. Returns true if it has yet to
  * confirm a kill. */
 bool local__kill_holders(struct requests *requests, struct handle *handle, enum fence_cause cause);
+
+/* Finding the handles that need attention (handle_summaries.c) */
+
+/* Includes the handle in the next review. Call this whenever its claims, fences or deadline change.
+ * While any claim is in doubt or withheld, the next step begins with that review. */
+void local__review_handle(struct requests *requests, const struct handle *handle);
+/* Stores the result of a review for a slot that local__next_handle_where() has returned. */
+void local__set_summary(struct requests *requests, uint32_t slot, struct handle_summary summary);
+/* Returns the combined summary of all handles. */
+struct handle_summary local__summary_of_all(const struct requests *requests);
+/* A filter that accepts a summary must also accept its combination with any other. */
+typedef bool summary_filter(const struct requests *requests, const struct handle_summary *summary);
+/* Iterates over the slots of the handles that match or have changed, some of which may be free.
+ * `after` is the previous result, or 0 to begin. Returns 0 at the end. */
+uint32_t local__next_handle_where(const struct requests *requests, summary_filter *matches,
+                                  uint32_t after);
 
 #endif

@@ -66,6 +66,7 @@ struct handle *local__handle_make(struct requests *requests, enum handle_type ty
     handle->inode = inode;
     handle->control.reader = reader;
     handle->opener = *opener;
+    local__review_handle(requests, handle); /* so that the summaries grow one at a time */
     quota_take(&requests->open_files, handle->account, 1);
     quota_take(&requests->control_files, handle->account, reader != 0);
     tree_pin(&requests->tree, inode);
@@ -85,12 +86,6 @@ struct handle *local__handle_open(struct requests *requests, enum handle_type ty
     if (!allowed)
         return NULL;
     return local__handle_make(requests, type, inode, opener);
-}
-
-uint32_t local__handle_slot(const struct requests *requests, const struct handle *handle)
-{
-    size_t offset = (size_t)((const char *)handle - requests->handles.items);
-    return (uint32_t)(offset / requests->handles.item_bytes);
 }
 
 bool local__file_of_handle(const struct requests *requests, const struct handle *handle,

@@ -250,6 +250,25 @@ static inline bool handle_is_stale(const struct handle *handle)
     return handle->claims != CLAIMS_INTACT;
 }
 
+enum summary_flag {
+    SUMMARY_CHANGED = 1 << 0, /* the handle has changed since its summary was written */
+    SUMMARY_BUSY = 1 << 1,    /* it has a command in flight, or waits for a lock */
+};
+
+/* What the last review of a handle has found (handle_summaries.c). The summary of several handles
+ * has all their flags, and the least value of each time. A time of 0 means "none". */
+struct handle_summary {
+    uint64_t due_ms;         /* the deadline of claims that are in doubt or withheld */
+    uint32_t ttl_ms;         /* the TTL of the claims that are held */
+    uint32_t covered_ttl_ms; /* the same, unless they are in doubt */
+    uint32_t flags;          /* a set of enum summary_flag */
+};
+
+struct summary_slot {
+    struct handle_summary own;
+    struct handle_summary subtree;
+};
+
 /* An fcntl claim that was reported to its caller. It was acquired through a handle, but belongs to
  * the lock owner that the kernel passed with the request. */
 struct fcntl_record {
@@ -616,6 +635,9 @@ struct requests {
     struct slab handles;
     uint32_t generation; /* counter that forms the high 32 bits of each new handle's number */
     struct slab labels;  /* contains struct lockfs_label */
+    /* A struct summary_slot for each handle, under the same slot number. None is ever freed. */
+    struct slab summaries;
+    int64_t summaries_heard_ms; /* the start of the lease at the last review */
     struct slab fcntl_records;
     struct index fcntl_by_token;
     struct index fcntl_by_owner;
@@ -693,6 +715,14 @@ static inline uint32_t local__wait_max_ms(const struct requests *requests)
 static inline struct handle *local__handle_at(const struct requests *requests, uint32_t slot)
 {
     return slab_at(&requests->handles, slot);
+}
+
+/* Returns the handle's slot in `handles`, counted from 1. */
+static inline uint32_t local__handle_slot(const struct requests *requests,
+                                          const struct handle *handle)
+{
+    size_t offset = (size_t)((const char *)handle - requests->handles.items);
+    return (uint32_t)(offset / requests->handles.item_bytes);
 }
 
 /* Returns the command and reason that LOCKFS_IOC_LABEL has set on the handle. The texts are valid

@@ -20,7 +20,7 @@ void local__set_token(struct requests *requests, struct handle *handle, uint64_t
     *member = token;
     uint32_t *fence =
         member == &handle->create.token ? &handle->create.fence : &handle->flock.fence;
-    fencing_leave(requests->fencing, fence);
+    local__leave_fence(requests, handle, fence);
     if (token)
         *fence = local__fence_claim(requests, handle, token);
 }
@@ -154,7 +154,7 @@ void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
         if (ends_all || record->cut_seq > session_applied_seq(requests->session))
             record->unlock_seq = unlock->seq;
         if (ends_all)
-            fencing_leave(requests->fencing, &record->fence);
+            local__leave_fence(requests, local__handle(requests, record->handle), &record->fence);
         record->cut_seq = unlock->seq;
     }
 }
@@ -177,7 +177,7 @@ void local__forget_fcntl(struct requests *requests, struct handle *handle, uint3
     struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
     assert(record->handle == handle->number);
     assert(record->inode == handle->inode && handle->fcntl.records.head);
-    fencing_leave(requests->fencing, &record->fence);
+    local__leave_fence(requests, handle, &record->fence);
     index_remove(&requests->fcntl_by_token, hash_number(record->token), slot);
     index_remove(&requests->fcntl_by_process, process_hash(record->pid, record->process_start),
                  slot);

@@ -83,7 +83,7 @@ static void leave_fences_of_upgraded(struct requests *requests)
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && is_skipped(requests, handle->flock.give_back_seq))
-            fencing_leave(requests->fencing, &handle->flock.fence);
+            local__leave_fence(requests, handle, &handle->flock.fence);
     }
 }
 

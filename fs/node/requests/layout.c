@@ -18,6 +18,8 @@ static void lay_out_local(struct requests *requests, struct arena *arena,
     slab_layout(&requests->handles, arena, sizeof(struct handle), requests_handle_slots(limits));
     slab_layout(&requests->labels, arena, sizeof(struct lockfs_label),
                 requests_handle_slots(limits));
+    slab_layout(&requests->summaries, arena, sizeof(struct summary_slot),
+                requests_handle_slots(limits));
     event_ring_layout(&requests->events, arena);
     slab_layout(&requests->slots, arena, sizeof(struct request), limits->requests);
     slab_layout(&requests->fcntl_records, arena, sizeof(struct fcntl_record), limits->handles);

@@ -190,6 +190,7 @@ void requests_take_over(struct requests *requests)
         if (handle->on_loss.signal)
             local__emit_on_loss(requests, handle);
         watch_again(requests, handle);
+        local__review_handle(requests, handle);
         local__publish_open_file(requests, handle);
     }
     fencing_republish(requests->fencing);

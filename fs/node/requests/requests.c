@@ -39,6 +39,12 @@ void requests_fenced(struct requests *requests, const struct fence_report *repor
 {
     if (report->outcome == FENCE_KILLED)
         lockfiles_note_killed(requests, report);
+    /* A holder that the fencer has not found gets no grace period. */
+    if (!report->count && report->fence.kind != FENCE_LOCKFILE) {
+        const struct handle *handle = local__handle(requests, report->fence.handle);
+        if (handle)
+            local__review_handle(requests, handle);
+    }
     if (!fencing_take_report(requests->fencing, report, late_ms))
         return;
     const struct fence *fence = &fencing_at(requests->fencing, report->row)->fence;
