@@ -156,6 +156,8 @@ static void check_summary(struct audit *audit, uint32_t slot, const struct handl
     REQUIRE(summary.ttl_ms == (local__handle_holds(handle) ? handle->ttl_ms : 0));
     REQUIRE(summary.covered_ttl_ms == summary.ttl_ms || summary.due_ms);
     REQUIRE(!handle->commands || summary.flags & SUMMARY_BUSY);
+    REQUIRE(!handle_is_lost(handle) || summary.flags & SUMMARY_LOST);
+    REQUIRE(!handle->create.token || summary.flags & SUMMARY_CREATED);
     REQUIRE(!handle->withheld_until_ms ||
             (summary.due_ms && summary.due_ms <= handle->withheld_until_ms));
 }
@@ -483,6 +485,7 @@ static void check_fences(struct audit *audit)
     const struct fencing *fences = audit->requests->fencing;
     bool *is_used = find_used(audit, &fences->records);
     uint32_t killing = 0;
+    uint32_t live_lockfiles = 0;
     uint32_t unused = 0;
     for (uint32_t row = 1; row <= fences->records.touched; row++) {
         const struct fence_record *record = peek(&fences->records, row);
@@ -493,10 +496,11 @@ static void check_fences(struct audit *audit)
             REQUIRE(record->uses <= 1);
         else
             REQUIRE(record->uses == audit->fence_uses[row]);
+        live_lockfiles += fencing_is_live_lockfile(record);
         killing += record->state == HOLDER_KILLING;
         unused += !record->uses && record->state != HOLDER_KILLING;
     }
-    REQUIRE(fences->killing == killing);
+    REQUIRE(fences->killing == killing && fences->live_lockfiles == live_lockfiles);
     REQUIRE(fences->by_key.count == fences->records.used);
     REQUIRE(LENGTH(&fences->records, struct fence_record, in_unused, fences->unused) == unused);
     free(is_used);

@@ -50,14 +50,29 @@ static bool is_unused(const struct fence_record *record)
     return !record->uses && record->state != HOLDER_KILLING;
 }
 
-static void list_if_unused(struct fencing *fencing, uint32_t row)
+bool fencing_is_live_lockfile(const struct fence_record *record)
 {
+    return record->fence.id && record->uses && record->fence.kind == FENCE_LOCKFILE &&
+           record->state != HOLDER_KILLED;
+}
+
+uint32_t fencing_live_lockfiles(const struct fencing *fencing)
+{
+    return fencing->live_lockfiles;
+}
+
+/* Each change of a fence's `uses` or `state` stands between untrack() and track(), which keep
+ * `unused` and `live_lockfiles` up to date. */
+static void track(struct fencing *fencing, uint32_t row)
+{
+    fencing->live_lockfiles += fencing_is_live_lockfile(fencing__at(fencing, row));
     if (is_unused(fencing__at(fencing, row)))
         list_append(&fencing->records, in_unused, &fencing->unused, row);
 }
 
-static void unlist_if_unused(struct fencing *fencing, uint32_t row)
+static void untrack(struct fencing *fencing, uint32_t row)
 {
+    fencing->live_lockfiles -= fencing_is_live_lockfile(fencing__at(fencing, row));
     if (is_unused(fencing__at(fencing, row)))
         list_remove(&fencing->records, in_unused, &fencing->unused, row);
 }
@@ -90,6 +105,7 @@ static void publish_as_new(struct fencing *fencing, uint32_t row)
     struct fence *fence = &fencing__at(fencing, row)->fence;
     while (!fence->id)
         fence->id = fencing->step->config.incarnation + ++fencing->made;
+    track(fencing, row);
     publish(fencing, row);
 }
 
@@ -97,8 +113,9 @@ uint32_t fencing_use(struct fencing *fencing, const struct fence *wanted)
 {
     uint32_t row = fencing__find(fencing, wanted);
     if (row) {
-        unlist_if_unused(fencing, row);
+        untrack(fencing, row);
         fencing__at(fencing, row)->uses++;
+        track(fencing, row);
         fencing_shorten(fencing, row, wanted->lease_ms, wanted->margin_ms);
         return row;
     }
@@ -143,7 +160,10 @@ void fencing_inherit(struct fencing *fencing, const struct fence *fence)
     if (!fence->id || fence->kind != FENCE_LOCKFILE || fencing__find(fencing, fence))
         return;
     const uint32_t row = add(fencing, fence);
-    if (row && fence->cause)
+    if (!row)
+        return;
+    track(fencing, row);
+    if (fence->cause)
         fencing__set_state(fencing, row, HOLDER_KILLING);
 }
 
@@ -156,6 +176,7 @@ void fencing_pass_on(struct fencing *fencing, uint32_t row, const struct fence *
         same += is_same_process(record->fence.processes[i], wanted->processes[i]);
     if (same == LIMIT_HOLDER_PROCESSES || record->state == HOLDER_KILLING)
         return;
+    untrack(fencing, row);
     record->fence = *wanted;
     record->state = HOLDER_RUNNING;
     publish_as_new(fencing, row);
@@ -178,8 +199,9 @@ void fencing_leave(struct fencing *fencing, uint32_t *row)
     assert(*row <= fencing->records.touched);
     struct fence_record *record = fencing__at(fencing, *row);
     assert(record->uses);
+    untrack(fencing, *row);
     record->uses--;
-    list_if_unused(fencing, *row);
+    track(fencing, *row);
     *row = 0;
 }
 
@@ -190,12 +212,12 @@ void fencing__set_state(struct fencing *fencing, uint32_t row, enum fence_state 
     assert(record->state < HOLDER_KILLING ||
            (state == HOLDER_KILLED && record->state != HOLDER_KILLED));
     assert(record->state != HOLDER_KILLING || fencing->killing);
-    unlist_if_unused(fencing, row);
+    untrack(fencing, row);
     fencing->killing -= record->state == HOLDER_KILLING;
     record->state = state;
     record->heard_ms = session_heard_ms(fencing->session);
     fencing->killing += state == HOLDER_KILLING;
-    list_if_unused(fencing, row);
+    track(fencing, row);
 }
 
 void fencing_set_breaker(struct fencing *fencing, uint32_t row, uint32_t uid)
@@ -241,9 +263,12 @@ void fencing_publish(struct fencing *fencing, int64_t heard_ms)
 
 void fencing_republish(struct fencing *fencing)
 {
-    for (uint32_t row = 1; row <= fencing->records.touched; row++)
+    fencing->live_lockfiles = 0;
+    for (uint32_t row = 1; row <= fencing->records.touched; row++) {
+        fencing->live_lockfiles += fencing_is_live_lockfile(fencing__at(fencing, row));
         if (fencing__at(fencing, row)->fence.id)
             publish(fencing, row);
+    }
 }
 
 void fencing_add_killed(struct fencing *fencing, struct process_id process)

@@ -82,6 +82,10 @@ void fencing_add_killed(struct fencing *fencing, struct process_id process);
 const struct fence_record *fencing_at(const struct fencing *fencing, uint32_t row);
 /* Returns the fence row of the lockfile with this key, or 0 if it has no fence. */
 uint32_t fencing_lockfile_row(const struct fencing *fencing, uint64_t key);
+/* Whether a lockfile uses this fence, and its holder has not been killed. */
+bool fencing_is_live_lockfile(const struct fence_record *record);
+/* Returns the number of such fences. */
+uint32_t fencing_live_lockfiles(const struct fencing *fencing);
 /* Adds a reference to the fence that has the same kind, handle and locking process as `wanted`, and
  * creates that fence if necessary. Returns its row, or 0 if the table is full of fences whose kill
  * is still in flight. */
@@ -101,7 +105,7 @@ void fencing_pass_on(struct fencing *fencing, uint32_t row, const struct fence *
 /* Drops the unused fences, and then publishes the lease to the fencer. That may resume paused
  * holders, so fencing_kill() must already have been called for every lost lock. */
 void fencing_publish(struct fencing *fencing, int64_t heard_ms);
-/* Publishes all fences to the fencer again, after a live restart. */
+/* Publishes all fences to the fencer again, and recounts them, after a live restart. */
 void fencing_republish(struct fencing *fencing);
 
 /* Pauses and kills */

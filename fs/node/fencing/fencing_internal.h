@@ -60,6 +60,8 @@ struct fencing {
     struct index by_key;
     struct list unused;
     uint32_t killing; /* the number of fences in HOLDER_KILLING */
+    /* The number of fences for which fencing_is_live_lockfile() is true. */
+    uint32_t live_lockfiles;
     uint64_t made;
     /* The start of the lease, as last sent to the fencer in NODE_ACTION_FENCE_LEASE. */
     int64_t published_ms;

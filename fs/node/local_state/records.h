@@ -253,6 +253,8 @@ static inline bool handle_is_stale(const struct handle *handle)
 enum summary_flag {
     SUMMARY_CHANGED = 1 << 0, /* the handle has changed since its summary was written */
     SUMMARY_BUSY = 1 << 1,    /* it has a command in flight, or waits for a lock */
+    SUMMARY_LOST = 1 << 2,    /* it has lost a claim */
+    SUMMARY_CREATED = 1 << 3, /* it holds an O_EXCL claim */
 };
 
 /* What the last review of a handle has found (handle_summaries.c). The summary of several handles

@@ -210,13 +210,6 @@ void lockfiles_note_incarnation(struct requests *requests, bool is_new_member)
 
 /* Shutting down the daemon */
 
-static bool has_live_holder(const struct requests *requests, uint32_t row)
-{
-    const struct fence_record *record = fencing_at(requests->fencing, row);
-    return record->fence.id && record->uses && record->fence.kind == FENCE_LOCKFILE &&
-           record->state != HOLDER_KILLED;
-}
-
 void lockfiles_kill_holders(struct requests *requests)
 {
     if (requests->lockfiles->fences.ends_all || raft_is_only_voter(replica_raft(requests->replica)))
@@ -225,23 +218,20 @@ void lockfiles_kill_holders(struct requests *requests)
     /* The daemon may exit after this step, so order the kills now instead of waiting for a
      * sweep. */
     for (uint32_t row = 1; fencing_at(requests->fencing, row); row++)
-        if (has_live_holder(requests, row))
+        if (fencing_is_live_lockfile(fencing_at(requests->fencing, row)))
             fencing_kill(requests->fencing, row, FENCE_DAEMON_STOPS);
 }
 
-uint32_t lockfiles_count_fenced(const struct requests *requests, uint32_t most)
+uint32_t lockfiles_count_fenced(const struct requests *requests)
 {
-    uint32_t count = 0;
     if (raft_is_only_voter(replica_raft(requests->replica)))
         return 0;
-    for (uint32_t row = 1; fencing_at(requests->fencing, row) && count < most; row++)
-        count += has_live_holder(requests, row);
-    return count;
+    return fencing_live_lockfiles(requests->fencing);
 }
 
 bool lockfiles_delay_drain(struct requests *requests)
 {
-    if (requests->lockfiles->fences.has_postponed || lockfiles_count_fenced(requests, 1))
+    if (requests->lockfiles->fences.has_postponed || lockfiles_count_fenced(requests))
         return true;
     if (requests->lockfiles->exits_due_ms <= requests->step->now_ms ||
         !lock_table_held_by(requests->table, requests->step->config.id).lockfiles)

@@ -63,9 +63,8 @@ void lockfiles_note_incarnation(struct requests *requests, bool is_new_member);
 /* Orders the fencer to kill the holders of all fenced lockfiles, because the daemon is stopping.
  * Does nothing on the only voter, without which no lockfile can expire. */
 void lockfiles_kill_holders(struct requests *requests);
-/* Returns the number of fenced lockfiles that a graceful shutdown must wait for, counting no
- * further than `most`. */
-uint32_t lockfiles_count_fenced(const struct requests *requests, uint32_t most);
+/* Returns the number of fenced lockfiles that a graceful shutdown must wait for. */
+uint32_t lockfiles_count_fenced(const struct requests *requests);
 /* Whether a stopping daemon must still wait, either for fenced holders to finish or for the
  * lockfiles of killed holders to be removed. */
 bool lockfiles_delay_drain(struct requests *requests);

@@ -22,15 +22,6 @@ static void lose_claims_to_drain(struct requests *requests)
                                   NODE_NOTICE_NOT_WAITED_FOR);
 }
 
-/* Whether callers have released all their claims. The releases may not be committed yet. */
-static bool callers_hold_nothing(const struct requests *requests)
-{
-    uint32_t slot = 1;
-    while (slot <= requests->handles.touched && is_drained(local__handle_at(requests, slot)))
-        slot++;
-    return slot > requests->handles.touched;
-}
-
 /* Whether a request is queued for a claim, or is a request for a claim that waits for a session to
  * begin, which may never happen. */
 static bool waits_for_claim(const struct requests *requests, const struct request *request)
@@ -93,7 +84,7 @@ void requests_check_drained(struct requests *requests)
     if (!requests->drain->hands_over && session_has_begun(requests->session) &&
         (session_requests_counted(requests->session) || session_claims_held(requests->session) ||
          lockfiles_is_reporting_holders(requests)) &&
-        (!callers_hold_nothing(requests) || session_wait_for_log(requests->session)))
+        (session_claims_reported(requests->session) || session_wait_for_log(requests->session)))
         return;
     if (!requests->drain->hands_over && session_awaits_demotion(requests->session)) {
         step_arm_timer(requests->step, requests->step->now_ms + step_heartbeat_ms(requests->step));

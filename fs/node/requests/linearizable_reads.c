@@ -167,12 +167,18 @@ static bool is_at_or_below(const struct requests *requests, uint64_t lock, uint6
     return lock == above;
 }
 
+static bool has_loss(const struct requests *requests, const struct handle_summary *summary)
+{
+    (void)requests;
+    return summary->flags & SUMMARY_LOST;
+}
+
 /* Whether a file that is still open has lost a claim, either in the lock directory `above` or in a
  * lock below that directory. */
 static bool is_way_to_loss(const struct requests *requests, uint64_t above)
 {
-    for (uint32_t slot = 1; requests->lost_handles.count && slot <= requests->handles.touched;
-         slot++) {
+    for (uint32_t slot = 0; requests->lost_handles.count &&
+                            (slot = local__next_handle_where(requests, has_loss, slot));) {
         const struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && handle_is_lost(handle) &&
             is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
@@ -187,21 +193,37 @@ static bool can_be_unlinked(const struct handle *handle)
     return handle->create.token && !handle->unlink_seq;
 }
 
-/* Only a lock with other locks in it needs a search of all claims of this node. */
+static bool has_created(const struct requests *requests, const struct handle_summary *summary)
+{
+    (void)requests;
+    return summary->flags & SUMMARY_CREATED;
+}
+
+static bool is_way_to_created_file(const struct requests *requests, uint64_t above)
+{
+    for (uint32_t slot = 0; (slot = local__next_handle_where(requests, has_created, slot));) {
+        const struct handle *handle = local__handle_at(requests, slot);
+        if (can_be_unlinked(handle) &&
+            is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
+            return true;
+    }
+    return false;
+}
+
+/* The lock table is searched only for a small lock, because without a quorum it still has all the
+ * claims that callers have released or lost. */
 bool requests__is_way_to_claim(const struct requests *requests, uint64_t above)
 {
+    enum { SEARCHED_CLAIMS = 64 };
     struct claim_view claim = {.token = 0};
     struct lock_view lock;
-    if (!lock_table_get_lock(requests->table, above, &lock))
+    if (!lock_table_get_lock(requests->table, above, &lock) ||
+        (!lock.locks_count && lock.release == RELEASE_NEVER))
         return false;
-    while (lock.locks_count
-               ? lock_table_next_claim_of(requests->table, requests->step->config.id,
-                                          session_incarnation(requests->session), claim.position,
-                                          &claim)
-               : lock.release != RELEASE_NEVER &&
-                     lock_table_next_claim(requests->table, above, claim.token, &claim))
-        if (claim.kind == CLAIM_CREATE && is_at_or_below(requests, claim.lock, above) &&
-            local__has_claim(requests, &claim) &&
+    if (lock.locks_count || lock.claims_count > SEARCHED_CLAIMS)
+        return is_way_to_created_file(requests, above);
+    while (lock_table_next_claim(requests->table, above, claim.token, &claim))
+        if (claim.kind == CLAIM_CREATE && local__has_claim(requests, &claim) &&
             can_be_unlinked(local__handle(requests, claim.handle)))
             return true;
     return false;

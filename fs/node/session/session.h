@@ -166,6 +166,8 @@ void session_count_requests(struct session *session, uint32_t account, int chang
  * that no caller currently holds them. */
 uint32_t session_claims_held(const struct session *session);
 uint32_t session_claims_hidden(const struct session *session);
+/* How many claims callers hold. A released one does not count, even before its commit. */
+uint32_t session_claims_reported(const struct session *session);
 /* The number of requests for claims, summed over all users, as reported through
  * session_count_requests(). */
 uint32_t session_requests_counted(const struct session *session);

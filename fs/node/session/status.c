@@ -44,6 +44,11 @@ uint32_t session_claims_held(const struct session *session)
     return lock_table_count_held(session->table, session->step->config.id, session->incarnation);
 }
 
+uint32_t session_claims_reported(const struct session *session)
+{
+    return session->claims_reported;
+}
+
 uint32_t session_claims_hidden(const struct session *session)
 {
     const uint32_t held = session_claims_held(session);

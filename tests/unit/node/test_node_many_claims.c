@@ -87,6 +87,15 @@ static void miss_holders(void)
     report(count / 5 * 2, count / 5 * 3, FENCE_KILLED, false);
 }
 
+static void find_lost_lock(void)
+{
+    const uint32_t slot = nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "l");
+    tap_equal(nodes_wait(nodes, N, slot, 2 * NODES_OP_TIMEOUT_MS), 0,
+              "a lock with lost claims is shown without a quorum");
+    for (uint32_t i = 0; i < count; i++)
+        nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "l");
+}
+
 static void resume(void)
 {
     for (uint32_t at = A; at <= N; at++)
@@ -100,6 +109,7 @@ static void resume(void)
 
 static void release_all(void)
 {
+    nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_DRAIN});
     release(count / 5, count);
     rest();
     tap_ok(node_lease(nodes_at(nodes, N)->node).shortest_ms > SHORT_TTL_MS,
@@ -117,8 +127,9 @@ static const struct {
     {"a release in doubt", release_in_doubt, true},
     {"a kill", kill_holders, true},
     {"a holder that is not found", miss_holders, true},
+    {"a lookup after a loss", find_lost_lock, true},
     {"resuming a holder", resume, true},
-    {"a release", release_all, true},
+    {"a release while the daemon stops", release_all, true},
     {"resting after all releases", rest, false},
 };
 
