@@ -1069,7 +1069,8 @@ static void judge_fence(struct judge *judge)
     }
     if (strcmp(facts->status.fencer, "none") == 0)
         add(judge, SEVERITY_WARNING,
-            "fencing is on, but lockfsd could not set it up on this machine\n" READ_LOG);
+            "fencing is on, but lockfsd could not set it up on this machine, and refuses new "
+            "locks\n" READ_LOG);
     judge_fencer(judge, facts->status.fencer);
     if (!sees_all && facts->kernel.is_in_first_namespace)
         add(judge, SEVERITY_WARNING,

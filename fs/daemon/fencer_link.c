@@ -1,7 +1,7 @@
 /*
  * The worker's part of fencing. It writes the node's fences (one per lock holder) and promises
  * (leases guaranteed through LOCKFS_IOC_LEASE) into the table shared with the fencer process, and
- * has a thread save that table to the file `holders`. A timer starts the fencer when needed, and
+ * has a thread save that table to the file `holders`. A timer wakes the fencer when needed, and
  * delivers its reports to the node.
  */
 #include "fencer_link.h"
@@ -35,8 +35,9 @@ struct fencer_link {
     struct node_io_counts *counts;
     void *context;
     uv_timer_t timer;
-    int64_t timer_at_ms; /* when the timer is due, by clock_ms() */
-    bool is_watching;    /* a fencer is running, so the timer fires regularly */
+    int64_t timer_at_ms;   /* when the timer is due, by clock_ms() */
+    bool is_watching;      /* the fencer has work, so the timer fires regularly */
+    uint64_t ensure_at_ms; /* when to check again that a fencer is running */
     /* The time from which the holders' leases are counted; 0 until the node has reported it. */
     int64_t heard_ms;
     uint32_t outcomes_delivered;
@@ -296,6 +297,10 @@ void fencer_link_end_step(struct fencer_link *self, const struct node_lease *lea
                               memory_order_release);
     }
     begin_urgent_save(self);
+    if (now_ms >= self->ensure_at_ms && !table->ended) {
+        self->ensure_at_ms = now_ms + LIMIT_FENCER_TICK_MS;
+        self->counts->lacks_fencer = !fencer_watch_ensure(&self->watch);
+    }
     if (table->rows_end)
         set_timer(self, now_ms);
 }
@@ -331,6 +336,7 @@ struct fencer_link *fencer_link_open(uv_loop_t *loop, const struct config *confi
                                 .context = context,
                                 .directory = directory,
                                 .timer_at_ms = INT64_MAX,
+                                .ensure_at_ms = UINT64_MAX,
                                 .file = fence_file_new(directory)};
     int error = open_table(&self, config);
     if (!error)
@@ -441,13 +447,9 @@ void fencer_link_pass_lockfiles(struct fencer_link *self, struct node *node)
 
 /* The worker can safely stat its own mount here, because with AT_STATX_DONT_SYNC the kernel sends
  * no FUSE request. */
-void fencer_link_note_mount(struct fencer_link *self, bool is_new)
+static void note_device(struct fence_table *table, bool is_new)
 {
     struct sys_statx status;
-
-    if (!self || (!is_new && self->watch.table->device))
-        return;
-    struct fence_table *table = self->watch.table;
     const bool is_on_top =
         is_new || strcmp(mounts_find_top(table->mount_point).type, "fuse.lockfs") == 0;
     table->device = 0;
@@ -457,6 +459,16 @@ void fencer_link_note_mount(struct fencer_link *self, bool is_new)
         report_warning("programs on this node are not fenced: the mount is hidden");
     table->ended = FENCE_NO_CAUSE;
     name_table(table);
+}
+
+void fencer_link_note_mount(struct fencer_link *self, bool is_new)
+{
+    if (!self)
+        return;
+    if (is_new || !self->watch.table->device)
+        note_device(self->watch.table, is_new);
+    fencer_watch_start(&self->watch);
+    self->ensure_at_ms = 0;
 }
 
 void fencer_link_end_mount(struct fencer_link *self, enum fence_cause cause)

@@ -43,8 +43,8 @@ void fencer_link_pass_lockfiles(struct fencer_link *self, struct node *node);
  * previous daemon. The removals are valid until the next call. */
 void fencer_link_configure_node(const struct fencer_link *self, struct node_config *config);
 
-/* Records the mount's device number for the fencer. Call this after creating or inheriting the
- * mount. */
+/* Records the mount's device number, and starts this worker's fencer. Call this after creating or
+ * inheriting the mount. */
 void fencer_link_note_mount(struct fencer_link *self, bool is_new);
 
 /* Performs a node action that changes the table. Must also be called for NODE_ACTION_TOOK_OVER. */

@@ -65,9 +65,10 @@ def rest_of(agent, fd):
 
 
 def frozen_copies(node):
-    """The worker's children, except the announcer, which a late FORGET of the kernel can start (rule C32)."""
+    """The worker's children, except the fencer, and the announcer, which a late FORGET of the kernel can start (rule C32)."""
     children = node.eye().cat("/proc/{0}/task/{0}/children".format(node.state()["pid"])).split()
-    return [pid for pid in children if t.outcome(node.eye().cat, "/proc/%s/comm" % pid) != "lockfs-announce\n"]
+    return [pid for pid in children if t.outcome(node.eye().cat, "/proc/%s/comm" % pid) != "lockfs-announce\n"
+            and t.outcome(node.eye().cat, "/proc/%s/cmdline" % pid) != "lockfsd: fencer\0"]
 
 
 def test_one_moment(cluster):

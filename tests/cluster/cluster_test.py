@@ -328,9 +328,9 @@ class ClusterNode(t.Node):
         self.stopped = False
         self.resume()
 
-    def kill(self):
+    def kill(self, spares_fencer=False):
         self.stopped = False
-        super().kill()
+        super().kill(spares_fencer)
 
     def die(self):
         """Kills the machine with all its processes."""

@@ -185,7 +185,7 @@ def check_cut(cluster):
     for name, job in bystanders.items():
         t.same((during[name], job.state()), ("runs", "runs"), "%s is neither paused nor killed" % name)
     t.same(f.state(node, shell), "runs", "an interactive shell that has held a lock is left alone")
-    t.ok(t.comes_true(lambda: not any(map(f.fencers, cluster))), "no fencer runs without a fault")
+    t.ok(t.comes_true(lambda: all(len(f.fencers(one)) == 1 for one in cluster)), "each node is left with one fencer")
 
 
 def check_expired(cluster):

@@ -72,7 +72,8 @@ def check_lockfiles(cluster, restarted, cut, ended):
     t.same((cut.state(), cut.worked_at()), ("paused", worked), "the holder of a lockfile stays paused when a worker starts over")
     t.ok(f.become("ended", ended), "the holder of a lockfile is killed if no daemon comes back")
     t.same(restarted.state(), "runs", "the holder of a lockfile runs on if the next daemon comes in time")
-    t.ok(t.comes_true(lambda: not f.fencers(ended.node) + f.fencers(restarted.node)), "no fencer is left behind")
+    t.ok(t.comes_true(lambda: not f.fencers(ended.node) and len(f.fencers(restarted.node)) == 1),
+         "no fencer of an earlier daemon is left behind")
 
 
 def test():

@@ -32,7 +32,7 @@ def check_during_pause(cluster):
     t.wait_until(lambda: all(job.is_reported("paused") for job in jobs))
     s.send(killed.node, *f.fencers(killed.node), signal.SIGKILL)
     s.send(stopped.node, *f.fencers(stopped.node), signal.SIGSTOP)
-    deserted.node.kill()
+    deserted.node.kill(spares_fencer=True)
 
     t.wait_until(lambda: s.starts(node) > 1)
     s.crash(node)

@@ -225,7 +225,7 @@ def cut(cluster, node, other):
 def frozen(cluster, node, other):
     runs = [Run(node, "a frozen daemon", DETACHED),
             Run(node, "a frozen daemon and strace", "strace -fo /dev/null $RUN $L $WORK")]
-    pids = t.daemon_pids(node.data)
+    pids = [*t.daemon_pids(node.data), *(t.pid_here(node.worker_pid(), pid) for pid in f.fencers(node))]
     for pid in pids:
         t.suspend(pid)
     try:

@@ -211,14 +211,14 @@ def stops():
 def in_background():
     node = s.Lone()
     node.init.run(*node.argv())
-    t.same(len(node.processes()), 2, "in the background there are the same two processes")
+    t.same(len(node.processes()), 3, "in the background there are supervisor, worker and fencer too")
     t.ok("another lockfsd" in node.init.run_program(node.argv()), "a start that fails says why")
     for pid in node.processes():
         s.send(node, pid, signal.SIGHUP)
     s.send(node, node.server(), signal.SIGKILL)
     t.ok(t.comes_true(lambda: locks(node)), "SIGHUP does nothing, and a dead worker is replaced")
     s.send(node, min(node.processes()), signal.SIGTERM)
-    t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the supervisor ends both")
+    t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the supervisor ends them all")
 
 
 def test():

@@ -569,15 +569,21 @@ class Node:
         os.kill(self.worker_pid(), signal.SIGCONT)
         os.kill(self.process.pid, signal.SIGCONT)
 
-    def kill(self):
-        """Kills the whole daemon, so that no worker takes over."""
+    def kill(self, spares_fencer=False):
+        """Kills the whole daemon, so that no worker takes over, and only the next daemon can stop the holders."""
+        def children(pid):
+            return [int(word) for word in outcome(cat, "/proc/%d/task/%d/children" % (pid, pid)).split() if word.isdigit()]
+
         if self.process.poll() is None:
             suspend(self.process.pid)
-            for pid in cat("/proc/%d/task/%d/children" % ((self.process.pid,) * 2)).split():
-                pidfd = os.pidfd_open(int(pid))
-                signal.pidfd_send_signal(pidfd, signal.SIGKILL)
-                select.select([pidfd], [], [], 60 * SLOW)
-                os.close(pidfd)
+            own = children(self.process.pid)
+            fencers = [pid for parent in own for pid in [parent, *children(parent)]
+                       if outcome(cat, "/proc/%d/cmdline" % pid) == "lockfsd: fencer\0"]
+            for pid in [pid for pid in own if pid not in fencers] + fencers * (not spares_fencer):
+                if isinstance(pidfd := outcome(os.pidfd_open, pid), int):
+                    outcome(signal.pidfd_send_signal, pidfd, signal.SIGKILL)
+                    select.select([pidfd], [], [], 60 * SLOW)
+                    os.close(pidfd)
         self.process.kill()
         self.process.wait()
 

@@ -43,7 +43,7 @@ def survives(box, before, script, name=None):
     """The script leads to another worker, and to no other change."""
     server = box.output("echo " + SERVER)
     box.check(script, name)
-    box.soon("systemctl is-active lockfsd; [ %s != %s ]; [ $(pgrep -c lockfsd) = 2 ]" % (SERVER, server),
+    box.soon("systemctl is-active lockfsd; [ %s != %s ]; [ $(pgrep -c lockfsd) = 3 ]" % (SERVER, server),
              "another worker runs")
     t.same(state(box), before, "the holder and the waiter are the same")
 

@@ -223,7 +223,7 @@ int64_t fence_table_idle_ms(const struct fence_table *table, uint64_t now_ms)
 {
     const struct fence_times times = fence_table_times(table, now_ms);
 
-    return times.heard_ms + table->idle_ms - times.now_ms;
+    return table->rows_end ? times.heard_ms + table->idle_ms - times.now_ms : for_ever_ms;
 }
 
 bool fence_table_has_live_claims(const struct fence_table *table)

@@ -88,7 +88,11 @@ struct fence_table {
     struct process_id supervisor;
     char mount_point[PATH_MAX];
     char data[PATH_MAX];
-    char reserved[1024]; /* zeros, for later versions */
+    /* The PID of the fencer that was started last. An older one gives way when it has no work. */
+    _Atomic uint32_t newest_fencer;
+    /* The PID of the fencer while it has no work and waits for FENCER_WAKE_SIGNAL; otherwise 0. */
+    _Atomic uint32_t idle_fencer;
+    char reserved[1016]; /* zeros, for later versions */
     struct fence_row rows[FENCE_TABLE_ROWS];
     struct fence_file_row files[FENCE_TABLE_ROWS];
     struct fence_report outcomes[FENCE_TABLE_ROWS][2];

@@ -7,6 +7,7 @@
 #include "fencer.h"
 
 #include <fcntl.h>
+#include <malloc.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -454,7 +455,7 @@ static void succeed_dead_fencer(struct fencer *self)
     }
 }
 
-/* Whether the fencer must keep running. After the mount has ended, the fencer stays as long as
+/* Whether another round is needed. After the mount has ended, the fencer stays as long as
  * lockfile holders run, because no daemon may be left to start a new fencer when their lease
  * expires. */
 static bool has_work(const struct fencer *self)
@@ -462,6 +463,75 @@ static bool has_work(const struct fencer *self)
     return self->count || self->finder_is_busy ||
            (self->ended && self->daemon_state != DAEMON_REPLACED &&
             fence_table_has_exposed_lockfiles(self->table));
+}
+
+/* Runs rounds until no fence needs attention, and then gives back their memory. */
+static void work(struct fencer *self)
+{
+    for (int wait_ms = run_round(self); has_work(self); wait_ms = run_round(self))
+        poll(NULL, 0, wait_ms);
+    free(self->trees);
+    free(self->progress);
+    free(self->files);
+    self->trees = NULL;
+    self->progress = NULL;
+    self->files = NULL;
+    self->trees_capacity = self->progress_capacity = self->files_capacity = self->lines = 0;
+#ifdef __GLIBC__
+    malloc_trim(0);
+#endif
+}
+
+/* Whether a fencer without work should exit. Each worker starts its own fencer, which has its
+ * version, its options and its privileges. */
+static bool is_superfluous(const struct fencer *self)
+{
+    const struct fence_table *table = self->table;
+    const uint32_t newest = table->newest_fencer;
+
+    if (newest != (uint32_t)getpid() && proc_runs(newest))
+        return true;
+    return self->daemon_seen_ms != self->now_ms && !fence_table_has_live_claims(table) &&
+           !fence_table_has_exposed_lockfiles(table);
+}
+
+/* Sleeps until some fence may need attention. Returns false if the fencer should exit instead. The
+ * daemon wakes the fencer, but that may be dead or hung, so the fencer also checks by itself. */
+static bool await_work(struct fencer *self)
+{
+    struct fence_table *table = self->table;
+    sigset_t wake;
+
+    sigemptyset(&wake);
+    sigaddset(&wake, FENCER_WAKE_SIGNAL);
+    table->idle_fencer = (uint32_t)getpid();
+    do {
+        if (is_superfluous(self))
+            return false;
+        const int64_t idle_ms = MAX(fence_table_idle_ms(table, clock_ms()), LIMIT_FENCER_TICK_MS);
+        const struct timespec timeout = {.tv_nsec = MIN(idle_ms, LIMIT_FENCER_IDLE_MS) * 1000000};
+        sigtimedwait(&wake, NULL, &timeout);
+        table->rounds++;
+        self->now_ms = clock_ms();
+        check_daemon(self);
+    } while (!self->ended && fence_table_idle_ms(table, self->now_ms) > 0);
+    table->idle_fencer = 0;
+    return true;
+}
+
+/* Takes the fcntl lock on the table's file, as soon as the previous fencer has no more work.
+ * Returns false if an even newer fencer has been started meanwhile. */
+static bool await_turn(struct fence_table *table)
+{
+    const uint32_t own_pid = (uint32_t)getpid();
+
+    table->newest_fencer = own_pid;
+    while (fcntl(STDIN_FILENO, F_SETLK, &(struct flock){.l_type = F_WRLCK}) < 0) {
+        if (table->newest_fencer != own_pid)
+            return false;
+        poll(NULL, 0, LIMIT_FENCER_TICK_MS);
+    }
+    return true;
 }
 
 enum exit_code fencer_run(const char *variable)
@@ -474,8 +544,6 @@ enum exit_code fencer_run(const char *variable)
     service_name_survivor("lockfsd");
     ability_raise_priority();
     signal(SIGCHLD, SIG_DFL);
-    if (fcntl(STDIN_FILENO, F_SETLK, &(struct flock){.l_type = F_WRLCK}) < 0)
-        return EXIT_DONE;
     if (report_open((enum report_target)target, (enum report_format)strtol(format, NULL, 10)))
         report_by_children((enum report_target)target, REPORT_TEXT);
     process_correct_start_times();
@@ -483,16 +551,17 @@ enum exit_code fencer_run(const char *variable)
     self.finder = finder_new(RIGHTS_OURS);
     if (!self.table || !self.finder) {
         report_error("programs may keep running without their locks: the fencer is out of memory");
-        /* Wait before exiting to avoid a tight restart loop: the daemon starts a new fencer as soon
-         * as this process exits. */
-        poll(NULL, 0, LIMIT_FENCER_TIMEOUT_MS / 2);
+        report_finish();
         return EXIT_UNAVAILABLE;
     }
+    if (!await_turn(self.table))
+        return EXIT_DONE;
     self.daemon_seen_ms = clock_ms();
     self.settled_rebuilds = self.table->rebuilds & ~1U;
     succeed_dead_fencer(&self);
-    for (int wait_ms = run_round(&self); has_work(&self); wait_ms = run_round(&self))
-        poll(NULL, 0, wait_ms);
+    do
+        work(&self);
+    while (!self.ended && await_work(&self));
     /* Release the fcntl lock on the table's file, which allows only one fencer at a time. The next
      * fencer then need not wait while our log messages are flushed. */
     close(STDIN_FILENO);

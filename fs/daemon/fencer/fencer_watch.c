@@ -1,7 +1,4 @@
-/*
- * Starts the fencer process when lock holders need to be paused or killed, and kills it if it stops
- * making progress.
- */
+/* Keeps the fencer process running, wakes it for its work, and kills it if it hangs. */
 #include "fencer_watch.h"
 
 #include <fcntl.h>
@@ -19,7 +16,7 @@
 #include "fs/io/os/clock.h"
 #include "fs/io/os/report.h"
 
-static void start(struct fencer_watch *watch)
+void fencer_watch_start(struct fencer_watch *watch)
 {
     static struct report_limit limit;
     char name[] = "lockfsd: fencer";
@@ -27,6 +24,10 @@ static void start(struct fencer_watch *watch)
 
     snprintf(variable, sizeof variable, FENCER_VARIABLE "=%d %d", (int)report_lasting_target(),
              (int)report_line_format());
+    if (watch->child)
+        watch->older_child = watch->child;
+    watch->child = 0;
+    watch->start_at_ms = clock_ms() + LIMIT_FENCER_RESTART_MS;
     const int error = child_spawn_helper(name, variable, watch->file,
                                          report_lasting_target() == REPORT_STDERR, &watch->child);
     if (error)
@@ -35,10 +36,33 @@ static void start(struct fencer_watch *watch)
                        strerror(error));
 }
 
+static pid_t find_fencer(struct fencer_watch *watch)
+{
+    struct flock lock = {.l_type = F_WRLCK};
+
+    if (watch->older_child && waitpid(watch->older_child, NULL, WNOHANG) != 0)
+        watch->older_child = 0;
+    if (watch->child && waitpid(watch->child, NULL, WNOHANG) != 0)
+        watch->child = 0;
+    return fcntl(watch->file, F_GETLK, &lock) == 0 && lock.l_pid > 0 ? lock.l_pid : watch->child;
+}
+
+pid_t fencer_watch_ensure(struct fencer_watch *watch)
+{
+    const pid_t fencer = find_fencer(watch);
+
+    if (fencer || clock_ms() < watch->start_at_ms)
+        return fencer;
+    fencer_watch_start(watch);
+    return watch->child;
+}
+
 static bool has_work(const struct fence_table *table, uint64_t now_ms)
 {
     const struct fence_times times = fence_table_times(table, now_ms);
 
+    if (!table->ended && fence_table_idle_ms(table, now_ms) > 0)
+        return false;
     return times.heard_ms + fence_table_count_idle(table) <= times.now_ms ||
            (table->ended &&
             (fence_table_has_live_claims(table) || fence_table_has_exposed_lockfiles(table)));
@@ -69,21 +93,20 @@ static void watch_rounds(struct fencer_watch *watch, pid_t fencer, uint64_t now_
 bool fencer_watch_check(struct fencer_watch *watch)
 {
     const struct fence_table *table = watch->table;
-    struct flock lock = {.l_type = F_WRLCK};
 
-    if (!table || !table->id || !table->rows_end)
+    if (!table || !table->id)
         return false;
     const uint64_t now_ms = clock_ms();
-    if (!watch->watched && !table->ended && fence_table_idle_ms(table, now_ms) > 0)
-        return false;
-    if (watch->child && waitpid(watch->child, NULL, WNOHANG) != 0)
-        watch->child = 0;
-    const bool runs = fcntl(watch->file, F_GETLK, &lock) == 0 && lock.l_pid > 0;
-    const bool is_missing = !runs && !watch->child && has_work(table, now_ms);
-    if (is_missing)
-        start(watch);
-    watch_rounds(watch, runs ? lock.l_pid : watch->child, now_ms);
-    return watch->watched || is_missing;
+    pid_t fencer = find_fencer(watch);
+    const bool is_idle = table->idle_fencer == (uint32_t)fencer;
+    /* Once the mount has ended, even an idle fencer has something to do: it must exit. */
+    const bool is_needed = (fencer && (!is_idle || table->ended)) || has_work(table, now_ms);
+    if (!fencer && (is_needed || (table->rows_end && !table->ended)))
+        fencer = fencer_watch_ensure(watch);
+    else if (fencer && is_idle && is_needed)
+        kill(fencer, FENCER_WAKE_SIGNAL);
+    watch_rounds(watch, is_needed ? fencer : 0, now_ms);
+    return is_needed;
 }
 
 static bool has_trees_to_kill(const struct fence_table *table)

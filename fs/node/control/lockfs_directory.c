@@ -223,8 +223,9 @@ void control__show_status(const struct rendering *file, struct text *text)
     add_pair(text, "pid_namespace", requests->step->config.pid_namespace);
     if (requests->step->config.fencer_ability)
         add_word(text, "fencer",
-                 requests->step->config.has_fencer ? requests->step->config.fencer_ability
-                                                   : "none");
+                 requests->step->config.has_fencer && !step_lacks_fencer(requests->step)
+                     ? requests->step->config.fencer_ability
+                     : "none");
     add_pair(text, "contents_bytes", counts.contents_bytes);
     add_pair(text, "ttl_ms", session_ttl_ms(requests->session));
     add_pair(text, "op_timeout_ms", requests->step->config.op_timeout_ms);
