@@ -85,6 +85,17 @@ static void describe_unlinked_claim(const struct requests *requests,
         local__describe_claim(requests, local__own_handle(requests, &file), needs);
 }
 
+/* Whether a file that the request would move or remove may be open on this node. */
+static bool changes_open_file(const struct requests *requests, const struct node_request *request)
+{
+    const struct changed_files changed = local__changed_files(requests, request);
+    for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
+         file++)
+        if (tree_find_name(&requests->tree, file->lock, (struct span){file->name, file->name_len}))
+            return true;
+    return false;
+}
+
 static bool needs_ancestors(const struct requests *requests, const struct node_request *request)
 {
     const bool has_losses = requests->lost_handles.count;
@@ -99,12 +110,12 @@ static bool needs_ancestors(const struct requests *requests, const struct node_r
         return has_losses || inflight__may_bypass_queue(requests, request);
     case NODE_OP_UNLINK:
     case NODE_OP_RENAME:
-        /* For an ordinary file, the caller's ancestor processes are needed if any open file on this
-         * node holds or has lost a lock, because that open file may belong to one of those
-         * processes. */
-        return local__ordinary_inode(requests, request->inode)
-                   ? requests->handles_by_token.count != 0
-                   : !is_own_claim(requests, request);
+        if (!local__ordinary_inode(requests, request->inode))
+            return !is_own_claim(requests, request);
+        /* An ancestor may hold a lock on the file, or may have lost one on an earlier file with the
+         * same path (rule C20). */
+        return requests->handles_by_token.count &&
+               (has_losses || changes_open_file(requests, request));
     case NODE_OP_SETATTR:
         return has_losses;
     default:

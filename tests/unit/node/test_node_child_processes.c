@@ -101,6 +101,33 @@ static void test_mistaken(void)
     fixture_close(fixture);
 }
 
+/* Each ancestor costs the daemon a read of /proc. */
+static void test_ancestors_for_unlink(void)
+{
+    uint64_t inode, handle;
+    struct fixture *fixture = fixture_open(&fixture_limits);
+    const struct node_request closed = unlink_of(NODE_ROOT_INODE, "closed");
+    const struct node_request locked = unlink_of(NODE_ROOT_INODE, "db");
+    const struct node_request journal = unlink_of(NODE_ROOT_INODE, "db-journal");
+    fixture->creates_default_directory = true;
+    fixture_restart(fixture, &fixture_limits);
+    fixture_create(fixture, NODE_ROOT_INODE, "closed", true, SHELL, &inode, &handle);
+    fixture_release(fixture, inode, handle);
+    fixture_create(fixture, NODE_ROOT_INODE, "db", true, SHELL, &inode, &handle);
+    tap_equal(fixture_flock(fixture, 0, inode, handle, NODE_FLOCK_EXCLUSIVE, false, SHELL), 0,
+              "the shell locks an ordinary file");
+    tap_ok(node_needs_of(fixture->node, &locked).ancestors &&
+               node_needs_of(fixture->node, &journal).ancestors,
+           "an unlink of the locked file or its journal needs the caller's ancestors");
+    tap_ok(!node_needs_of(fixture->node, &closed).ancestors,
+           "an unlink of a closed file does not need the caller's ancestors");
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "job", &inode);
+    lose(fixture, inode);
+    tap_ok(node_needs_of(fixture->node, &closed).ancestors,
+           "every unlink needs the caller's ancestors once a lock is lost");
+    fixture_close(fixture);
+}
+
 /* All nodes count the same. */
 static void test_reported_elsewhere(void)
 {
@@ -122,6 +149,7 @@ int main(void)
 {
     test_is_release();
     test_mistaken();
+    test_ancestors_for_unlink();
     test_reported_elsewhere();
     return tap_done();
 }
