@@ -146,12 +146,47 @@ bool node_inspect_has_deferred_removals(const struct node *node)
     return node->requests->lockfiles->removals.used != 0;
 }
 
-void node_inspect_make_busy(struct node *node, uint64_t inode)
+void node_inspect_make_busy(struct node *node, uint64_t inode, uint64_t queued)
 {
-    struct directory_use *use = recent_put(&node->requests->restarts.directories,
-                                           ino_of_id(local__ordinary_inode(node->requests, inode)));
+    struct restarts *restarts = &node->requests->restarts;
+    const uint64_t directory = local__ordinary_inode(node->requests, inode);
+    struct directory_use *use = recent_put(&restarts->directories, ino_of_id(directory));
 
     use->busy_until_ms = node->step.now_ms + LIMIT_BUSY_MS;
+    for (; queued && restarts->calls.items.used < restarts->calls.items.capacity; queued--) {
+        struct restarted_call *call = recent_put(&restarts->calls, UINT32_MAX - queued);
+        call->state = RESTART_PREPARED;
+        call->directory = directory;
+        call->due_ms = node->step.now_ms + LIMIT_RESTART_MS;
+    }
+}
+
+unsigned node_inspect_restarted_calls(const struct node *node, uint64_t directory)
+{
+    const struct recent_table *calls = &node->requests->restarts.calls;
+    const struct restarted_call *slots = (const void *)calls->items.items;
+    unsigned count = 0;
+
+    for (uint32_t slot = calls->in_order.head; slot; slot = slots[slot].recent.in_order.next)
+        count += !directory || slots[slot].directory == directory;
+    return count;
+}
+
+uint64_t node_inspect_lockfile_directory(const struct node *node, uint64_t seq, bool has_applied)
+{
+    struct inode_view file;
+    struct command command;
+
+    session_get_command(node->session, seq, &command);
+    if (command.type == COMMAND_FILE_WRITE && has_applied)
+        return node->requests->restarts.collecting;
+    if (command.type == COMMAND_FILE_WRITE &&
+        lock_table_get_inode(node->requests->table, command.inode, &file))
+        return file.size ? 0 : file.parent;
+    return command_may_make_lockfile(&command) ||
+                   (command.type == COMMAND_FILE_UNLINK && command.file.name_id)
+               ? command.inode
+               : 0;
 }
 
 void node_inspect_count_visits(struct node *node, uint64_t *visits)

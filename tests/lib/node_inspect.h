@@ -45,10 +45,17 @@ uint64_t node_inspect_incarnation(const struct node *node);
 uint64_t node_inspect_seq(const struct node *node);
 bool node_inspect_has_deferred_removals(const struct node *node);
 /* Makes the node treat a directory as busy, so that it has the kernel retry creates and unlinks
- * there (rule C34). Only this function and the next change a node. */
-void node_inspect_make_busy(struct node *node, uint64_t inode);
+ * there (rule C34). It also records `queued` restarted calls whose threads never come back. Only
+ * this function and the next change a node. */
+void node_inspect_make_busy(struct node *node, uint64_t inode, uint64_t queued);
 /* From now on, adds each visit to a handle, a handle's summary or a fence to `*visits`. */
 void node_inspect_count_visits(struct node *node, uint64_t *visits);
+/* Counts the restarted calls in the directory with this inode id, or in all if it is 0. */
+unsigned node_inspect_restarted_calls(const struct node *node, uint64_t directory);
+/* Returns the inode id of the directory in which the unapplied command `seq` may create, fill or
+ * remove a lockfile, or 0 if it does something else. With `has_applied`, the file of a write may
+ * have changed since the node looked at it, so the node's own answer is returned. */
+uint64_t node_inspect_lockfile_directory(const struct node *node, uint64_t seq, bool has_applied);
 /* Returns the sequence number of the first command that the node is deferring, or 0. */
 uint64_t node_inspect_kept_back(const struct node *node);
 /* Returns true if a batch of the node's commands is in flight. */

@@ -480,9 +480,14 @@ void answers_oracle_destroy(struct answers_oracle *oracle); /* accepts NULL */
 bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size);
 
 /* oracles_shortcuts.c */
+struct before_step {
+    unsigned calls;   /* restarted system calls */
+    uint64_t applied; /* the index of the last applied entry */
+};
+struct before_step oracle_before_step(struct server *server);
 /* Check deferred commands and refusals without a log entry. Both are called after a step, whose
  * actions begin at index `first_action`. */
-void oracle_kept_back(struct server *server);
+void oracle_kept_back(struct server *server, const struct before_step *before);
 void oracle_refusals(struct server *server, const struct node_event *event, size_t first_action);
 /* Track non-blocking lock requests. The first is called after the ledger has applied a command, and
  * the second for each reply. */

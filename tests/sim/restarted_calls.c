@@ -39,7 +39,7 @@ void kernel_begin_call(struct server *server, const struct node_request *request
     /* Nodes force a retry only in busy directories, which the few simulated callers seldom produce
      * by themselves. */
     if (callers_draw(server, 2) == 0)
-        node_inspect_make_busy(node_of(server), request->inode);
+        node_inspect_make_busy(node_of(server), request->inode, callers_draw(server, 4));
 }
 
 static void send_step(struct server *server, struct kernel_call *call)

@@ -39,9 +39,14 @@ struct node_server {
     size_t actions_count, actions_capacity;
     size_t next;
     uint64_t now_ms;
-    uint64_t timer_at_ms;       /* when the node's timer is due; 0: not set */
-    uint64_t kept_seq, kept_ms; /* the oldest command that the node defers, and since when */
-    uint64_t stop_us;           /* when the server was asked to stop, or 0 */
+    uint64_t timer_at_ms; /* when the node's timer is due; 0: not set */
+    struct kept_commands {
+        uint64_t first;     /* the oldest command that the node defers, or 0 */
+        uint64_t next;      /* the first command that the oracle has not seen */
+        uint64_t due_ms;    /* when the most urgent of them must be sent */
+        uint64_t directory; /* where callers have queued meanwhile, or 0 */
+    } kept;
+    uint64_t stop_us; /* when the server was asked to stop, or 0 */
     /* On a leader: when each server last acknowledged the whole log. */
     uint64_t answered_ms[SIM_SERVERS_MAX];
     uint64_t lost_vote_us; /* when it was last demoted while it was not running */

@@ -200,6 +200,7 @@ enum sim_exit {
     X(removals_deferred, 0)                                                                        \
     X(lockfiles_locked, 0)                                                                         \
     X(lockfiles_expired, 0)                                                                        \
+    X(commands_collected, 0)                                                                       \
     X(creates_restarted, 0)                                                                        \
     X(unlinks_restarted, 0)                                                                        \
     X(expired_asked_for, 0)                                                                        \

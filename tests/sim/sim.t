@@ -95,7 +95,7 @@ def test_nodes():
 
 def test_root():
     counters = ("lockfiles_locked", "lockfiles_expired", "expired_asked_for",
-                "creates_restarted", "unlinks_restarted", "flock_files_locked",
+                "commands_collected", "creates_restarted", "unlinks_restarted", "flock_files_locked",
                 "flock_files_evicted", "removals_deferred")
     for live_restarts, events in (([], 300000), (["--live-restarts"], 100000)):
         result = explore("--kind", "node", "--profile", "root", *live_restarts, events=events,

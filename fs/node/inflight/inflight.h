@@ -284,8 +284,8 @@ bool inflight__will_queue(const struct requests *requests, const struct command 
  * releases. Returns 0 or a negative errno. If the user's quota of commands is used up, it logs the
  * refusal and returns -ENOLCK. */
 int inflight__propose(struct requests *requests, struct command *command, bool is_release);
-/* Like inflight__propose(). A command that is not `urgent` may be held back for
- * LIMIT_DEFERRED_MS. */
+/* Like inflight__propose(). A command that is not `urgent` may be held back, as
+ * session_propose() describes. */
 int inflight__propose_when(struct requests *requests, struct command *command, bool is_release,
                            bool urgent);
 /* Changes the state of a request, along with its list and its reservations. Asserts that the

@@ -38,6 +38,14 @@ static enum request_kind kind_of(const struct command *command)
     }
 }
 
+static bool is_urgent(struct requests *requests, const struct node_request *from,
+                      const struct command *command)
+{
+    if (command->type == COMMAND_ACQUIRE)
+        return !(command->claim.wait && inflight__will_queue(requests, command));
+    return !local__collect_if_queued(requests, from, command);
+}
+
 static int submit(struct requests *requests, const struct node_request *from,
                   struct command *command, uint64_t handle, bool is_release)
 {
@@ -49,7 +57,7 @@ static int submit(struct requests *requests, const struct node_request *from,
         error = -ETIMEDOUT;
     else
         error = inflight__propose_when(requests, command, is_release,
-                                       !(waits && inflight__will_queue(requests, command)));
+                                       is_urgent(requests, from, command));
     if (error)
         return error;
     assert(from->slot < requests->step->limits.requests);

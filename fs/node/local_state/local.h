@@ -67,6 +67,12 @@ void local__note_directory_unlocked(struct requests *requests, uint64_t id);
  * contention for the directory. */
 void local__note_directory_use(struct requests *requests, uint32_t thread,
                                const struct command *command);
+/* Decides whether the request's command, which is about to be proposed, waits for those of the
+ * other callers that queue for its directory. */
+bool local__collect_if_queued(struct requests *requests, const struct node_request *request,
+                              const struct command *command);
+/* Tells the session whether the commands that it has collected should go on waiting. */
+void local__collecting_tick(struct requests *requests);
 
 /* restart_records.c */
 /* If the request creates or removes a lockfile in a contended directory, and its system call can be

@@ -369,6 +369,8 @@ struct restarts {
     /* The threads that have received ESTALE for any reason. The kernel restarts a call only once,
      * so these may already be in their last attempt. */
     struct recent_table threads;
+    /* While the session collects commands: the inode id of their directory. */
+    uint64_t collecting;
 };
 
 /* A process with open files that hold a claim in a lock, or have lost one there. */

@@ -89,6 +89,7 @@ void requests_tick(struct requests *requests)
     }
     operations__redirects_tick(requests);
     operations__restarts_tick(requests);
+    local__collecting_tick(requests);
     local__announcements_tick(requests);
     local__trim_inodes(requests);
 }

@@ -13,6 +13,10 @@
  * For the same reason a busy node has only one batch of commands in flight (group commit). New
  * commands wait until that batch is applied, or for LIMIT_DEFERRED_MS. They are then sent together
  * with the next commands of the callers that the batch has answered.
+ *
+ * Callers that queue for a busy directory produce their commands one at a time, and would only join
+ * that queue again if they were answered at once. Their commands are therefore *collected* until
+ * the queue is empty, or for LIMIT_COLLECT_MS (rule C34). Any other command takes them along.
  */
 #include <assert.h>
 #include <errno.h>
@@ -72,12 +76,21 @@ static void forget(struct session *session, uint64_t seq)
     memset(outgoing, 0, sizeof *outgoing); /* a live restart need not load zeroed slots */
 }
 
+static void end_timing(struct session *session)
+{
+    if (session->step->now_ms - session->timing.sent_ms <= LIMIT_FAST_COMMIT_MS)
+        session->timing.fast_until_ms = session->step->now_ms + LIMIT_BUSY_MS;
+    session->timing.seq = 0;
+}
+
 void session_command_applied(struct session *session, const struct command *command)
 {
     const uint64_t seq = command->seq;
     struct own_session *own = &session->own;
     assert(seq == own->applied + 1);
     forget(session, seq);
+    if (seq == session->timing.seq)
+        end_timing(session);
     own->applied = seq;
     if (own->sent < seq)
         own->sent = seq;
@@ -90,8 +103,8 @@ void session__outbox_clear(struct session *session)
         forget(session, seq);
     session->seq = session->own.applied = session->own.sent = NODE_NUMBERS_BEGIN;
     session->own.due = session->own.due_ms = 0;
-    session->names_seq = session->batch.last = 0;
-    session->batch.has_next = false;
+    session->names_seq = session->batch.last = session->timing.seq = 0;
+    session->batch.has_next = session->batch.has_collected = false;
 }
 
 /* Sending */
@@ -174,6 +187,10 @@ static void send_due(struct session *session, bool is_resent)
         if (!send(session, own->sent + 1, is_resent))
             return;
         own->sent++;
+        if (!session->timing.seq) {
+            session->timing.seq = own->sent;
+            session->timing.sent_ms = session->step->now_ms;
+        }
     }
 }
 
@@ -186,7 +203,7 @@ static void make_all_due(struct session *session)
 {
     session->own.due = session->seq;
     session->own.due_ms = 0;
-    session->batch.has_next = false;
+    session->batch.has_next = session->batch.has_collected = false;
 }
 
 void session_send_all(struct session *session)
@@ -208,17 +225,50 @@ static bool has_sent_batch(const struct session *session)
            !raft_is_only_voter(replica_raft(session->replica));
 }
 
+/* If commits are slow, commands accumulate by themselves, and collecting them would only leave the
+ * disks idle while the queue moves. */
+bool session_may_collect(const struct session *session)
+{
+    return session->step->now_ms < session->timing.fast_until_ms &&
+           !raft_is_only_voter(replica_raft(session->replica));
+}
+
+bool session_is_collecting(const struct session *session)
+{
+    return session->batch.has_collected;
+}
+
+void session_expect_more(struct session *session, bool expects_more)
+{
+    session->batch.expects_more = expects_more;
+}
+
+/* With enough callers for a batch, collected commands also wait for those in flight, whose callers
+ * are about to fill the queue again. */
+static bool goes_on_collecting(const struct session *session)
+{
+    return session->batch.expects_more ||
+           (session->own.sent > session->own.applied &&
+            session->seq - session->own.applied >= LIMIT_BATCH_COMMANDS);
+}
+
+static bool has_next_batch(const struct session *session)
+{
+    return session->batch.has_next ||
+           (session->batch.has_collected && !goes_on_collecting(session));
+}
+
 bool session_wants_turn_end(const struct session *session)
 {
     return !session->step->failed && !batch_is_in_flight(session) &&
-           (session->batch.has_next || has_sent_batch(session));
+           (has_next_batch(session) || has_sent_batch(session));
 }
 
 void session_end_turn(struct session *session)
 {
     if (!session_wants_turn_end(session))
         return;
-    if (session->batch.has_next)
+    if (has_next_batch(session))
         session_send_all(session);
     if (has_sent_batch(session))
         session->batch.last = session->own.sent;
@@ -365,7 +415,8 @@ int session_propose(struct session *session, struct command *command, bool is_re
     /* A single voter does not defer the command here, because its log defers the write. */
     const bool is_deferred =
         is_release && !urgent && !raft_is_only_voter(replica_raft(session->replica));
-    const bool waits = is_deferred || batch_is_in_flight(session);
+    const bool is_collected = !is_release && !urgent && command_is_for_files(command->type);
+    const bool waits = is_deferred || is_collected || batch_is_in_flight(session);
     if (!waits)
         session_send_all(session);
     command->node = session->step->config.id;
@@ -398,7 +449,7 @@ int session_propose(struct session *session, struct command *command, bool is_re
      */
     *outgoing = (struct outgoing){.account = session->step->account,
                                   .len = (uint32_t)len,
-                                  .urgent = urgent || is_deferred,
+                                  .urgent = urgent || is_deferred || is_collected,
                                   .is_release = is_release};
     bool fits = chunks_resize(&session->outbox_chunks, &outgoing->chunks, 0, len);
     assert(fits); /* check_outbox() has verified the room */
@@ -406,11 +457,14 @@ int session_propose(struct session *session, struct command *command, bool is_re
                  (struct span){session->encoded, len});
     if (session->own.applied + 1 == session->seq)
         session->own.progress_ms = session->step->now_ms;
-    session->batch.has_next = session->batch.has_next || !is_deferred;
+    session->batch.has_next |= !is_deferred && !is_collected;
+    session->batch.has_collected |= is_collected;
+    const uint64_t due_ms =
+        session->step->now_ms + (is_collected ? LIMIT_COLLECT_MS : LIMIT_DEFERRED_MS);
     if (!waits)
         session_send_all(session);
-    else if (!session->own.due_ms)
-        session->own.due_ms = session->step->now_ms + LIMIT_DEFERRED_MS;
+    else if (!session->own.due_ms || due_ms < session->own.due_ms)
+        session->own.due_ms = due_ms;
     step_arm_timer(session->step, session->own.due_ms);
     return 0;
 }

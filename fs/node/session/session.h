@@ -115,7 +115,8 @@ void session_note_reported(struct session *session, uint64_t token);
 
 /* Assigns a sequence number and sender to a command, and sends it to the leader. A command with
  * `is_release` set may use the space that is reserved for releases (rule C10). A command that is
- * not `urgent` has nobody waiting for it, and may be deferred until the next one. Returns 0 or:
+ * not `urgent` has nobody waiting for it, and may be deferred until the next one. If it is a
+ * file command and no release, it is collected instead (see below). Returns 0 or:
  * - -ENOLCK if there is no memory for more commands,
  * - -ENOSPC if the leader's disk is full,
  * - -ETIMEDOUT if the node has failed,
@@ -133,6 +134,12 @@ void session_resend_from(struct session *session, uint64_t seq);
  * session_end_turn() sends the next batch if the previous one is applied. */
 bool session_wants_turn_end(const struct session *session);
 void session_end_turn(struct session *session);
+/* Whether it pays to collect commands on this node. */
+bool session_may_collect(const struct session *session);
+/* Collected commands wait, for at most LIMIT_COLLECT_MS, until a turn ends at which no more of them
+ * are expected. While there are any, each step must call session_expect_more(). */
+bool session_is_collecting(const struct session *session);
+void session_expect_more(struct session *session, bool expects_more);
 /* The sequence numbers of the last proposed command and of the last applied one. */
 uint64_t session_seq(const struct session *session);
 uint64_t session_applied_seq(const struct session *session);

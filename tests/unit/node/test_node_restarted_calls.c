@@ -297,6 +297,140 @@ static void test_subdirectory(void)
            "a call in a directory for files is restarted");
 }
 
+/* Collecting commands */
+
+enum { QUEUED = 100 }; /* the first PID of the callers that queue */
+
+static uint64_t first_index;
+
+static uint64_t logged(void)
+{
+    nodes_settle(nodes);
+    return raft_get_last_index(nodes_raft(nodes, A)) - first_index;
+}
+
+/* So many callers get ESTALE for their CREATE, and are then on their way through the kernel. */
+static void queue_up(uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        char name[] = "a.lock";
+        name[0] = (char)('a' + i);
+        if (at_once(QUEUED + i, NODE_OP_CREATE, name) != -ESTALE)
+            tap_ok(false, "the creation of %s is restarted", name);
+    }
+    first_index += logged();
+}
+
+static uint32_t come_back(uint32_t caller)
+{
+    return send_in(directory, QUEUED + caller, NODE_OP_GETATTR, "");
+}
+
+static void test_collected(uint32_t at)
+{
+    begin(at);
+    queue_up(LIMIT_COLLECT_CALLS);
+    const uint32_t slot = come_back(0);
+    for (uint32_t i = 2; i < LIMIT_COLLECT_CALLS; i++)
+        come_back(i);
+    nodes_run(nodes, LIMIT_COLLECT_MS / 2);
+    tap_equal(logged(), 0, "node %u collects commands while a caller queues", (unsigned)at);
+    tap_equal(nodes_answer(nodes, here, slot), -EINPROGRESS, "a collected command is not answered");
+    come_back(1);
+    tap_equal(logged(), LIMIT_COLLECT_CALLS, "the last caller's command is sent with all others");
+    tap_equal(nodes_answer(nodes, here, slot), 0, "the batch is committed without a timer");
+
+    begin(at);
+    queue_up(LIMIT_COLLECT_CALLS);
+    come_back(0);
+    nodes_run(nodes, LIMIT_COLLECT_MS - 1);
+    come_back(1);
+    nodes_run(nodes, 1);
+    tap_equal(logged(), 2, "a caller that never comes back delays others by LIMIT_COLLECT_MS only");
+}
+
+static void test_collected_behind_others(uint32_t callers)
+{
+    const bool is_batch = callers >= LIMIT_BATCH_COMMANDS;
+    begin(B);
+    queue_up(callers);
+    rows_hold_disks(nodes);
+    come_back(0);
+    nodes_run(nodes, LIMIT_COLLECT_MS);
+    for (uint32_t i = 1; i < callers; i++)
+        come_back(i);
+    tap_equal(logged(), is_batch ? 1 : callers, "%u callers %s for a command in flight",
+              (unsigned)callers, is_batch ? "wait" : "do not wait");
+    rows_let_disks_go(nodes);
+    nodes_settle(nodes);
+    at_once(QUEUED, NODE_OP_CREATE, "a.lock");
+    tap_equal(logged(), callers, "all commands are sent once the earlier call has returned");
+}
+
+static void test_write(const char *lock, const char *name, bool is_collected)
+{
+    begin(B);
+    directory = *lock ? nodes_lock(nodes, here, lock) : directory;
+    call(CALLER, NODE_OP_CREATE, name);
+    const struct node_request write = {.op = NODE_OP_WRITE,
+                                       .thread = CALLER,
+                                       .inode = reply.inode,
+                                       .handle = reply.handle,
+                                       .write.data = span_of("7\n")};
+    directory = NODE_ROOT_INODE;
+    queue_up(LIMIT_COLLECT_CALLS);
+    come_back(0);
+    const uint32_t slot = nodes_ask(nodes, here, write, CALLER);
+    tap_equal(logged(), is_collected ? 0 : 2, "the first write into %s/%s is %s", lock, name,
+              is_collected ? "collected" : "sent at once");
+    tap_equal(await(slot), 0, "a write beside the queue succeeds");
+}
+
+static void test_not_collected(void)
+{
+    begin(B);
+    queue_up(LIMIT_COLLECT_CALLS - 1);
+    come_back(0);
+    tap_equal(logged(), 1, "a few callers do not wait for each other");
+
+    begin(B);
+    queue_up(LIMIT_COLLECT_CALLS);
+    at_once(0, NODE_OP_CREATE, "z.lock");
+    tap_equal(logged(), 1, "a call that keeps the directory locked does not wait for the queue");
+    directory = nodes_lock(nodes, here, "files");
+    make_busy();
+    tap_ok(at_once(CALLER, NODE_OP_CREATE, "a.lock") == -ESTALE &&
+               !nodes_wait(nodes, here, send_in(directory, CALLER, NODE_OP_GETATTR, ""), 1),
+           "a restarted call does not wait for the queue of another directory");
+
+    begin(B);
+    nodes_run(nodes, LIMIT_BUSY_MS);
+    rows_hold_disks(nodes);
+    at_once(OTHER, NODE_OP_CREATE, "slow.lock");
+    nodes_run(nodes, LIMIT_FAST_COMMIT_MS + 1);
+    rows_let_disks_go(nodes);
+    ask(OTHER, NODE_OP_LOOKUP, "none");
+    queue_up(LIMIT_COLLECT_CALLS);
+    come_back(0);
+    tap_equal(logged(), 1, "a node whose commits are slow collects nothing");
+}
+
+static void test_lock_beside_queue(void)
+{
+    struct nodes_file file;
+    begin(B);
+    nodes_open_file(nodes, here, "", "flocked", CALLER, &file);
+    queue_up(LIMIT_COLLECT_CALLS + 1);
+    come_back(0);
+    const uint32_t slot = nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, CALLER);
+    tap_equal(logged(), 2, "a lock request is sent at once, after the collected commands");
+    await(slot);
+    come_back(1);
+    nodes_release(nodes, &file);
+    nodes_run(nodes, LIMIT_DEFERRED_MS);
+    tap_equal(logged(), 4, "a release behind collected commands waits for LIMIT_DEFERRED_MS only");
+}
+
 int main(void)
 {
     test_cycle(A);
@@ -315,6 +449,15 @@ int main(void)
         test_live_restart(NODE_OP_UNLINK, "held.lock", i / 2, i % 2 ? LIMIT_RESTART_MS + 500 : 10);
     }
     test_subdirectory();
+    test_collected(A);
+    test_collected(B);
+    test_collected_behind_others(LIMIT_BATCH_COMMANDS - 1);
+    test_collected_behind_others(LIMIT_BATCH_COMMANDS);
+    test_write("", "z.lock", true);
+    test_write("", "data", false);
+    test_write("files", "z.lock", false);
+    test_not_collected();
+    test_lock_beside_queue();
     nodes_close(nodes);
     return tap_done();
 }
