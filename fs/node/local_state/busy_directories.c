@@ -20,6 +20,15 @@ static const struct restarted_call *next_call(const struct requests *requests,
     return slot ? &slots[slot] : NULL;
 }
 
+bool local__kernel_will_unlink(const struct requests *requests, uint64_t number)
+{
+    for (const struct restarted_call *call = NULL; (call = next_call(requests, call));)
+        if (call->op == NODE_OP_UNLINK && call->state == RESTART_DONE && !call->may_have_ended &&
+            (call->file | TREE_ORDINARY) == number)
+            return true;
+    return false;
+}
+
 static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
 {
     for (const struct restarted_call *call = NULL; (call = next_call(requests, call));)

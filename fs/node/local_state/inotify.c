@@ -238,9 +238,11 @@ static void announce(struct requests *requests, uint32_t slot)
     const enum announcement_kind kind = kind_of(requests, file);
     if (!kind) {
         set_state(requests, slot, WATCHABLE_IDLE);
-    } else if (requests->step->now_ms < file->cached_until_ms) {
+    } else if (requests->step->now_ms < file->cached_until_ms ||
+               local__kernel_will_unlink(requests, file->number)) {
         /* Postpone the announcement while the kernel may cache the name, because announcing would
-         * evict the name from that cache. */
+         * evict the name from that cache. Also postpone it while the kernel is about to report
+         * the removal by itself. */
         set_state(requests, slot, WATCHABLE_DUE);
     } else {
         struct node_action action = {.type = NODE_ACTION_ANNOUNCE, .announcement = {{(char)kind}}};

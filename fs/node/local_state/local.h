@@ -58,6 +58,9 @@ void local__end_announcement(struct requests *requests, const struct watchable *
 bool local__serve_announcer(struct requests *requests, const struct node_request *request);
 
 /* busy_directories.c */
+/* Whether a restarted unlink(2) of the kernel's inode `number` is committed, but has yet to return.
+ */
+bool local__kernel_will_unlink(const struct requests *requests, uint64_t number);
 /* Whether callers of this node queue up to change lockfiles in the directory with this st_ino. */
 bool local__is_busy_directory(const struct requests *requests, uint64_t ino);
 /* Records that a change in the directory `id` is being answered, after which the kernel unlocks the

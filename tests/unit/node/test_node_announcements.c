@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "fs/node/requests/requests_internal.h"
 #include "tests/lib/node_fixture.h"
@@ -152,6 +153,33 @@ static void test_full_table(void)
     fixture_close(fixture);
 }
 
+static int ask_in_root(struct fixture *fixture, uint32_t pid, enum node_op op, const char *name)
+{
+    struct node_request request = {
+        .op = op, .thread = pid, .inode = NODE_ROOT_INODE, .name = {name, strlen(name)}};
+    if (op == NODE_OP_CREATE)
+        request.open.exclusive = true;
+    const struct node_reply *reply = fixture_request(fixture, request, 0, pid);
+    return !reply ? -EINPROGRESS : reply->type == NODE_REPLY_ERROR ? reply->error : 0;
+}
+
+static void test_restarted_unlink(void)
+{
+    struct fixture *fixture = fixture_open(&fixture_limits);
+    fixture->has_announcer = fixture->creates_default_directory = true;
+    fixture_restart(fixture, &fixture_limits);
+    ask_in_root(fixture, 1, NODE_OP_CREATE, "a.lock");
+    ask_in_root(fixture, 2, NODE_OP_CREATE, "b.lock");
+    tap_ok(ask_in_root(fixture, 1, NODE_OP_UNLINK, "a.lock") == -ESTALE &&
+               ask_in_root(fixture, 1, NODE_OP_GETATTR, "") == 0,
+           "an unlink in a busy directory is restarted and committed");
+    tap_equal(pass(fixture, LIMIT_RESTART_MS - 1), 0,
+              "the removal is not announced while its caller queues for the directory");
+    tap_equal(pass(fixture, 2 * LIMIT_ANNOUNCE_DELAY_MS), 1,
+              "the removal is announced if its caller does not come back");
+    fixture_close(fixture);
+}
+
 int main(void)
 {
     test_claims();
@@ -159,5 +187,6 @@ int main(void)
     test_cached_name();
     test_limits();
     test_full_table();
+    test_restarted_unlink();
     return tap_done();
 }
