@@ -129,6 +129,12 @@ static void connected(void *context, uint64_t peer)
     called(node, RIG_CONNECTED);
 }
 
+static void disconnected(void *context, uint64_t peer)
+{
+    struct rig_node *node = context;
+    node->disconnected = peer;
+}
+
 static void refused(void *context, uint64_t peer, enum peer_refusal refusal, const char *reason)
 {
     struct rig_node *node = context;
@@ -192,6 +198,7 @@ static const struct peers_handler handler = {.make_hello = make_hello,
                                              .stranger = stranger,
                                              .welcomed = welcomed,
                                              .connected = connected,
+                                             .disconnected = disconnected,
                                              .refused = refused,
                                              .message = message,
                                              .turn_end = turn_end};

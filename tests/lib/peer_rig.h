@@ -60,6 +60,7 @@ struct rig_node {
     uint64_t next[16];    /* the next message number expected from each sender */
     uint64_t numbers[16]; /* the next message number to send to each receiver */
     enum peer_refusal refusal;
+    uint64_t disconnected; /* the last peer that was reported as disconnected */
     char reason[LIMIT_PEER_REASON_BYTES + 1];
     bool closed; /* peer_rig_close() was called */
     bool refuses_welcome;

@@ -59,6 +59,9 @@ struct peers_handler {
     /* Called after welcomed() has returned true, or hello() has accepted a learner. Messages to
      * `peer` now use the new connection. */
     void (*connected)(void *context, uint64_t peer);
+    /* The connection that brings the messages of `peer` was closed by the other side, or has
+     * failed. This follows the last of its messages. The callback may be NULL. */
+    void (*disconnected)(void *context, uint64_t peer);
     /* The node `peer` has refused this node's hello, which will be retried at a slow rate. `reason`
      * comes from that node. After a failed TLS handshake it is instead a phrase about that node,
      * such as "has another key". */
@@ -70,7 +73,8 @@ struct peers_handler {
      * checked to match. */
     void (*message)(void *context, uint64_t from, struct span bytes);
     /* Marks the end of a batch of callbacks, so that one fdatasync and one send can serve the whole
-     * batch. A batch is a call to connected(), or all messages that were read together. */
+     * batch. A batch is a call to connected() or disconnected(), or all messages that were read
+     * together. */
     void (*turn_end)(void *context);
     /* A ping has arrived from the node `from`. If this is NULL, pings are ignored. */
     void (*ping)(void *context, uint64_t from, const struct peer_ping *ping);

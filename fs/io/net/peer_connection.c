@@ -364,15 +364,27 @@ static void take_sealed(struct peer__connection *connection, size_t len)
         peer__flush(connection);
 }
 
+static void end_input(struct peer__connection *connection, const char *why)
+{
+    struct peers *peers = connection->peers;
+    const struct peer *peer = connection->peer;
+    const uint64_t from = peer && peer->in == connection ? peer->id : 0;
+    peer__lost(connection, why);
+    if (!from || !peers->handler->disconnected)
+        return;
+    peers->in_turn = true;
+    peers->handler->disconnected(peers->context, from);
+}
+
 static void on_read(uv_stream_t *stream, ssize_t count, const uv_buf_t *buffer)
 {
     struct peer__connection *connection = stream->data;
     struct peers *peers = connection->peers;
     connection->has_had_turn = count > 0 && (size_t)count == buffer->len;
     if (count == UV_EOF)
-        peer__lost(connection, "the other side closed it");
+        end_input(connection, "the other side closed it");
     else if (count < 0 && count != UV_ENOBUFS)
-        peer__lost(connection, uv_strerror((int)count));
+        end_input(connection, uv_strerror((int)count));
     else if (count > 0)
         take_sealed(connection, (size_t)count);
     peer__end_turn(peers);

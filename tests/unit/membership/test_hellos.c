@@ -86,6 +86,15 @@ static void test_clone_of_learner(void)
     site_close(site);
 }
 
+static void test_disconnected(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    membership_disconnected(site->machines[1]->run.membership, 2);
+    tap_ok(machine_stepped(site->machines[1], NODE_EVENT_DISCONNECTED),
+           "the node is told when a peer's connection ends");
+    site_close(site);
+}
+
 static void test_writes(void)
 {
     struct site *site = site_open_running(3, 0, 1);
@@ -303,6 +312,7 @@ int main(void)
     test_removal();
     test_moves();
     test_clone_of_learner();
+    test_disconnected();
     test_writes();
     test_keys();
     test_stopping();

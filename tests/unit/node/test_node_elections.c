@@ -1,6 +1,6 @@
 /*
  * Tests that the voters elect a leader even if every disk sync takes longer than the election
- * timeout.
+ * timeout, and that they do so early if the leader's connections end.
  */
 #include "tests/lib/node_cluster.h"
 #include "tests/lib/tap.h"
@@ -65,6 +65,22 @@ static void test_scene(const struct scene *scene)
            scene->name, (unsigned long long)worst_ms);
 }
 
+static void test_disconnected(void)
+{
+    struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
+    nodes_lead(nodes, 1);
+    nodes_mkdir(nodes, 1, "l");
+    nodes_crash(nodes, 1, false);
+    nodes_settle(nodes);
+    for (uint32_t at = 2; at <= 3; at++)
+        nodes_event(nodes, at,
+                    &(struct node_event){.type = NODE_EVENT_DISCONNECTED, .disconnected = {1}});
+    nodes_run(nodes, NODES_ELECTION_MS + NODES_ELECTION_MS / 20);
+    tap_ok(has_committed_in_own_term(nodes),
+           "a leader that has disconnected is replaced just after the election timeout");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     static const struct scene scenes[] = {
@@ -76,5 +92,6 @@ int main(void)
     };
     for (size_t i = 0; i < sizeof scenes / sizeof *scenes; i++)
         test_scene(&scenes[i]);
+    test_disconnected();
     return tap_done();
 }

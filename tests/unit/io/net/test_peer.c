@@ -64,6 +64,14 @@ static void end(const char *what)
     tap_equal(wrong, 0, "%s: no wrong message arrived, and none after the close", what);
 }
 
+static void test_disconnected(void)
+{
+    begin_connected(2);
+    peer_rig_close(&nodes[2]);
+    tap_ok(rig_until(nodes[1].disconnected == 2), "a node learns that its peer has hung up");
+    end("hanging up");
+}
+
 static void test_connect(void)
 {
     begin_connected(3);
@@ -488,6 +496,7 @@ int main(void)
     /* Names that nobody knows are to be unknown soon. */
     setenv("RES_OPTIONS", "timeout:1 attempts:1", 1);
     test_connect();
+    test_disconnected();
     test_one_turn();
     test_many_messages();
     test_restart();
