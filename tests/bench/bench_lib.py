@@ -165,11 +165,21 @@ class Server:
         return int(children[0]) if children else pid
 
     def pids(self):
-        """Of its process and all descendants."""
-        found = [self.process.pid]
+        """Of its process, its fencer and all their descendants."""
+        found = [self.process.pid, *self.fencers()]
         for pid in found:
             with contextlib.suppress(OSError), open("/proc/%d/task/%d/children" % (pid, pid)) as file:
                 found += map(int, file.read().split())
+        return list(dict.fromkeys(found))
+
+    def fencers(self):
+        """A fencer need not be a descendant of its daemon, but it writes to the same log."""
+        found = []
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError), open("/proc/%s/cmdline" % pid, "rb") as file:
+                if file.read().startswith(b"lockfsd: fencer") and \
+                        os.path.samestat(os.stat("/proc/%s/fd/2" % pid), os.fstat(self.log.fileno())):
+                    found.append(int(pid))
         return found
 
     def cpu_ns(self):

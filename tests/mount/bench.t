@@ -15,7 +15,8 @@ TABLES = {
     "files": ("open, flock, close", "Targets"),
     "restart": ("Restarts under", "Targets"),
     "against": ("Three nodes beside", "Processor time"),
-    "workloads": ("Workloads beside", "Cycles a second"),
+    "workloads": ("Workloads beside", "Cycles a second", "The stall after"),
+    "pause": ("The last pause",),
     "distance": ("Round trips of", "The same, while", "Whole commands", "A grant on the leader",
                  "Grants on the leader when", "Beside the older version"),
     "far": ("Round trips of a far learner", "Whole commands", "What a far learner costs",
@@ -26,7 +27,7 @@ TABLES = {
 
 def bench(part, *args, **environment):
     program = "%s/tests/bench/bench_%s" % (t.REPOSITORY, part)
-    return t.run([program, *args], 120, env=dict(os.environ, BUILD=t.BUILD, LOCKFSD=t.LOCKFSD,
+    return t.run([program, *args], 180, env=dict(os.environ, BUILD=t.BUILD, LOCKFSD=t.LOCKFSD,
                                                  **environment))
 
 
@@ -53,4 +54,4 @@ def test():
             break
 
 
-t.main(test)
+t.main(test, limit_s=480)
