@@ -152,6 +152,7 @@ ALLOWED = [
     r"close\(\d+<[^>]*/log-\d+>\)",
     r"(socket|socketpair|pipe2|timerfd_settime|pidfd_open|pidfd_send_signal|kill|tgkill)\(",
     r"(open|openat|readlink|readlinkat|stat|newfstatat|statx)\((AT_FDCWD[^,]*, )?\"" + QUICK_FILE + "\"",
+    r"(stat|newfstatat|statx)\((AT_FDCWD[^,]*, )?\"/proc/\d+/task\"",
     r"(read|pread64|close|fstat|newfstatat|statx|lseek)\(\d+<" + QUICK_FILE + "( \(deleted\))?>",
     r"(get\w*id|getrandom|getrlimit|prlimit64|clock_gettime|gettimeofday|rt_sig\w+|sigaltstack|sysinfo|uname)\(",
     r"(brk|munmap|mremap|mprotect|madvise)\(|mmap\(.*(MAP_ANONYMOUS|</memfd:)|fallocate\(" + IN_MEMORY,
@@ -161,6 +162,9 @@ ALLOWED = [
 ]
 # fs/daemon/loop_backups.c reaps a child that has closed its socket, and so is at the end of its exit.
 REAPING = re.compile(r"^kill\((\d+), SIGKILL\).*\n(--- SIG.*\n)*wait4\(\1, .*\n", re.M)
+# fs/io/mount/proc_reader.c reads `stat` by itself if it has just seen that its caller has only one thread.
+ONLY_THREAD = re.compile(r"^\w*stat\w*\(.*\"/proc/(\d+)/task\".*_nlink=3,.*\n"
+                         r"((.*</proc/\1/stat>|--- SIG|(clock_)?nanosleep).*\n)+", re.M)
 
 
 @contextlib.contextmanager
@@ -169,14 +173,15 @@ def traced(nodes, calls):
     tracers = []
     for node in nodes:
         pid, path = node.worker_pid(), "%s/%s.trace" % (t.base(), node.name)
-        tracers.append((node, path, subprocess.Popen(["strace", "-qy", "-s0", "-o", path, "-p", str(pid)])))
+        tracers.append((node, path, subprocess.Popen(["strace", "-qvy", "-s0", "-o", path, "-p", str(pid)])))
         t.wait_until(lambda: "TracerPid:\t0\n" not in t.cat("/proc/%d/status" % pid))
     yield
     for node, path, tracer in tracers:
         tracer.terminate()
         tracer.wait()
         with open(path) as file:
-            calls += [(node, line) for line in REAPING.sub("", file.read()).splitlines() if "<detached" not in line]
+            trace = ONLY_THREAD.sub("", REAPING.sub("", file.read()))
+            calls += [(node, line) for line in trace.splitlines() if "<detached" not in line]
 
 
 WORK = r"""

@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -28,6 +29,7 @@ struct reader {
 static struct reader *readers[LIMIT_PROC_READERS];
 static size_t readers_count;
 static uint32_t own_pid;
+static uint32_t waiting_thread;
 
 static void serve(void *argument)
 {
@@ -98,12 +100,31 @@ static bool finishes(struct reader *reader)
     return true;
 }
 
+/* Whether nothing can hold the kernel's lock for which reads of this process wait. Only its own
+ * threads take that lock, so it is free if the only thread is waiting for the worker. A second
+ * thread could hold it until the first one returns, as landlock_restrict_self(2) does. */
+static bool cannot_block(uint32_t pid)
+{
+    char path[PROC_PATH_BYTES];
+    struct stat threads;
+
+    if (pid == 0 || pid != waiting_thread)
+        return false;
+    proc_path(pid, "task", path);
+    /* That directory has two links, and one more for each thread. */
+    return stat(path, &threads) == 0 && threads.st_nlink == 3;
+}
+
 static bool run(uint32_t pid, void (*function)(void *data), void *data, size_t size)
 {
     struct reader *reader = NULL;
     bool is_any_stuck = false;
 
     assert(size <= PROC_READ_BYTES);
+    if (cannot_block(pid)) {
+        function(data);
+        return true;
+    }
     for (size_t i = readers_count; i-- > 0;) {
         if (!stays_busy(readers[i], 0))
             reader = readers[i];
@@ -147,4 +168,9 @@ void proc_reader_enable(void)
 void proc_reader_disable(void)
 {
     proc_set_runner(NULL);
+}
+
+void proc_reader_set_waiting(uint32_t tid)
+{
+    waiting_thread = tid;
 }
