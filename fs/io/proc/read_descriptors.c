@@ -38,6 +38,8 @@ void read_unwatch_file(struct reader *reader, struct seen_file *file)
 
 /* Scanning the descriptors of one process */
 
+enum { FIRST_DESCRIPTORS = 16 };
+
 /* Whether a descriptor with this link target in /proc/PID/fd could refer to a fenced file. This
  * rules out most descriptors cheaply: reading the link costs a third as much as reading fdinfo, and
  * the saving is far greater for epoll descriptors. */
@@ -87,29 +89,61 @@ static bool examine(struct reader *reader, struct seen_process *process, int dir
     return !file || facts_add_descriptor(file, found);
 }
 
+/* Examines the next twenty or so descriptors in /proc/PID/fd, and returns false at the end. With
+ * readdir(3), the kernel would first prepare more than a thousand. */
+static bool examine_some(struct reader *reader, struct seen_process *process, int directory)
+{
+    /* A record of getdents64(2), which is padded to a multiple of eight bytes. */
+    struct record {
+        uint64_t inode;
+        int64_t next_position;
+        uint16_t size;
+        uint8_t type;
+        char name[];
+    };
+    _Alignas(struct record) char buffer[512];
+    const long len = syscall(SYS_getdents64, directory, buffer, sizeof buffer);
+
+    for (long at = 0; at < len;) {
+        const struct record *record = (const void *)(buffer + at);
+        const char *cursor = record->name;
+        const uint32_t fd = (uint32_t)proc_number(&cursor);
+        if (*cursor == '\0' && !examine(reader, process, directory, record->name, fd))
+            process->reading.has_missed = true;
+        process->reading.position = (long)record->next_position;
+        at += record->size;
+    }
+    return len > 0;
+}
+
 bool read__descriptors(void *context, struct seen_process *process)
 {
     const uint64_t end_ms = clock_ms() + LIMIT_FINDER_SLICE_MS;
+    const bool is_first_look = !process->read_pass[FACT_DESCRIPTORS] && !process->reading.scan_pass;
     struct reader *reader = context;
-    uint32_t fd;
+    char path[PROC_PATH_BYTES];
 
     if (!read__is_frozen(process, FACT_STATUS) && !read__status(reader, process))
         return true;
-    DIR *files = proc_list(process->reading.task, "fd");
     if (!process->reading.scan_pass) {
         process->reading.scan_pass = reader->facts.pass;
+        process->reading.position = 0;
         process->reading.has_missed = false;
-    } else if (files) {
-        seekdir(files, process->reading.position);
     }
-    process->reading.has_missed |= !files && errno != ENOENT;
-    for (const struct dirent *name; files && (name = proc_next(files, &fd));) {
-        process->reading.has_missed |= !examine(reader, process, dirfd(files), name->d_name, fd);
-        if (clock_ms() >= end_ms) {
-            process->reading.position = telldir(files);
-            closedir(files);
-            return false;
-        }
+    proc_path(process->reading.task, "fd", path);
+    const int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool has_more = directory >= 0 && lseek(directory, process->reading.position, SEEK_SET) >= 0;
+    process->reading.has_missed |= !has_more && errno != ENOENT;
+    /* Most holders have their lock among their first descriptors. The first look at a process ends
+     * after those, so that processes with very many do not delay the look at the others. */
+    const uint64_t last_read = is_first_look ? reader->reads + FIRST_DESCRIPTORS : UINT64_MAX;
+    while (has_more && reader->reads < last_read && clock_ms() < end_ms)
+        has_more = examine_some(reader, process, directory);
+    if (directory >= 0)
+        close(directory);
+    if (has_more) {
+        reader->is_behind |= is_first_look;
+        return is_first_look;
     }
     process->is_opaque = process->reading.has_missed;
     process->read_pass[FACT_DESCRIPTORS] = process->reading.scan_pass;

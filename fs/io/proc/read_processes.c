@@ -153,6 +153,9 @@ static int compare_by_last_scan(const void *left, const void *right)
 
     if (a->read_pass[FACT_DESCRIPTORS] != b->read_pass[FACT_DESCRIPTORS])
         return a->read_pass[FACT_DESCRIPTORS] < b->read_pass[FACT_DESCRIPTORS] ? -1 : 1;
+    /* The first look at one process goes before the rest of the first scan of another. */
+    if (!a->read_pass[FACT_DESCRIPTORS] && !a->reading.scan_pass != !b->reading.scan_pass)
+        return a->reading.scan_pass ? 1 : -1;
     return (a->process.pid > b->process.pid) - (a->process.pid < b->process.pid);
 }
 

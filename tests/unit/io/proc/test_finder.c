@@ -785,6 +785,29 @@ static void test_known_holders_first(void)
            "the first round of a pause stops the processes that are already known");
 }
 
+enum { MANY_DESCRIPTORS = 1000 };
+
+static void daemon_after_many_descriptors(void)
+{
+    BRIEFLY(takes(HOLDER); CHILD('g', closes(HOLDER); for (int i = 0; i < MANY_DESCRIPTORS; i++)
+                                     must(dup(STDOUT_FILENO) >= 0));
+            CHILD('A', setsid()));
+}
+
+static void test_first_descriptors_first(void)
+{
+    set_scene(daemon_after_many_descriptors);
+    const uint64_t before = finder_reads(finder);
+    uint64_t needed = 0;
+    trees[0].verdict = FENCE_PREPARE;
+    while (!finder_result(finder, trees).count && trees[0].state == FINDER_WORKING) {
+        needed = finder_reads(finder) - before;
+        run_round();
+    }
+    tap_ok(finder_result(finder, trees).count == 1 && needed < MANY_DESCRIPTORS,
+           "a daemon is found before all descriptors of an older process have been read");
+}
+
 /* The orphan 'o' closes the file after it has been found. */
 static void closes_later(void)
 {
@@ -1144,6 +1167,7 @@ int main(void)
     test_newcomers();
     test_growth();
     test_known_holders_first();
+    test_first_descriptors_first();
     test_old_facts();
     test_deaths_during_search();
     test_replaced_fence();
