@@ -119,6 +119,16 @@ def renew_by_token(cluster, node):
     return code, output, applied
 
 
+def overwrite_pid_file(node, other):
+    """Returns the error of a write on `other` into a PID file that a process on `node` has written without O_EXCL."""
+    holder = node.agent()
+    holder.put(node.path("plain.pid"), str(holder.pid), t.PLAIN)
+    error = t.outcome(other.put, "x", "plain.pid")
+    holder.unlink(node.path("plain.pid"))
+    holder.kill()
+    return error if isinstance(error, str) else None
+
+
 def upgrade(cluster, programs, old_tool):
     leader = cluster.leader()
     before = holders(leader)
@@ -128,6 +138,8 @@ def upgrade(cluster, programs, old_tool):
             code, output, applied = renew_by_token(cluster, follower)
             t.same((code, "still held" in output, any(applied)), (69, True, False),
                    "no node renews by a token alone while node %d runs 0.11, and the tool says why" % node.number)
+            t.same(overwrite_pid_file(follower, leader), None,
+                   "a plain PID file is an ordinary file while node %d runs 0.11" % node.number)
         s.install(node, t.LOCKFSD)
         t.same(s.reload(node), 0, "this tree takes over from the release on node %d" % node.number)
         cluster.wait_ready(*cluster)
@@ -144,6 +156,7 @@ def upgrade(cluster, programs, old_tool):
          "the cluster changes to the format of this tree without a restart")
     code, _, applied = renew_by_token(cluster, follower)
     t.same((code, all(applied)), (0, True), "all nodes renew a manual lock by its token after the upgrade")
+    t.same(overwrite_pid_file(follower, leader), "EBUSY", "a plain PID file is protected after the upgrade")
 
 
 def fencing(cluster, programs):

@@ -17,6 +17,7 @@
 #include "claim_relation.h"
 #include "fs/node/local_state/tree.h"
 #include "fuse_internal.h"
+#include "host_name.h"
 #include "proc_reader.h"
 
 void fuse_io__deliver(struct fuse_io *io, struct node_event *event)
@@ -171,6 +172,8 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
     proc_reader_set_waiting(asked->op == NODE_OP_CREATE ? asked->thread : 0);
     if (needs->lineage && process_lineage(asked, needs->number, &io->lineage))
         asked->lineage = &io->lineage;
+    if (needs->host_names && io->lineage.may_signal)
+        io->lineage.host_names = host_names_of(asked->process.pid);
     asked->lacks_facts = io->shortages != proc_shortages();
     proc_reader_set_waiting(0);
 }

@@ -2,10 +2,12 @@
  * Decides which processes hold a lockfile, that is, an ordinary file such as job.lock that locks by
  * existing (rule C21).
  *
- * If the file's first word is the PID of the writer or of a closely related process, that process
- * is the holder. Otherwise the holders are *presumed* to be the file's creator and, in some cases,
- * the script that ran the creator.
+ * If a process puts its own PID under a lockfile's name, it is the holder. A lockfile that this
+ * node has created exclusively is known to be a lock, so there the PID of a more distant relative
+ * counts too. Without a PID, its holders are *presumed* to be its creator and, in some cases, the
+ * script that ran the creator.
  */
+#include "fs/state/files/pid_files.h"
 #include "lockfiles_internal.h"
 
 /* Returns the id of the ordinary file that a request writes, or of the directory in which the
@@ -33,44 +35,168 @@ static bool makes_lockfile(const struct requests *requests, const struct node_re
                                             requests->step->config.id, &creators);
 }
 
-/* Predicts the file's content after the request, and returns the number at the start of that
- * content, which is presumably a PID. */
-static uint32_t number_after(const struct requests *requests, const struct node_request *request)
+/* What a request means for a lockfile, as far as that is known without looking at processes. */
+struct change {
+    bool creates;               /* it creates a lockfile exclusively */
+    bool fills;                 /* it creates or changes one of this node's lockfiles */
+    bool may_take;              /* it takes a lockfile, provided that `pid` is the caller's own */
+    struct holder_view present; /* the running holder on this node, if any */
+    uint64_t file;              /* the inode that is written, linked or renamed */
+    struct found_pid pid;       /* points into `buffer` or into the request */
+    char buffer[LIMIT_LOCKFILE_BYTES];
+};
+
+static uint64_t file_of(const struct requests *requests, const struct node_request *request)
 {
-    char text[LIMIT_PID_TEXT_BYTES] = {0};
-    uint64_t id = local__ordinary_inode(requests, request->inode);
-    if (request->op == NODE_OP_SYMLINK)
-        return lockfile_parse_pid(request->symlink.target);
-    if (request->op == NODE_OP_LINK)
-        id = local__ordinary_inode(requests, request->link.inode);
-    if (request->op == NODE_OP_RENAME)
-        id = lock_table_look_up(requests->table, id, request->name);
-    const size_t len = lock_table_read_inode(requests->table, id, 0, text, sizeof text);
-    if (request->op == NODE_OP_WRITE) {
-        const uint64_t offset = request->write.append ? len : request->write.offset;
-        for (size_t i = 0; i < request->write.data.len && offset + i < sizeof text; i++)
-            text[offset + i] = request->write.data.data[i];
-    }
-    return lockfile_parse_pid((struct span){text, sizeof text});
+    const uint64_t id = local__ordinary_inode(
+        requests, request->op == NODE_OP_LINK ? request->link.inode : request->inode);
+    return request->op == NODE_OP_RENAME ? lock_table_look_up(requests->table, id, request->name)
+                                         : id;
 }
 
-bool lockfiles_needs_lineage(const struct requests *requests, const struct node_request *request,
-                             uint32_t *ret_number)
+static bool writes_lone_number(const struct node_request *request)
 {
-    struct holder_view holder = {.number = 0};
+    return request->op == NODE_OP_WRITE && request->inode & TREE_ORDINARY &&
+           request->write.data.len <= LIMIT_LOCKFILE_BYTES &&
+           lockfile_find_pid(request->write.data, PID_ALONE, 0).number;
+}
+
+/* Predicts the file's content after the request. A lone number that is written at the start counts
+ * as the whole content, because some programs cut off the rest of a longer PID only afterwards. */
+static struct span content_after(const struct requests *requests,
+                                 const struct node_request *request, struct change *change)
+{
+    if (request->op == NODE_OP_SYMLINK)
+        return request->symlink.target;
+    size_t len = lock_table_read_inode(requests->table, change->file, 0, change->buffer,
+                                       sizeof change->buffer);
+    if (request->op != NODE_OP_WRITE)
+        return (struct span){change->buffer, len};
+    const struct span data = request->write.data;
+    const uint64_t offset = request->write.append ? len : request->write.offset;
+    if (offset + data.len > sizeof change->buffer)
+        return (struct span){NULL, 0};
+    if (!offset && writes_lone_number(request))
+        return data;
+    for (size_t i = 0; i < data.len; i++)
+        change->buffer[offset + i] = data.data[i];
+    return (struct span){change->buffer, len > offset + data.len ? len : (size_t)offset + data.len};
+}
+
+/* Returns the syntax in which the caller's own PID would take a lockfile. An append never does,
+ * because the file may be a list of processes. Nor need a holder take what it has already. */
+static enum pid_syntax syntax_to_take(const struct requests *requests,
+                                      const struct node_request *request,
+                                      const struct change *change)
+{
+    struct span name;
+    const uint64_t directory = destination_of(requests, request, &name);
+    const bool completes = change->present.has_lockfile && !change->present.number &&
+                           request->process.pid == change->present.processes[0].pid;
+    if (request->op == NODE_OP_WRITE ? request->write.append || completes
+                                     : request->op != NODE_OP_RENAME || name.len > LIMIT_NAME_BYTES)
+        return PID_NOWHERE;
+    return lock_table_syntax_to_take(requests->table, change->file, directory, name);
+}
+
+/* Fills in `change`. Returns whether the request may give a lockfile a new holder. */
+static bool examine(const struct requests *requests, const struct node_request *request,
+                    struct change *change)
+{
+    const struct lock_table *table = requests->table;
     struct pid_namespace creators;
     struct span name;
     if (!node_makes_new_name(request) && request->op != NODE_OP_WRITE &&
         request->op != NODE_OP_RENAME)
         return false;
     const uint64_t id = destination_of(requests, request, &name);
-    if (!id || (!makes_lockfile(requests, request) &&
-                !lock_table_get_lockfile_creator(requests->table, id, requests->step->config.id,
-                                                 &creators)))
+    if (!id)
         return false;
-    lock_table_get_holder_of(requests->table, id, &holder);
-    *ret_number = number_after(requests, request);
-    return makes_lockfile(requests, request) || (*ret_number && *ret_number != holder.number);
+    *change = (struct change){.creates = makes_lockfile(requests, request),
+                              .file = file_of(requests, request)};
+    change->fills = change->creates || lock_table_get_lockfile_creator(
+                                           table, id, requests->step->config.id, &creators);
+    if (change->fills && !change->creates)
+        lock_table_get_holder_of(table, id, &change->present);
+    const enum pid_syntax syntax = syntax_to_take(requests, request, change);
+    if (!change->fills && syntax == PID_NOWHERE)
+        return false;
+    const struct span content = content_after(requests, request, change);
+    const uint32_t expected = request->lineage ? request->lineage->number : request->process.pid;
+    change->pid = lockfile_find_pid(content, syntax, expected);
+    /* Much data is just a 1, and in a container that is often the writer's PID. */
+    change->may_take = change->pid.number > 1;
+    if (change->fills && !change->may_take)
+        change->pid = lockfile_find_pid(content, lock_table_exclusive_syntax(table), expected);
+    return change->creates || change->may_take ||
+           (change->fills && change->pid.number && change->pid.number != change->present.number);
+}
+
+void lockfiles_add_needs(const struct requests *requests, const struct node_request *request,
+                         struct node_needs *needs)
+{
+    struct change change;
+    /* The I/O layer identifies a writer only if it is asked for some fact about it. */
+    needs->pid_namespace |= writes_lone_number(request);
+    if (!examine(requests, request, &change))
+        return;
+    needs->lineage = needs->pid_namespace = true;
+    needs->number = change.pid.number;
+    needs->host_names = change.pid.host.len;
+    needs->ancestors |= change.may_take && requests->handles_by_token.count;
+}
+
+static uint64_t writer_key(uint64_t file, const struct process *writer)
+{
+    return hash_number(file) ^ process_id_hash(process_id_of(writer));
+}
+
+void lockfiles_note_writer(struct requests *requests, const struct node_request *request)
+{
+    if (writes_lone_number(request))
+        recent_put(&requests->lockfiles->pid_writes,
+                   writer_key(file_of(requests, request), &request->process));
+}
+
+/* Whether the PID is that of the caller, of a script for which it acts as a subshell or as mv(1),
+ * or of a child of these. A program such as cat(1) that writes its parent's PID is making a copy.
+ * So is a script that renames a file with a child's PID, unless it has written that file itself. */
+static bool is_own_pid(const struct requests *requests, const struct node_request *request,
+                       uint64_t file)
+{
+    const struct lineage *lineage = request->lineage;
+    const bool renames = request->op == NODE_OP_RENAME;
+    for (size_t i = 0; i < lineage->count; i++) {
+        const struct process *process = &lineage->ancestors[i].process;
+        if (local__same_process(process, &lineage->named.process))
+            return true;
+        if (process->pid == lineage->named.parent &&
+            (!renames || recent_has(&requests->lockfiles->pid_writes, writer_key(file, process))))
+            return true;
+        if (!lineage->ancestors[i].is_subshell && (i || !renames))
+            break;
+    }
+    return false;
+}
+
+/* Compares host names without regard to case. Either may have a domain that the other lacks. */
+static bool is_same_host(struct span word, const char *host)
+{
+    size_t at = 0;
+    while (at < word.len && host[at] && (word.data[at] | ' ') == (host[at] | ' '))
+        at++;
+    return at &&
+           (at == word.len ? !host[at] || host[at] == '.' : !host[at] && word.data[at] == '.');
+}
+
+/* Whether the number names a process on this machine that the caller may signal. */
+static bool names_process(const struct requests *requests, const struct lineage *lineage,
+                          struct span host)
+{
+    return lineage->named.process.pid && lineage->may_signal &&
+           (!host.len || is_same_host(host, requests->step->config.host) ||
+            is_same_host(host, lineage->host_names.daemon) ||
+            is_same_host(host, lineage->host_names.caller));
 }
 
 /* Lists the presumed holders: the creator, and the ancestors on whose behalf it acts. If too many
@@ -95,8 +221,6 @@ static void presume(const struct node_request *request, struct process_id *ret_p
 static bool is_holder_pid(const struct lineage *lineage, const struct process_id *presumed)
 {
     const struct relative *named = &lineage->named;
-    if (!named->process.pid || !lineage->may_signal)
-        return false;
     if (process_is_among(&named->process, presumed))
         return true;
     for (size_t i = 0; lineage->number != 1 && i < lineage->count; i++) {
@@ -114,15 +238,17 @@ static bool is_holder_pid(const struct lineage *lineage, const struct process_id
  *
  * The named process may be stopped only if it is the writer, the writer's parent (if the writer is
  * a subshell or uses link or symlink), or a child of these. In a background job, for example, $$ is
- * the PID of the main script, which is a bystander.
+ * the PID of the main script, which is a bystander. For mv(1), the shell that runs it is the
+ * writer.
  */
 static struct process_id fenced_instead(const struct node_request *request)
 {
     const struct lineage *lineage = request->lineage;
-    const bool acts_for_parent = lineage->ancestors[0].is_subshell || request->op == NODE_OP_LINK ||
-                                 request->op == NODE_OP_SYMLINK;
+    const size_t writer = request->op == NODE_OP_RENAME && lineage->count > 1;
+    const bool acts_for_parent = lineage->ancestors[writer].is_subshell ||
+                                 request->op == NODE_OP_LINK || request->op == NODE_OP_SYMLINK;
     struct process_id worker = {.pid = 0};
-    for (size_t i = 0; i < (acts_for_parent ? 2U : 1U) && i < lineage->count; i++) {
+    for (size_t i = 0; i <= writer + acts_for_parent && i < lineage->count; i++) {
         const struct process *process = &lineage->ancestors[i].process;
         if (process->pid == lineage->named.process.pid || process->pid == lineage->named.parent)
             return (struct process_id){.pid = 0};
@@ -131,13 +257,16 @@ static struct process_id fenced_instead(const struct node_request *request)
     return worker;
 }
 
-/* Whether the process is already fenced as a presumed holder. With `fence all`, a script that has
- * run `mkdir DIR` thus stays fenced after `echo $$ | tee DIR/pid`. */
-static bool is_fenced_already(const struct holder_view *holder, const struct process *process)
+/* Whether the process has had the lockfile created, and lets another program write its PID, as in
+ * `set -C; cat >FILE`. For a directory, `cp -r` looks the same. There the process counts only if
+ * `fence all` has fenced it already, so that it stays fenced after `echo $$ | tee DIR/pid`. */
+static bool has_created(const struct change *change, const struct process *process)
 {
-    const struct process_id fenced[LIMIT_HOLDER_PROCESSES] = {holder->processes[0],
-                                                              holder->processes[1]};
-    return holder->fence_key && !holder->number && process_is_among(process, fenced);
+    const struct holder_view *holder = &change->present;
+    const struct process_id creators[LIMIT_HOLDER_PROCESSES] = {holder->processes[0],
+                                                                holder->processes[1]};
+    return (holder->fence_key || holder->inode == change->file) && !holder->number &&
+           process_is_among(process, creators);
 }
 
 /* Whether the request shows that the lockfile's creator is only copying it. A tool that locks for
@@ -162,27 +291,31 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
 {
     const struct lineage *lineage = request->lineage;
     struct holder_verdict verdict = {.is_copy = shows_copy(requests, request)};
-    struct holder_view present = {.number = 0};
-    struct span name;
+    struct change change;
     if (request->verdict)
         return *request->verdict;
-    if (!lineage)
+    if (!lineage || !examine(requests, request, &change))
         return verdict;
-    if (makes_lockfile(requests, request))
+    if (change.creates)
         presume(request, verdict.processes);
-    else
-        lock_table_get_holder_of(requests->table, destination_of(requests, request, &name),
-                                 &present);
-    if (!is_holder_pid(lineage,
-                       makes_lockfile(requests, request) ? verdict.processes : present.processes))
+    if (!names_process(requests, lineage, change.pid.host))
         return verdict;
     const struct process *named = &lineage->named.process;
-    struct process_id instead = {0};
-    if (!is_fenced_already(&present, named))
-        instead = fenced_instead(request);
-    return (struct holder_verdict){.number = lineage->number,
-                                   .processes = {{named->pid, named->start}, instead},
-                                   .comm = {named->comm, strlen(named->comm)}};
+    const struct process_id *presumed =
+        change.creates ? verdict.processes : change.present.processes;
+    const bool is_own = change.may_take && is_own_pid(requests, request, change.file);
+    if (!is_own && !(change.fills && is_holder_pid(lineage, presumed)))
+        return verdict;
+    verdict = (struct holder_verdict){.number = lineage->number,
+                                      .processes = {process_id_of(named)},
+                                      .comm = {named->comm, strlen(named->comm)}};
+    if (!has_created(&change, named))
+        verdict.processes[1] = fenced_instead(request);
+    /* Under a claim, a PID file is only information, and must not keep the next holder out. */
+    verdict.takes_lockfile =
+        is_own && !lock_table_has_claim_of(requests->table, requests->step->config.id,
+                                           request->ancestors, request->ancestors_count);
+    return verdict;
 }
 
 unsigned lockfiles_find_loss(const struct requests *requests, const struct node_request *request)

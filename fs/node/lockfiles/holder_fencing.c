@@ -187,9 +187,11 @@ void lockfiles_note_pid_write(struct requests *requests, const struct command *c
                               bool is_reported)
 {
     struct holder_view holder;
-    if (!command->file.holder.number ||
-        !lock_table_get_holder_of(requests->table, command->inode, &holder) || !holder.fence_key ||
-        holder.number != command->file.holder.number)
+    const uint64_t id = command->type == COMMAND_FILE_RENAME
+                            ? lock_table_look_up(requests->table, command->inode, command->name)
+                            : command->inode;
+    if (!command->file.holder.number || !lock_table_get_holder_of(requests->table, id, &holder) ||
+        !holder.fence_key || holder.number != command->file.holder.number)
         return;
     if (is_reported)
         recent_forget(&requests->lockfiles->given_up, holder.fence_key);

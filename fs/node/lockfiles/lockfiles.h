@@ -29,10 +29,12 @@ struct lockfiles *lockfiles_layout(struct arena *arena, const struct node_limits
 void lockfiles_checkpoint(struct lockfiles *lockfiles, struct checkpoint *checkpoint);
 
 /* holder_detection.c */
-/* Whether a request creates a lockfile or may put a PID into one, so that the node needs the
- * caller's related processes from /proc. Sets `ret_number` to that PID, or to 0. */
-bool lockfiles_needs_lineage(const struct requests *requests, const struct node_request *request,
-                             uint32_t *ret_number);
+/* If a request creates a lockfile or may put a PID under such a name, adds the facts from /proc
+ * that lockfiles_judge_holder() needs. */
+void lockfiles_add_needs(const struct requests *requests, const struct node_request *request,
+                         struct node_needs *needs);
+/* Remembers the caller of a WRITE if the data may be a PID, for a later rename of the file. */
+void lockfiles_note_writer(struct requests *requests, const struct node_request *request);
 /* Decides which processes hold the lockfile that a request creates or writes. The result points
  * into the request. */
 struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
@@ -49,8 +51,8 @@ int64_t lockfiles_update_fences(struct requests *requests);
  * table. */
 void lockfiles_sweep_fences(struct requests *requests);
 /* Keeps a lockfile from being fenced because of a PID write that its writer believes to have
- * failed. Call this when a FILE_WRITE has been applied. `is_reported` says whether the writer gets
- * a success reply. */
+ * failed. Call this when a FILE_WRITE or FILE_RENAME has been applied. `is_reported` says whether
+ * the writer gets a success reply. */
 void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
                               bool is_reported);
 /* Updates the fence of a lockfile whose holder has been killed. If another process has written its

@@ -74,6 +74,7 @@ struct lockfiles {
     struct lockfile_fences fences;
     /* Keys of lockfiles that need no fence, because their programs do not rely on them. */
     struct recent_table given_up;
+    struct recent_table pid_writes; /* each key combines a file and the process that wrote it */
     struct holder_watches watches;
     uint64_t exits_due_ms; /* when the processes that the fencer has killed should have exited */
     struct slab removals;

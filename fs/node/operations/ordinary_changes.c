@@ -87,6 +87,7 @@ static int write_file(struct requests *requests, const struct node_request *requ
                       struct command *command)
 {
     struct span data = request->write.data;
+    lockfiles_note_writer(requests, request);
     command->type = COMMAND_FILE_WRITE;
     command->file.offset = request->write.offset;
     command->file.append = request->write.append;
@@ -256,6 +257,25 @@ static int describe(struct requests *requests, const struct node_request *reques
     }
 }
 
+/* Whether a write or rename takes a lockfile, other than one that a running process of this node
+ * already holds. */
+static bool adds_holder(const struct requests *requests, const struct node_request *request,
+                        const struct command *command)
+{
+    struct holder_view holder;
+    if (!command->file.holder.takes_lockfile)
+        return false;
+    uint64_t id = command->inode;
+    if (request->op == NODE_OP_RENAME) {
+        const uint64_t directory = local__ordinary_inode(requests, request->rename.inode);
+        const uint64_t target =
+            lock_table_look_up(requests->table, directory, request->rename.name);
+        id = target ? target : directory;
+    }
+    return !lock_table_get_holder_of(requests->table, id, &holder) || !holder.has_lockfile ||
+           holder.node != requests->step->config.id;
+}
+
 int operations__change_ordinary(struct requests *requests, const struct node_request *request,
                                 uint64_t id)
 {
@@ -285,6 +305,8 @@ int operations__change_ordinary(struct requests *requests, const struct node_req
         return -ESTALE;
     if (request->op == NODE_OP_UNLINK || request->op == NODE_OP_RENAME)
         command.handle = local__holder_of_moved(requests, request);
+    if (local__refuses_claims(requests) && adds_holder(requests, request, &command))
+        return -ENOLCK;
     if (request->op == NODE_OP_WRITE)
         return write_file(requests, request, &command);
     const int error = describe(requests, request, &command);
@@ -382,7 +404,7 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
         inflight__forget_undo(
             requests, requests->inflight->undos_in_order.head); /* undos are applied in order */
     lockfiles_removals_applied(requests, command, error);
-    if (!error && command->type == COMMAND_FILE_WRITE)
+    if (!error && (command->type == COMMAND_FILE_WRITE || command->type == COMMAND_FILE_RENAME))
         lockfiles_note_pid_write(requests, command, request);
     if (!request)
         return;

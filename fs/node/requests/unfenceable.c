@@ -6,11 +6,19 @@
 
 #include "requests_internal.h"
 
-/* Whether a request creates a lockfile, or writes a PID into one. */
+/* Whether a request creates a lockfile, or puts a number that may be a PID under such a name. */
+static bool may_take_lockfile(const struct requests *requests, const struct node_request *request)
+{
+    struct node_needs needs = {.lineage = false};
+    lockfiles_add_needs(requests, request, &needs);
+    return needs.lineage;
+}
+
+/* Likewise, but a number must have turned out to be a holder's PID. */
 static bool takes_lockfile(const struct requests *requests, const struct node_request *request)
 {
-    uint32_t number;
-    return lockfiles_needs_lineage(requests, request, &number);
+    return may_take_lockfile(requests, request) &&
+           (!request->lineage || lockfiles_judge_holder(requests, request).processes[0].pid);
 }
 
 /* Whether the search for a lock's holders may start from this request's caller. That includes the
@@ -21,7 +29,7 @@ static bool names_holder(const struct requests *requests, const struct node_requ
         return !tree_is_control(request->inode);
     /* A directory is opened to be locked if the caller is flock(1), which is unknown here. */
     return request->op == NODE_OP_OPENDIR || node_asks_for_claim(request) ||
-           takes_lockfile(requests, request);
+           may_take_lockfile(requests, request);
 }
 
 /* Whether a request would create a holder for the missing fencer. A caller that already has a lock

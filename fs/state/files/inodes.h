@@ -17,8 +17,9 @@
  * locks, and it contains no ordinary directories. An empty file that was created there only to be
  * locked is a *flock file* (flock_files.c).
  *
- * Lockfiles. A name such as job.lock that is created exclusively belongs to the session that
- * created it. It is removed if that session sends no heartbeat for a long time (lockfiles.c).
+ * Lockfiles. A name such as job.lock belongs to the session that created it
+ * exclusively or put a PID into it. It is removed if that session sends no heartbeat for a long
+ * time (lockfiles.c).
  *
  * Orphans. An inode that has no name, and that nobody locks or waits for, is an *orphan*. The table
  * does not know who still has it open, so it keeps the inode until END_ORPHANS, or until its space
@@ -117,6 +118,8 @@ bool lockfile_has_name(struct span name);
 /* Whether a name is just `lock` or `pid`. Ordinary files have such names too, so these are
  * lockfiles only while they contain their holder's PID, and never if they are directories. */
 bool lockfile_has_bare_name(struct span name);
+/* Whether a name that is created now is one for a lockfile. */
+bool lock_table_is_lockfile_name(const struct lock_table *table, struct span name);
 static inline bool command_may_make_lockfile(const struct command *command)
 {
     return command_can_be_undone(command) &&

@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "fs/state/lock_table_internal.h"
+#include "fs/wire/format.h"
+#include "pid_files.h"
 
 static char char_at(struct span text, size_t at)
 {
@@ -70,11 +72,27 @@ bool lock_table__is_named(const struct lock_table *table, uint32_t slot, bool (*
     return test((struct span){name, dentry->name_len});
 }
 
+bool lock_table_is_lockfile_name(const struct lock_table *table, struct span name)
+{
+    (void)table;
+    return lockfile_has_name(name) || lockfile_has_bare_name(name);
+}
+
+bool lock_table__has_lockfile_name(const struct lock_table *table, uint32_t slot)
+{
+    return lock_table__is_named(table, slot, lockfile_has_name) ||
+           lock_table__is_named(table, slot, lockfile_has_bare_name);
+}
+
 /* PIDs in lockfiles */
 
-uint32_t lockfile_parse_pid(struct span text)
+#define WHITE_SPACE " \t\r\n\v\f"
+
+/* Returns the PID that begins at `start`, after any blanks, or 0. */
+static uint32_t pid_at(struct span text, size_t start)
 {
     uint32_t number = 0;
+    text = (struct span){text.data + start, text.len - start};
     if (text.len > LIMIT_PID_TEXT_BYTES)
         text.len = LIMIT_PID_TEXT_BYTES;
     size_t at = skip(text, 0, " \t");
@@ -87,14 +105,69 @@ uint32_t lockfile_parse_pid(struct span text)
     return number <= LIMIT_PID ? number : 0;
 }
 
-bool lock_table__contains_pid(const struct lock_table *table, const struct inode *inode,
-                              uint32_t number)
+/* Returns the position of the next number after `at` that has the label "pid", or 0. */
+static size_t next_labelled(struct span text, size_t at)
 {
-    char buffer[LIMIT_PID_TEXT_BYTES];
-    for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
-        if (lock_table__contains_pid(table, inode_of_dentry(table, slot), number))
+    for (; at < text.len; at++) {
+        if (!has_at(text, at, "pid") || (at && is_letter(text.data[at - 1])))
+            continue;
+        const size_t value = skip(text, at + 3, " \t:=\"'");
+        if (is_digit(char_at(text, value)))
+            return value;
+    }
+    return 0;
+}
+
+static bool is_in_host_name(char c)
+{
+    return is_letter(c) || is_digit(c) || is_one_of(c, ".-_");
+}
+
+static struct found_pid pid_after_host(struct span text, size_t start)
+{
+    size_t end = start;
+    while (is_in_host_name(char_at(text, end)))
+        end++;
+    return (struct found_pid){end > start ? pid_at(text, skip(text, end, WHITE_SPACE ":,")) : 0,
+                              {text.data + start, end - start}};
+}
+
+static void prefer(struct found_pid *best, struct found_pid next, uint32_t expected)
+{
+    if (next.number && (!best->number || (next.number == expected && best->number != expected)))
+        *best = next;
+}
+
+struct found_pid lockfile_find_pid(struct span text, enum pid_syntax syntax, uint32_t expected)
+{
+    struct found_pid found = {.number = 0};
+    const size_t start = syntax == PID_FIRST_WORD ? 0 : skip(text, 0, WHITE_SPACE);
+    if (!text.len || syntax == PID_NOWHERE ||
+        (syntax == PID_ALONE &&
+         skip(text, skip(text, start, "0123456789"), WHITE_SPACE) < text.len))
+        return found;
+    found.number = pid_at(text, start);
+    if (syntax != PID_IN_TEXT || (expected && found.number == expected))
+        return found;
+    for (size_t at = 0; (at = next_labelled(text, at));)
+        prefer(&found, (struct found_pid){.number = pid_at(text, at)}, expected);
+    prefer(&found, pid_after_host(text, start), expected);
+    return found;
+}
+
+/* The holder's node has checked the host name when it accepted `number`. */
+bool lock_table__contains_pid(const struct lock_table *table, uint32_t slot,
+                              const struct inode *inode, uint32_t number)
+{
+    char buffer[LIMIT_LOCKFILE_BYTES];
+    const enum pid_syntax syntax =
+        dentry_at(table, slot)->lockfile.is_plain ? PID_ALONE : lock_table_exclusive_syntax(table);
+    for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next)
+        if (lock_table__contains_pid(table, slot, inode_of_dentry(table, in), number))
             return true;
-    return number && lockfile_parse_pid(read_text(table, inode, buffer, sizeof buffer)) == number;
+    return number &&
+           lockfile_find_pid(read_text(table, inode, buffer, sizeof buffer), syntax, number)
+                   .number == number;
 }
 
 bool lock_table__has_no_bytes(const struct lock_table *table, const struct inode *inode)
@@ -112,7 +185,7 @@ bool lock_table__has_pid(const struct lock_table *table, uint32_t slot)
     /* An emptied lockfile still counts as having its PID, because the holder may truncate the file
      * in order to rewrite it. */
     return number && (lock_table__has_no_bytes(table, inode) ||
-                      lock_table__contains_pid(table, inode, number));
+                      lock_table__contains_pid(table, slot, inode, number));
 }
 
 bool lock_table__may_get_pid(const struct lock_table *table, const struct inode *inode)
@@ -135,18 +208,17 @@ bool lock_table__begins_with_digit(const struct lock_table *table, const struct 
 
 /* Recognizing data files */
 
-/* Whether the content is several lines of text that name no PID. Some libraries describe the holder
- * in YAML or JSON, with a line such as "pid: 4711", and those files are real lockfiles. */
-static bool is_document(struct span text)
+/* Whether the content is several lines of text. Before FORMAT_PID_FILES, a line such as "pid: 4711"
+ * made it a lockfile all the same, although that process was not taken for its holder. */
+static bool is_document(const struct lock_table *table, struct span text)
 {
     bool has_lines = false;
     for (size_t at = 0; at < text.len; at++) {
-        if (!text.data[at] || (has_at(text, at, "pid") && (!at || !is_letter(text.data[at - 1])) &&
-                               is_digit(char_at(text, skip(text, at + 3, " \t:=\"'")))))
+        if (!text.data[at])
             return false;
         has_lines |= at && text.data[at - 1] == '\n' && text.data[at] != '\n';
     }
-    return has_lines;
+    return has_lines && (lock_table_has_format(table, FORMAT_PID_FILES) || !next_labelled(text, 0));
 }
 
 /* Removes the first component and the slashes after it from a path, and returns that component. */
@@ -207,7 +279,7 @@ static bool has_data(const struct lock_table *table, uint32_t slot)
     for (slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
         if (has_data(table, slot))
             return true;
-    return is_document(text);
+    return is_document(table, text);
 }
 
 bool lock_table__is_data(const struct lock_table *table, uint32_t slot)

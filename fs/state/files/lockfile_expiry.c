@@ -92,6 +92,9 @@ static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cau
     const bool is_alias = lock_table__is_alias(table, slot);
     if (is_revoked_lockfile(table, slot)) {
         end_lockfile(applying, slot, CAUSE_FORCED);
+    } else if (dentry_at(table, slot)->lockfile.keeps_name) {
+        announce_loss(applying, slot, cause, (struct span){NULL, 0});
+        lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
     } else if (lock_table__has_pid(table, slot) ||
                (lock_table__has_no_bytes(table, inode) && !is_alias)) {
         end_lockfile(applying, slot, cause);

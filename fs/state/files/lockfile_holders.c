@@ -146,7 +146,7 @@ static bool gives_way(const struct lock_table *table, const struct holder *holde
 int lock_table__make_room_for_holder(struct applying *applying)
 {
     struct lock_table *table = applying->table;
-    if (!command_may_make_lockfile(applying->command) || !names_holder(applying))
+    if (!names_holder(applying))
         return 0;
     const uint64_t sender = charged_user_number(lock_table__sender(applying));
     int error = check_room(applying);

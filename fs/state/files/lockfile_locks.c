@@ -92,7 +92,8 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
 
 /* If a holder locks its own lockfile, and the file contains no PID, treat it as an ordinary file
  * until a PID is written. Programs such as Lucene create a file with O_EXCL only in order to lock
- * it, and the file's existence means nothing. */
+ * it, and the file's existence means nothing. A file that was not created exclusively stays
+ * ordinary, because the next process will write its PID before it waits for the lock, too. */
 static void review_request(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -103,7 +104,7 @@ static void review_request(struct applying *applying, uint32_t slot)
     if (is_holder(table, slot, command->node, command->process,
                   (struct process){.pid = command->claim.opener.pid,
                                    .start = command->claim.opener.start}) &&
-        !lock_table__has_pid(table, slot))
+        (dentry_at(table, slot)->lockfile.is_plain || !lock_table__has_pid(table, slot)))
         lock_table__await_pid(table, slot);
 }
 

@@ -64,6 +64,7 @@ static void remove_name(struct applying *applying, uint32_t slot, bool is_rememb
     struct dentry *dentry = dentry_at(table, slot);
     const uint32_t inode = dentry->inode;
     lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
+    lock_table__note_name_removed(table, slot);
     if (is_remembered) {
         lock_table__detach_dentry(table, slot);
         dentry->is_former = true;
@@ -401,7 +402,9 @@ static void replace(struct applying *applying, uint32_t target, uint32_t inode)
     struct dentry *dentry = dentry_at(table, target);
     const uint32_t replaced = dentry->inode;
     lock_table__forget_creator(table, target);
-    lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
+    lock_table__note_name_removed(table, target);
+    if (!lock_table__refresh_lockfile(applying, target, inode_at(table, inode)))
+        lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
     list_remove(&table->dentries, in_inode, &inode_at(table, replaced)->names, target);
     dentry->inode = inode;
     /* Keep the inode's names sorted by id, which is the order in which a snapshot restores them.
@@ -435,6 +438,8 @@ static int rename_name(struct applying *applying, uint32_t directory)
     if (target && dentry_at(table, target)->inode == inode)
         return 0;
     error = check_move(applying, source, directory, target);
+    if (!error)
+        error = lock_table__check_taking(applying, inode_at(table, inode));
     if (!error)
         error = lock_table__take_former_name(applying, directory, inode);
     if (error)

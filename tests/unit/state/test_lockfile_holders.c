@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "fs/state/files/lockfile_holders.h"
+#include "fs/state/files/pid_files.h"
 #include "fs/state/quotas.h"
 #include "fs/state/sessions.h"
 #include "fs/wire/format.h"
@@ -32,11 +33,11 @@ static void begin(void)
     be(1, 7);
 }
 
-/* Writes `text` to the file. The write identifies the holder if it begins with the caller's PID. */
+/* Writes `text` to the file. The write identifies the holder if it has the caller's PID. */
 static int64_t write_text(int64_t inode, const char *text)
 {
     const uint32_t pid = root.holder.processes[0].pid;
-    root.holder.number = lockfile_parse_pid(span_of(text)) == pid ? pid : 0;
+    root.holder.number = lockfile_find_pid(span_of(text), PID_IN_TEXT, 0).number == pid ? pid : 0;
     const int64_t error = root_write(inode, text);
     root.holder.number = 0;
     return error;
@@ -92,9 +93,11 @@ static void test_first_words(void)
     static const char *const others[] = {"",   "0\n", "7a3f",  "7.1",     "7-12-28",
                                          "-7", "\n7", "pid 7", "4194305", "4294967303"};
     for (size_t i = 0; i < sizeof pid_texts / sizeof *pid_texts; i++)
-        tap_equal(lockfile_parse_pid(span_of(pid_texts[i])), 7, "text %zu names the PID 7", i);
+        tap_equal(lockfile_find_pid(span_of(pid_texts[i]), PID_FIRST_WORD, 0).number, 7,
+                  "text %zu names the PID 7", i);
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
-        tap_equal(lockfile_parse_pid(span_of(others[i])), 0, "text %zu names no process", i);
+        tap_equal(lockfile_find_pid(span_of(others[i]), PID_FIRST_WORD, 0).number, 0,
+                  "text %zu names no process", i);
 }
 
 enum fate { REMOVED, SET_ASIDE, STAYS };
@@ -126,7 +129,8 @@ static void test_contents(void)
         {"7\n/var/lib\n", REMOVED, REMOVED, "a file with a PID and a second line"},
         {"8\n", SET_ASIDE, STAYS, "a file with another number"},
         {"one line\n\n", SET_ASIDE, STAYS, "a file of one line"},
-        {"host: a\nPid: 7\n", SET_ASIDE, STAYS, "a description of a process"},
+        {"host: a\nPid: 7\n", REMOVED, REMOVED, "a description of its holder"},
+        {"host: a\nPid: 8\n", STAYS, STAYS, "a description of another process"},
         {"name = \"pid\"\nrapid = 1", STAYS, STAYS, "a document"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)

@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "fs/state/files/lockfile_holders.h"
+#include "fs/state/files/pid_files.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
@@ -29,7 +30,8 @@ static void begin(void)
 
 static int64_t write_text(int64_t inode, const char *text)
 {
-    root.holder.number = lockfile_parse_pid(span_of(text)) == root.pid ? root.pid : 0;
+    root.holder.number =
+        lockfile_find_pid(span_of(text), PID_FIRST_WORD, 0).number == root.pid ? root.pid : 0;
     const int64_t error = root_write(inode, text);
     root.holder.number = 0;
     return error;
@@ -290,7 +292,7 @@ static void test_bare_names(enum fence_mode fence)
         be(1, HOLDER);
         const int64_t changed = make("files/pid", "7");
         root_truncate(changed, 0);
-        write_text(changed, texts[i]);
+        write_text(changed, *texts[i] ? texts[i] : "\n");
         check_ordinary("files/pid", "`pid` whose PID was overwritten");
     }
 }

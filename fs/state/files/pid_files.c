@@ -1,0 +1,157 @@
+/*
+ * Lets a process take a lockfile without creating it exclusively: by `echo $$ >job.pid`, by a
+ * rename, or by overwriting the stale lockfile of another node (rule C21).
+ *
+ * Several nodes may have opened the file at once. The first PID in the log wins, and the lockfile's
+ * protection then refuses the others. A write that cannot make its writer the holder must fail too,
+ * because its result is all that the writer learns.
+ */
+#include "pid_files.h"
+
+#include <errno.h>
+
+#include "fs/state/lock_table_internal.h"
+#include "fs/wire/format.h"
+
+/* If a file has been locked, that lock keeps others out, and a PID in it is only information. */
+static bool may_be_taken(const struct lock_table *table, const struct inode *inode)
+{
+    return lock_table_has_format(table, FORMAT_PID_FILES) && inode->id &&
+           inode->type != FILE_DIRECTORY && !is_locked_or_large(inode);
+}
+
+/* A write does not say under which of its names the file was opened. */
+uint32_t lock_table__name_to_take(const struct lock_table *table, const struct inode *inode)
+{
+    uint32_t slot = lock_table__lockfile_of(table, inode);
+    if (!slot)
+        slot = inode->names.head;
+    while (slot && !lock_table__has_lockfile_name(table, slot))
+        slot = dentry_at(table, slot)->in_inode.next;
+    return slot;
+}
+
+static bool is_removed_lockfile(const struct inode *inode)
+{
+    return !inode->links && inode->had_lockfile_name;
+}
+
+enum pid_syntax lock_table_exclusive_syntax(const struct lock_table *table)
+{
+    return lock_table_has_format(table, FORMAT_PID_FILES) ? PID_IN_TEXT : PID_FIRST_WORD;
+}
+
+enum pid_syntax lock_table_syntax_to_take(const struct lock_table *table, uint64_t id,
+                                          uint64_t directory, struct span name)
+{
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    if (!may_be_taken(table, inode))
+        return PID_NOWHERE;
+    const uint32_t slot = name.len
+                              ? lock_table__dentry(table, lock_table__inode(table, directory), name)
+                              : lock_table__name_to_take(table, inode);
+    if (dentry_at(table, slot)->was_exclusive)
+        return PID_IN_TEXT;
+    const bool counts = name.len ? dentry_at(table, slot)->lockfile.session ||
+                                       lock_table_is_lockfile_name(table, name)
+                                 : slot || is_removed_lockfile(inode);
+    return counts ? PID_ALONE : PID_NOWHERE;
+}
+
+void lock_table__note_name_removed(struct lock_table *table, uint32_t slot)
+{
+    if (lock_table_has_format(table, FORMAT_PID_FILES))
+        inode_of_dentry(table, slot)->had_lockfile_name =
+            lock_table__has_lockfile_name(table, slot);
+}
+
+bool lock_table__takes_lockfile(const struct applying *applying, const struct inode *inode)
+{
+    const struct holder_verdict *verdict = &applying->command->file.holder;
+    return applying->session && verdict->takes_lockfile && verdict->processes[0].pid &&
+           may_be_taken(applying->table, inode);
+}
+
+bool lock_table__names_same_holder(const struct applying *applying, const struct holder *holder)
+{
+    const struct process_id *named = &applying->command->file.holder.processes[0];
+    return applying->command->file.holder.number && holder->processes[0].pid == named->pid &&
+           holder->processes[0].start == named->start;
+}
+
+static bool is_senders(const struct applying *applying, uint32_t slot)
+{
+    return dentry_at(applying->table, slot)->lockfile.session == applying->session &&
+           !is_lost_lockfile(applying->table, slot);
+}
+
+int lock_table__check_taking(struct applying *applying, const struct inode *inode)
+{
+    struct lock_table *table = applying->table;
+    const struct member_view *member = lock_table__member(table, applying->command->node);
+    if (!lock_table__takes_lockfile(applying, inode))
+        return 0;
+    /* A rival has removed the file while it was empty, so the PID would keep nobody out. */
+    if (is_removed_lockfile(inode))
+        return -ESTALE;
+    if (applying->command->type == COMMAND_FILE_WRITE &&
+        is_senders(applying, lock_table__lockfile_of(table, inode)))
+        return 0;
+    /* After a restore, a holder in the old cluster may still be running (rule C14). */
+    if (table->quarantine_ms)
+        return -EBUSY;
+    return member && member->leaves ? -ENOLCK : lock_table__make_room_for_holder(applying);
+}
+
+/* Whether the sender could create the name again if lockfs removed it. Its supplementary groups are
+ * unknown, so a file that it owns is taken as a sign that it is in the directory's group. */
+static bool may_recreate(const struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const struct permissions directory =
+        lock_table__permissions(table, inode_at(table, dentry_at(table, slot)->directory));
+    const bool owns_file = inode_of_dentry(table, slot)->uid == command->uid;
+    if (!command->uid || command->uid == directory.uid)
+        return true;
+    return (owns_file || !(directory.mode & MODE_STICKY)) &&
+           directory.mode & (owns_file || command->gid == directory.gid ? 022 : 002);
+}
+
+void lock_table__take_lockfile(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    struct dentry *dentry = dentry_at(table, slot);
+    if (!slot || dentry->lockfile.session ||
+        !lock_table__takes_lockfile(applying, inode_of_dentry(table, slot)) ||
+        !lock_table__has_lockfile_name(table, slot))
+        return;
+    /* The file `job.lock/pid` is only a part of the lockfile `job.lock`. */
+    const struct dentry *above = dentry_at(table, name_above(table, slot));
+    if (above->lockfile.session &&
+        holder_at(table, above->holder)->number == applying->command->file.holder.number)
+        return;
+    lock_table__drop_holder(table, dentry->holder);
+    if (lock_table__make_room_for_holder(applying))
+        return;
+    /* A late undo of the name's creation must not remove the new holder's lockfile. */
+    lock_table__forget_creator(table, slot);
+    dentry->lockfile =
+        (struct lockfile){.is_plain = !dentry->was_exclusive,
+                          .keeps_name = !dentry->was_exclusive && !may_recreate(applying, slot)};
+    lock_table__begin_lockfile(applying, slot, LOCKFILE_AWAITS_PID);
+}
+
+bool lock_table__refresh_lockfile(struct applying *applying, uint32_t slot,
+                                  const struct inode *inode)
+{
+    struct lock_table *table = applying->table;
+    struct holder *holder = holder_at(table, dentry_at(table, slot)->holder);
+    if (!is_senders(applying, slot) || holder->state != HOLDER_LIVES ||
+        !lock_table__names_same_holder(applying, holder) || !may_be_taken(table, inode) ||
+        !lock_table__contains_pid(table, slot, inode, holder->number))
+        return false;
+    holder->inode = inode->id;
+    holder->lock_number = lock_number_of(inode);
+    return true;
+}

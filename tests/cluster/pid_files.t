@@ -1,0 +1,85 @@
+#!/usr/bin/python3 -B
+"""However a script puts its PID under a lockfile's name, other nodes are refused, and the script is paused before they
+can take over. Data, copies and PIDs that are only information stay, and their writers run on."""
+
+import fenced_test as f
+import programs_test as p
+from cluster_test import t
+
+# These scripts take the lockfile $F. Another node has left a stale one for those whose name says so.
+HOLDERS = {
+    "plain.pid": "echo $$ >$F",
+    "pid": "printf '%10d' $$ >$F",
+    "subshell.lock": "(echo $$ >$F)",
+    "nested.lock": "( (echo $$ >$F); $WORK; :)",
+    "moved.lock": "echo $$ >$F.new; mv $F.new $F",
+    "moved-in-subshell.lock": "(echo $$ >$F.new; mv $F.new $F; :)",
+    "refreshed.lock": "set -C; echo pid=$$ >$F; echo pid=$$ again >$F.new; mv $F.new $F",
+    "LCK..moved-first": "exec 9>$F.new; mv $F.new $F; echo $$ >&9",
+    "child.pid": "$WORK & echo $! >$F; wait; exit",
+    "moved-child.pid": "$WORK & echo $! >$F.new; mv $F.new $F; wait; exit",
+    "stale.pid": "echo $$ >$F",
+    "stale-label.pid": "echo pid=$$ >$F",
+    "json.lock": """set -C; printf '{"note": "%100s", "pid": %d}' x $$ >$F""",
+    "lines.lock": "set -C; { echo a: b; echo c: d; echo pid: $$; } >$F",
+    "cat.lock": "set -C; echo pid: $$ | cat >$F",
+    "host.lock": "set -C; echo $(uname -n) $$ >$F",
+    "host-link.lock": "ln -s $(uname -n).example.org:$$ $F",
+    "container.lock": "exec unshare -u sh -Cec 'hostname box; echo box $$ >$F; $WORK'",
+}
+# These write to $F without taking it.
+OTHERS = {
+    "Cargo.lock": "printf '%d\\nversion = 3\\n' $$ >$F",
+    "composer.lock": """printf '{"pid": %d}' $$ >$F.new; mv $F.new $F""",
+    "one.lock": "unshare -pf sh -c 'echo $$ >$F'",
+    "list.pid": "echo $$ >>$F",
+    "copy.pid": "echo $$ | cat >$F",
+    "moved-copy.pid": "$WORK & echo $! | cat >$F.new; mv $F.new $F; wait; exit",
+    "other-host.lock": "set -C; printf 'version %d\\nmore\\n' $$ >$F",
+    "other-pid.lock": "set -C; printf 'name: init\\npid: 1\\n' >$F",
+    "locked.pid": "exec 9>$F; echo $$ >&9; flock 9; exec 9>&-",
+    "under-flock.pid": "exec 9>$F.x; flock 9; echo $$ >$F; exec 9>&-",
+    "under-run.pid": "$LOCKFS run $F.x -c 'echo $$ >$F'",
+}
+
+
+def take(node, name):
+    return p.run(node, "echo $$ >$F", F=node.path("files", name))
+
+
+def start(node, scripts):
+    jobs = {name: f.Job(node, "files/" + name, "set -e; %s; $WORK" % script) for name, script in scripts.items()}
+    t.wait_until(lambda: set(scripts) <= set(node.ls("files")) and node.cat("files", "child.pid"))
+    return jobs
+
+
+def check_drain(node):
+    f.Job(node, "draining.pid", "echo $$ >$F && $WORK")
+    node.begin_drain()
+    t.ok("No locks available" in take(node, "late.pid").stderr, "a draining node refuses a new holder")
+    t.same(p.run(node, "echo 4000000 >$F", F=node.path("files", "late.lock")).returncode, 0, "but stores other numbers")
+
+
+def body():
+    cluster = f.cluster("--ttl", "5")
+    node, other = cluster.followers()[0], cluster.leader()
+    p.run(other, "cd $D; set -C; echo $$ >stale.pid; echo pid=$$ >stale-label.pid", D=other.path("files"))
+    t.wait_until(lambda: other.cat("files", "holders").count("ended") == 2)
+    holders, others = start(node, HOLDERS), start(node, OTHERS)
+    t.same(sorted(row.file for row in other.rows("files", "holders")), sorted(HOLDERS), "exactly the lockfiles are listed")
+    t.same([name for name in HOLDERS if t.outcome(other.eye().unlink, other.path("files", name)) != "EBUSY"], [],
+           "another node can remove none of them")
+    t.ok("busy" in take(other, "plain.pid").stderr, "nor can it write its own PID")
+
+    cluster.isolate(node)
+    t.ok(t.comes_true(lambda: not set(HOLDERS) & set(other.ls("files")), 90), "the lockfiles expire in a cut")
+    for name, job in holders.items():
+        t.same(job.state(), "paused", "by then, the holder of %s is paused" % name)
+    cluster.heal()
+    t.ok(f.become("ended", *holders.values()), "the holders are killed after the cut")
+    for name, job in others.items():
+        t.same((name in other.ls("files"), job.state()), (True, "runs"), name + " stays, and its writer runs")
+    check_drain(node)
+
+
+t.main(body)
