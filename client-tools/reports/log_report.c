@@ -156,7 +156,7 @@ static const struct sentence {
     {"forgot", NULL, "forgot", "the record of {path}[, by {actor}]"},
     {"mkdir", NULL, "created", "{path}[ by {actor}]"},
     {"rmdir", NULL, "removed", "{path}[ by {actor}]"},
-    {"setting", NULL, "set", "[{setting_name}][={value}] of {subject}[ by {actor}]"},
+    {"setting", NULL, "set", "[{setting_name}=][{value}] of {subject}[ by {actor}]"},
     {"restart", NULL, "restart", "lockfsd[ on {node}]"},
     {"member", "admitted", "member", "a new node[, {member},] was admitted[, by {by}]"},
     {"member", NULL, "member", "[{member} ]{change}[, by {by}]"},

@@ -504,7 +504,7 @@ class Cluster:
     def isolate_from_reads(self, node):
         """Returns when the node can read no more: a read lease is shorter than an
         election timeout."""
-        settings = dict(line.split() for line in node.cat(".lockfs", "settings").splitlines())
+        settings = dict(line.split(None, 1) for line in node.cat(".lockfs", "settings").splitlines())
         self.isolate(node)
         time.sleep(int(settings["election_ms"]) / 1000)
 

@@ -337,6 +337,9 @@ static void choose_family(struct forger *forger, struct target *target, struct c
                                     .path = {"/a\n", 1 + forger_choose(forger, 4)},
                                     .processes = {"\"\377", 1 + forger_choose(forger, 3)}};
         break;
+    case COMMAND_SET_LOCKFILES:
+        command->cluster.lockfiles = (struct span){"*a ?", forger_choose(forger, 5)};
+        break;
     case COMMAND_SET_FENCE:
         command->cluster.fence = (enum fence_mode)(near(forger, 1) % (FENCE_ALL + 1));
         break;

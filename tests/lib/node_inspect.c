@@ -183,7 +183,7 @@ uint64_t node_inspect_lockfile_directory(const struct node *node, uint64_t seq, 
     if (command.type == COMMAND_FILE_WRITE &&
         lock_table_get_inode(node->requests->table, command.inode, &file))
         return file.size ? 0 : file.parent;
-    return command_may_make_lockfile(&command) ||
+    return lock_table_may_make_lockfile(node->requests->table, &command) ||
                    (command.type == COMMAND_FILE_UNLINK && command.file.name_id)
                ? command.inode
                : 0;

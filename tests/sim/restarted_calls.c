@@ -22,7 +22,7 @@ void kernel_begin_call(struct server *server, const struct node_request *request
     if (request->thread == 0 || request->name.len > sizeof(call->name) ||
         !(request->op == NODE_OP_UNLINK ||
           (request->op == NODE_OP_CREATE && request->open.exclusive)) ||
-        !(lockfile_has_name(request->name) || lockfile_has_bare_name(request->name)))
+        !lock_table_is_lockfile_name(node_table(node_of(server)), request->name))
         return;
     *call = (struct kernel_call){.step = CALL_FIRST_ATTEMPT,
                                  .request = *request,

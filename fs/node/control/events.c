@@ -414,6 +414,7 @@ void control__record_result(struct requests *requests, const struct command *com
     case COMMAND_SET_TTL:
     case COMMAND_SET_AWAY:
     case COMMAND_SET_FENCE:
+    case COMMAND_SET_LOCKFILES:
     case COMMAND_END_QUARANTINE:
         record_settings(requests, command);
         break;

@@ -75,6 +75,8 @@ void control__show_settings(const struct rendering *file, struct text *text)
     text_seconds(text, settings.away_ms);
     text_string(text, "\n");
     add_word(text, "fence", fence_mode_name(settings.fence));
+    if (*lock_table_lockfile_patterns(requests->table))
+        add_word(text, "lockfiles", lock_table_lockfile_patterns(requests->table));
 }
 
 /* Parses a line written to `.lockfs/settings` into a command. The forms are `ttl TIME`, `away
@@ -109,12 +111,31 @@ static bool parse_cluster_setting(const struct requests *requests, struct span l
     return true;
 }
 
+/* Changes the setting `lockfiles`. The writer gets only an errno, so the daemon's log explains a
+ * refusal. */
+static int set_lockfiles(struct requests *requests, const struct node_request *request,
+                         struct span patterns)
+{
+    struct command command = {.type = COMMAND_SET_LOCKFILES, .cluster.lockfiles = patterns};
+    if (!lockfile_patterns_are_valid(patterns)) {
+        step_notice(requests->step, (struct node_notice){.type = NODE_NOTICE_BAD_PATTERNS});
+        return -EINVAL;
+    }
+    const int error = inflight__submit(requests, request, &command, 0, false);
+    if (error == -EOPNOTSUPP)
+        step_notice(requests->step, (struct node_notice){.type = NODE_NOTICE_NOT_UPGRADED});
+    return error;
+}
+
 int control__write_settings(struct requests *requests, const struct node_request *request,
                             const struct handle *handle)
 {
     (void)handle;
     const struct span line = text_trim(request->write.data);
     struct command command;
+    struct span patterns = {"", 0};
+    if (text_equals(line, "lockfiles") || text_begins_with_word(line, "lockfiles", &patterns))
+        return set_lockfiles(requests, request, text_trim(patterns));
     if (!parse_cluster_setting(requests, line, &command))
         return -EINVAL;
     return inflight__submit(requests, request, &command, 0, false);

@@ -20,7 +20,7 @@ struct event_ring {
     int64_t last_ms; /* the time of the newest event */
 };
 
-enum { EVENT_VALUE_BYTES = 32 };
+enum { EVENT_VALUE_BYTES = LIMIT_LOCKFILE_PATTERNS_BYTES }; /* the longest setting */
 
 /* The process that caused an event, or that it concerns. `process` is NULL if it runs on another
  * node or is not known. */

@@ -33,9 +33,10 @@ void local__set_restart_state(struct requests *requests, struct restarted_call *
 
 /* Whether the request creates a lockfile, or removes one that belongs to this node. Only such a
  * removal has a `name_id`, which ties it to one particular file. */
-static bool changes_lockfile(const struct node_request *request, const struct command *command)
+static bool changes_lockfile(const struct requests *requests, const struct node_request *request,
+                             const struct command *command)
 {
-    return request->op == NODE_OP_CREATE ? command_may_make_lockfile(command)
+    return request->op == NODE_OP_CREATE ? lock_table_may_make_lockfile(requests->table, command)
                                          : request->op == NODE_OP_UNLINK && command->file.name_id;
 }
 
@@ -62,7 +63,7 @@ struct command *local__prepared_command(const struct requests *requests,
 bool local__restart_if_busy(struct requests *requests, const struct node_request *request,
                             const struct command *command)
 {
-    if (!request->thread || !request->process.pid || !changes_lockfile(request, command))
+    if (!request->thread || !request->process.pid || !changes_lockfile(requests, request, command))
         return false;
     /* Do not restart calls in a subdirectory. Its mtime is always exact, so every permission check
      * there waits for the commits in flight, and a restart would gain nothing. */

@@ -26,11 +26,12 @@ static bool makes_lockfile(const struct requests *requests, const struct node_re
     struct pid_namespace creators;
     if (!node_makes_new_name(request))
         return false;
+    if (request->op == NODE_OP_MKDIR)
+        return request->inode != NODE_ROOT_INODE &&
+               lock_table_is_full_lockfile_name(requests->table, request->name);
     if (!lockfile_has_bare_name(request->name))
-        return lockfile_has_name(request->name) &&
-               !(request->op == NODE_OP_MKDIR && request->inode == NODE_ROOT_INODE);
-    return request->op != NODE_OP_MKDIR &&
-           !lock_table_get_lockfile_creator(requests->table,
+        return lock_table_is_full_lockfile_name(requests->table, request->name);
+    return !lock_table_get_lockfile_creator(requests->table,
                                             local__ordinary_inode(requests, request->inode),
                                             requests->step->config.id, &creators);
 }

@@ -310,7 +310,8 @@ int operations__change_ordinary(struct requests *requests, const struct node_req
     if (request->op == NODE_OP_WRITE)
         return write_file(requests, request, &command);
     const int error = describe(requests, request, &command);
-    if (!error && local__refuses_claims(requests) && command_may_make_lockfile(&command))
+    if (!error && local__refuses_claims(requests) &&
+        lock_table_may_make_lockfile(requests->table, &command))
         return -ENOLCK;
     if (command_can_be_undone(&command))
         command.process = request->process;

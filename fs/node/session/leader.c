@@ -122,13 +122,13 @@ static void notify_holders(struct session *session, const struct command *comman
 }
 
 /* Whether all nodes must learn of a command at once, because it changes data that they use without
- * asking the leader: permissions, TTLs, or the cluster's membership. */
+ * asking the leader: permissions, settings, or the cluster's membership. */
 static bool concerns_all(const struct command *command)
 {
     return (command->type == COMMAND_SET_LOCK && !(command->set.attributes & ATTRIBUTE_MTIME)) ||
            command->type == COMMAND_SET_TTL || command->type == COMMAND_SET_FENCE ||
-           command->type == COMMAND_LEAVE || command->type == COMMAND_REPLACE ||
-           command->type == COMMAND_LEFT;
+           command->type == COMMAND_SET_LOCKFILES || command->type == COMMAND_LEAVE ||
+           command->type == COMMAND_REPLACE || command->type == COMMAND_LEFT;
 }
 
 /* Whether the leader should check for a due membership change after applying a command of this

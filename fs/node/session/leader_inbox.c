@@ -69,7 +69,7 @@ static void await_room(struct session *session)
  * not know about the removal yet (rule C15). */
 static bool is_late_lockfile(const struct session *session, const struct command *command)
 {
-    return command_may_make_lockfile(command) &&
+    return lock_table_may_make_lockfile(session->table, command) &&
            lock_table_member(session->table, command->node)->leaves;
 }
 

@@ -50,6 +50,7 @@ void lock_table__rename_dentry(struct lock_table *table, uint32_t slot, struct s
 {
     free_name(table, slot);
     store_name(table, slot, name);
+    dentry_at(table, slot)->matches_only_pattern = false;
 }
 
 uint32_t lock_table__put_dentry(struct lock_table *table, const struct dentry *from,

@@ -50,7 +50,8 @@ int lock_table__break_idle_file(struct applying *applying)
     char buffer[LIMIT_NAME_BYTES];
     const struct span name = {buffer, dentry->name_len};
     chunks_read(&table->chunks, dentry->name, 0, buffer, name.len);
-    if (inode->lock != LOCK_TABLE_ROOT && !inode->was_locked && !lockfile_has_name(name))
+    if (inode->lock != LOCK_TABLE_ROOT && !inode->was_locked &&
+        !lock_table__has_full_lockfile_name(table, slot))
         return -ENODATA;
     if (!may_break(command, inode,
                    lock_table__permissions(table, inode_at(table, dentry->directory))))

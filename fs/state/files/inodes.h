@@ -118,14 +118,17 @@ bool lockfile_has_name(struct span name);
 /* Whether a name is just `lock` or `pid`. Ordinary files have such names too, so these are
  * lockfiles only while they contain their holder's PID, and never if they are directories. */
 bool lockfile_has_bare_name(struct span name);
-/* Whether a name that is created now is one for a lockfile. */
+/* Whether a name that is created now is a *full* lockfile name, one that needs no PID: it passes
+ * lockfile_has_name(), or matches a pattern of the setting `lockfiles`. */
+bool lock_table_is_full_lockfile_name(const struct lock_table *table, struct span name);
+/* Whether a name that is created now is a full or a bare lockfile name. */
 bool lock_table_is_lockfile_name(const struct lock_table *table, struct span name);
-static inline bool command_may_make_lockfile(const struct command *command)
-{
-    return command_can_be_undone(command) &&
-           (lockfile_has_name(command->name) ||
-            (lockfile_has_bare_name(command->name) && command->file.type != FILE_DIRECTORY));
-}
+/* Whether a command exclusively creates a name that is or may become a lockfile. */
+bool lock_table_may_make_lockfile(const struct lock_table *table, const struct command *command);
+/* Whether a list of patterns, separated by spaces or tabs, is a valid setting `lockfiles`. */
+bool lockfile_patterns_are_valid(struct span list);
+/* Returns the setting `lockfiles`, with one space between two patterns. */
+const char *lock_table_lockfile_patterns(const struct lock_table *table);
 /* Iterates over the lockfiles below the top directory `lock`, or over all if that is 0, in order of
  * id. This is fast if `after` still exists. Lockfiles that their holders have also locked are
  * skipped, because they are listed as claims. */

@@ -1,5 +1,5 @@
 /*
- * Classifies a lockfile by its name and content: does it contain its holder's PID, or is it really
+ * Classifies a lockfile by its content: does it contain its holder's PID, or is it really
  * a data file (rule C21)? For a lockfile that is a directory, the content is that of the files in
  * it. Such a directory never has subdirectories.
  */
@@ -26,12 +26,6 @@ static bool has_at(struct span text, size_t at, const char *lower_case)
     return true;
 }
 
-static bool ends_with(struct span name, const char *lower_case)
-{
-    return name.len >= strlen(lower_case) &&
-           has_at(name, name.len - strlen(lower_case), lower_case);
-}
-
 static bool is_one_of(char c, const char *characters)
 {
     while (*characters && *characters != c)
@@ -50,38 +44,6 @@ static struct span read_text(const struct lock_table *table, const struct inode 
                              char *buffer, size_t size)
 {
     return (struct span){buffer, lock_table_read_inode(table, inode->id, 0, buffer, size)};
-}
-
-bool lockfile_has_name(struct span name)
-{
-    static const char uucp[] = "LCK..";
-    return ends_with(name, ".lock") || ends_with(name, ".lck") || ends_with(name, ".pid") ||
-           (name.len >= sizeof uucp - 1 && memcmp(name.data, uucp, sizeof uucp - 1) == 0);
-}
-
-bool lockfile_has_bare_name(struct span name)
-{
-    return (name.len == 4 && has_at(name, 0, "lock")) || (name.len == 3 && has_at(name, 0, "pid"));
-}
-
-bool lock_table__is_named(const struct lock_table *table, uint32_t slot, bool (*test)(struct span))
-{
-    const struct dentry *dentry = dentry_at(table, slot);
-    char name[LIMIT_NAME_BYTES];
-    chunks_read(&table->chunks, dentry->name, 0, name, dentry->name_len);
-    return test((struct span){name, dentry->name_len});
-}
-
-bool lock_table_is_lockfile_name(const struct lock_table *table, struct span name)
-{
-    (void)table;
-    return lockfile_has_name(name) || lockfile_has_bare_name(name);
-}
-
-bool lock_table__has_lockfile_name(const struct lock_table *table, uint32_t slot)
-{
-    return lock_table__is_named(table, slot, lockfile_has_name) ||
-           lock_table__is_named(table, slot, lockfile_has_bare_name);
 }
 
 /* PIDs in lockfiles */
@@ -295,6 +257,5 @@ bool lock_table__is_alias(const struct lock_table *table, uint32_t slot)
 {
     const uint32_t oldest = inode_of_dentry(table, slot)->names.head;
     return dentry_at(table, slot)->holder && !dentry_at(table, oldest)->lockfile.session &&
-           lock_table__is_named(table, oldest, lockfile_has_name) &&
-           !lock_table__has_pid(table, slot);
+           lock_table__has_full_lockfile_name(table, oldest) && !lock_table__has_pid(table, slot);
 }

@@ -180,7 +180,13 @@ int lock_table__expire_lockfiles(struct applying *applying)
         if (dentry_at(table, slot)->lockfile.session != session ||
             lifetime_ms(table, slot) > command->session.silent_ms)
             continue;
-        if (is_in_use(table, inode_of_dentry(table, slot)) && !is_revoked_lockfile(table, slot)) {
+        if (lock_table__outlasts_node(table, slot)) {
+            /* The session can now end. A holder that was only cut off keeps its record, so that it
+             * can still remove the file or write its PID. */
+            lock_table__await_pid(applying->table, slot);
+            names++;
+        } else if (is_in_use(table, inode_of_dentry(table, slot)) &&
+                   !is_revoked_lockfile(table, slot)) {
             lose_lockfile(applying->table, slot);
             names++;
         } else {

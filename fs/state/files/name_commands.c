@@ -38,6 +38,7 @@ static void add_name(struct applying *applying, uint32_t directory, uint32_t ino
     const struct command *command = applying->command;
     struct dentry dentry = {
         .id = applying->table->next_id++, .directory = directory, .inode = inode};
+    dentry.matches_only_pattern = lock_table__matches_only_pattern(applying->table, command->name);
     if (command_can_be_undone(command)) {
         dentry.creator_incarnation = command->incarnation;
         dentry.creator_seq = command->seq;
@@ -107,8 +108,10 @@ bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t 
     /* Only an empty file gets its name back. Data that somebody has removed must not reappear. */
     if (!opened || !lock_table__keeps_former_name(inode) || inode_at(table, opened)->content_len)
         return false;
-    const struct dentry dentry = {
-        .id = table->next_id++, .directory = former->directory, .inode = opened};
+    const struct dentry dentry = {.id = table->next_id++,
+                                  .directory = former->directory,
+                                  .inode = opened,
+                                  .matches_only_pattern = former->matches_only_pattern};
     if (opened == slot) {
         lock_table__drop_dentry(table, inode->former_name);
     } else {
@@ -407,6 +410,7 @@ static void replace(struct applying *applying, uint32_t target, uint32_t inode)
         lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
     list_remove(&table->dentries, in_inode, &inode_at(table, replaced)->names, target);
     dentry->inode = inode;
+    dentry->matches_only_pattern = lock_table__matches_only_pattern(table, applying->command->name);
     /* Keep the inode's names sorted by id, which is the order in which a snapshot restores them.
      * The history records the first name, so that must be the same on every member. */
     uint32_t before = inode_at(table, inode)->names.tail;

@@ -47,7 +47,7 @@ struct event_setting {
     uint32_t place; /* iteration state of event_next_setting(); start with 0 */
     const char *name;
     struct span value;
-    char buffer[TEXT_NUMBER_BYTES + 4];
+    char buffer[LIMIT_LOCKFILE_PATTERNS_BYTES];
 };
 
 /* Whether the command changes the settings of a lock, as opposed to those of the cluster. */

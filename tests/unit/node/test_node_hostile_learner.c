@@ -163,6 +163,7 @@ static void test_claims_and_settings(void)
         {"make a reserved name", EPERM, {COMMAND_MKDIR, .lock = own, .name = NAME("token")}},
         {"set the cluster's TTL", EPERM, {COMMAND_SET_TTL, .cluster.ttl_ms = 60000}},
         {"set `away`", EPERM, {COMMAND_SET_AWAY, .cluster.away_ms = 60000}},
+        {"set `lockfiles`", EPERM, {COMMAND_SET_LOCKFILES, .cluster.lockfiles = {"a*", 2}}},
         {"set `fence`", EPERM, {COMMAND_SET_FENCE, .cluster.fence = FENCE_ALL}},
         {"exempt the root from fencing", EPERM, {COMMAND_SET_FENCE, .lock = LOCK_TABLE_ROOT}},
         {"report a kill under no path",

@@ -2,6 +2,7 @@
  * Tests the files `.lockfs/settings` and `.lockfs/members`, and how a change of the TTL affects
  * holders and waiters (rules A4, C3).
  */
+#include "fs/wire/format.h"
 #include "interleavings.h"
 
 static void expect_text(struct nodes *nodes, uint32_t at, const char *file, const char *expected)
@@ -35,6 +36,36 @@ static int open_as(struct nodes *nodes, uint32_t uid, bool write)
                                 .uid = uid,
                                 .open = {.write = write}};
     return nodes_answer(nodes, A, nodes_ask(nodes, A, open, 7));
+}
+
+static void restart_with_format(struct nodes *nodes, uint32_t at, uint32_t format)
+{
+    nodes_crash(nodes, at, false);
+    nodes_at(nodes, at)->format = format;
+    nodes_start(nodes, at);
+    nodes_run(nodes, 3000);
+}
+
+static void test_lockfiles(void)
+{
+    char line[sizeof "lockfiles " + LIMIT_LOCKFILE_PATTERNS_BYTES + 1] = "lockfiles ";
+    char *list = line + strlen(line);
+    struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
+    nodes_lead(nodes, A);
+    for (uint32_t at = A; at <= C; at++)
+        restart_with_format(nodes, at, FORMAT_LOCKFILE_PATTERNS - (at == C));
+    memset(list, 'a', LIMIT_LOCKFILE_PATTERNS_BYTES);
+    tap_equal(nodes_set(nodes, B, ".lockfs", "settings", line), -EOPNOTSUPP,
+              "patterns are refused while a member is not upgraded");
+    restart_with_format(nodes, C, FORMAT_LOCKFILE_PATTERNS);
+    tap_equal(nodes_set(nodes, B, ".lockfs", "settings", line), 0,
+              "patterns are accepted after the upgrade");
+    tap_ok(has(nodes, B, "settings", line) && has(nodes, B, "events", list),
+           "the settings and the events show the longest list in full");
+    list[LIMIT_LOCKFILE_PATTERNS_BYTES] = 'a';
+    tap_equal(nodes_set(nodes, B, ".lockfs", "settings", line), -EINVAL,
+              "a longer list is refused");
+    nodes_close(nodes);
 }
 
 static void test_settings(void)
@@ -294,6 +325,7 @@ static void test_members(void)
 int main(void)
 {
     test_settings();
+    test_lockfiles();
     test_lengthened_and_shortened();
     test_shortened();
     test_shortened_while_silent();
