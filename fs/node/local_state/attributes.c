@@ -354,7 +354,7 @@ void local__describe_mtime(const struct requests *requests, const struct node_re
 int local__ordinary_attr(const struct requests *requests, uint64_t id, struct node_attr *ret_attr)
 {
     struct inode_view inode;
-    if (!lock_table_get_inode(requests->table, id, &inode))
+    if (!lock_table_get_readable(requests->table, id, &inode))
         return -ESTALE;
     *ret_attr = (struct node_attr){.ino = ino_of_id(id),
                                    .type = local__node_type(inode.type),

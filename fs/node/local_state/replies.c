@@ -67,7 +67,7 @@ static int open_handle(struct requests *requests, const struct node_request *req
 {
     char buffer[INODE_LOCK_NAME_BYTES];
     struct inode_view inode;
-    if (!lock_table_get_inode(requests->table, id, &inode))
+    if (!lock_table_get_readable(requests->table, id, &inode))
         return -ESTALE;
     const struct span text = inode_lock_name(inode.lock_number, buffer);
     const bool is_directory = request->op == NODE_OP_OPENDIR;
@@ -102,6 +102,11 @@ int local__reply_ordinary(struct requests *requests, const struct node_request *
                                        : creates ? NODE_REPLY_CREATED
                                                  : NODE_REPLY_ENTRY,
                                .inode = id | TREE_ORDINARY};
+    /* An expired lockfile can only be opened for reading, and its creation must not be reported as
+     * a success. After ESTALE the kernel looks the name up again. */
+    if ((!opens || request->open.write) &&
+        !lock_table_get_inode(requests->table, id, &(struct inode_view){.id = 0}))
+        return -ESTALE;
     if (request->op == NODE_OP_LOOKUP)
         reply.inode = local__note_lookup(requests, request, id);
     int error = opens ? 0 : local__ordinary_attr(requests, id, &reply.attr);

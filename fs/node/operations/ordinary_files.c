@@ -24,9 +24,10 @@ static int read_content(struct requests *requests, uint32_t slot, uint64_t id, u
                         uint32_t size)
 {
     struct inode_view inode;
-    if (!lock_table_get_inode(requests->table, id, &inode))
+    if (!lock_table_get_readable(requests->table, id, &inode))
         return -ESTALE;
-    const size_t len = lock_table_read_inode(requests->table, id, offset, requests->data, size);
+    const size_t len =
+        lock_table_read_inode(requests->table, inode.id, offset, requests->data, size);
     return local__reply_data(requests, slot, (struct span){requests->data, len});
 }
 

@@ -20,7 +20,7 @@ static bool find_ordinary(const struct requests *requests, const struct node_req
                           struct inode_view *ret_file)
 {
     return request->inode & TREE_ORDINARY &&
-           lock_table_get_inode(requests->table, tree_ordinary_id(request->inode), ret_file);
+           lock_table_get_readable(requests->table, tree_ordinary_id(request->inode), ret_file);
 }
 
 static int newest_claim(const struct requests *requests, uint64_t lock, struct span name,

@@ -65,6 +65,16 @@ void lock_table__set_lock_number(struct lock_table *table, uint32_t slot, uint64
         index_add(&table->inodes_by_inherited_lock, hash_number(inode->inherited_lock), slot);
 }
 
+void lock_table__set_former_id(struct lock_table *table, uint32_t slot, uint64_t id)
+{
+    struct inode *inode = inode_at(table, slot);
+    if (inode->former_id)
+        index_remove(&table->inodes_by_former_id, hash_number(inode->former_id), slot);
+    inode->former_id = id;
+    if (id)
+        index_add(&table->inodes_by_former_id, hash_number(id), slot);
+}
+
 uint32_t lock_table__make_inode(struct lock_table *table, uint64_t id)
 {
     const uint32_t slot = slab_take(&table->inodes);
@@ -258,6 +268,20 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
         .is_for_manual_claim =
             inode->role != ROLE_NONE && inode->mode & MODE_STICKY && !inode->content_len,
     };
+    return true;
+}
+
+bool lock_table_get_readable(const struct lock_table *table, uint64_t id,
+                             struct inode_view *ret_view)
+{
+    if (lock_table_get_inode(table, id, ret_view))
+        return true;
+    const uint32_t slot =
+        index_find(&table->inodes_by_former_id, offsetof(struct inode, former_id), id);
+    if (!lock_table_get_inode(table, inode_at(table, slot)->id, ret_view))
+        return false;
+    ret_view->lock_number = id;
+    ret_view->parent = ret_view->links = 0;
     return true;
 }
 

@@ -69,6 +69,11 @@ struct dentry_view {
 
 /* The queries with a `ret_view` return false and leave it unchanged if the item does not exist. */
 bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct inode_view *ret_view);
+/* Like lock_table_get_inode(), but also finds an inode by the id that it had before lockfs removed
+ * its name (rule C19). The view then has the new id, no links, and a lock number that cannot be
+ * locked. */
+bool lock_table_get_readable(const struct lock_table *table, uint64_t id,
+                             struct inode_view *ret_view);
 bool lock_table_get_dentry(const struct lock_table *table, uint64_t id,
                            struct dentry_view *ret_view);
 /* Gets the current inode for a name from inode_lock_name(). If a file was unlinked and recreated,

@@ -60,10 +60,10 @@ static void set_aside(struct applying *applying, uint32_t slot, enum effect_caus
     lock_table__forget_creator(table, slot);
     lock_table__rename_dentry(table, slot, name);
     lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
-    lock_table__renumber_inode(table, dentry->inode);
+    lock_table__renumber_inode(applying, dentry->inode);
     for (slot = inode_at(table, dentry->inode)->dentries.head; slot;
          slot = dentry_at(table, slot)->siblings.next)
-        lock_table__renumber_inode(table, dentry_at(table, slot)->inode);
+        lock_table__renumber_inode(applying, dentry_at(table, slot)->inode);
 }
 
 static bool has_half(const struct lock_table *table, uint32_t account, enum table_pool pool)

@@ -132,12 +132,17 @@ void lock_table__unlink_if_sticky(struct applying *applying, uint32_t slot)
         remove_name(applying, inode->names.head, true);
 }
 
-void lock_table__renumber_inode(struct lock_table *table, uint32_t inode)
+void lock_table__renumber_inode(struct applying *applying, uint32_t inode)
 {
+    struct lock_table *table = applying->table;
+    const uint64_t former_id = inode_at(table, inode)->id;
     /* Claims refer to the inode by its id, so a locked inode keeps the id. */
     if (lock_table__locks_of(table, inode_at(table, inode)))
         return;
-    lock_table__report_name(table, NAME_REMOVED, inode_at(table, inode)->id);
+    lock_table__report_name(table, NAME_REMOVED, former_id);
+    /* One command may remove several names of the inode. No descriptor has the ids in between. */
+    if (former_id < applying->first_id && lock_table_has_format(table, FORMAT_FORMER_IDS))
+        lock_table__set_former_id(table, inode, former_id);
     lock_table__set_lock_number(table, inode, 0, inode_at(table, inode)->role);
     const uint64_t id = lock_table__new_inode_id(table);
     index_remove(&table->inodes_by_id, inode_at(table, inode)->by_id.hash, inode);
@@ -156,7 +161,7 @@ void lock_table__withdraw_name(struct applying *applying, uint32_t slot)
      * file of this name (rule C22). */
     remove_name(applying, slot,
                 lock_table__locks_of(table, file) && lock_table__keeps_former_name(file));
-    lock_table__renumber_inode(table, inode);
+    lock_table__renumber_inode(applying, inode);
 }
 
 /* The commands. The kernel has checked the caller's permissions, but against the inodes that it

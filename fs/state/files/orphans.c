@@ -57,6 +57,7 @@ void lock_table__end_inode(struct lock_table *table, uint32_t slot)
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, 0);
     lock_table__set_lock_number(table, slot, 0, ROLE_NONE);
+    lock_table__set_former_id(table, slot, 0);
     index_remove(&table->inodes_by_id, lock_table__id_hash(inode->id), slot);
     slab_give(&table->inodes, slot);
 }

@@ -267,7 +267,7 @@ static bool is_inode(const struct lock_table *table, const struct inode *inode, 
         (lock && (lock_at(table, lock)->release != RELEASE_NEVER || inode->type != FILE_DIRECTORY ||
                   !inode->links)))
         return false;
-    return inode->id && inode->id < table->next_id && inode->lock &&
+    return inode->former_id < inode->id && inode->id < table->next_id && inode->lock &&
            inode->last_use < table->next_id && !lock_table__inode(table, inode->id) &&
            has_valid_role(table, inode) && (inode->type != FILE_DIRECTORY || inode->links <= 1) &&
            size <= inode_size_max(inode->type) && all.files < table->limits.files &&
@@ -280,6 +280,7 @@ static void put_inode(struct lock_table *table, const struct saved *saved)
     const uint32_t slot = lock_table__make_inode(table, saved->inode.id);
     struct inode *inode = inode_at(table, slot);
     lock_table__set_lock_number(table, slot, saved->inode.inherited_lock, saved->inode.role);
+    lock_table__set_former_id(table, slot, saved->inode.former_id);
     saved_copy(PART_INODES, saved, false, inode);
     lock_table__set_size(table, inode, saved->size);
     /* Which list the inode belongs in depends on whether it has claims. Those are counted only

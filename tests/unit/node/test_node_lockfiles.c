@@ -93,6 +93,31 @@ static void check_goes(struct nodes *nodes, uint64_t after_ms, const char *when)
     nodes_close(nodes);
 }
 
+/* The kernel has looked up two lockfiles, which expire before its next request. */
+static void test_expiry_after_lookup(void)
+{
+    struct nodes *nodes = begin();
+    const struct node_reply *reply;
+    struct node_request symlink = named(nodes, N, NODE_OP_SYMLINK, "s.lock");
+    symlink.symlink.target = span_of("7");
+    ask(nodes, N, symlink, CREATOR, &reply);
+    const struct node_request readlink = {.op = NODE_OP_READLINK, .inode = reply->inode};
+    ask(nodes, C, named(nodes, C, NODE_OP_LOOKUP, "j.lock"), OTHER, &reply);
+    struct node_request request = {.op = NODE_OP_GETATTR, .inode = reply->inode};
+    nodes_cut(nodes, N);
+    nodes_run(nodes, DOWNTIME_MS + SLACK_MS);
+    tap_ok(!ask(nodes, C, request, OTHER, &reply) && !reply->attr.nlink && reply->attr.size == 2,
+           "stat shows an expired lockfile without links");
+    tap_ok(lookup(nodes, "s.lock") == -ENOENT && !ask(nodes, C, readlink, OTHER, NULL),
+           "an expired symbolic link can be read");
+    request.op = NODE_OP_OPEN;
+    tap_equal(ask(nodes, C, request, OTHER, NULL), 0, "an expired lockfile opens for reading");
+    request.open.write = true;
+    tap_equal(ask(nodes, C, request, OTHER, NULL), -ESTALE,
+              "an open for writing makes the kernel look the name up again");
+    nodes_close(nodes);
+}
+
 static void test_node_down(void)
 {
     struct nodes *nodes = begin();
@@ -339,6 +364,7 @@ int main(void)
     test_like_liblockfile();
     test_default_directory();
     test_node_down();
+    test_expiry_after_lookup();
     test_longer(".ttl", 40000 + 15000);
     test_longer(".delay", NODES_TTL_MS + 40000);
     test_new_leader();

@@ -249,6 +249,8 @@ static void test_undo(const char *what, enum use use)
               "an undo %s a name that is %s", use == UNUSED ? "removes" : "leaves", what);
     if (use == UNUSED)
         tap_equal(say(2, use_of(inode, BY_FLOCK)), -ESTALE, "an undone file cannot be locked");
+    tap_ok(lock_table_get_readable(fixture->table, inode, &(struct inode_view){.id = 0}),
+           "an undone file can be read");
 }
 
 /* Another node has made the name since the kernel looked. */

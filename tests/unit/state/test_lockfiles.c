@@ -196,7 +196,7 @@ static void test_expiry_of_several_names(void)
     tap_equal(root_flock(linked, 1), -ESTALE, "a linked lockfile cannot be locked by its old id");
     tap_ok(!root_find("files/d.lock") && !count_lockfiles() && !root_stat(directory).id,
            "a directory expires with the files in it");
-    tap_ok(!root_stat(within).id, "no old descriptor reaches a file in an expired directory");
+    tap_ok(!root_stat(within).id, "a file in an expired directory gets a new id");
 }
 
 static void set_on_files(struct command command)
