@@ -91,6 +91,24 @@ def jobs_and_manual_claims(one, two, three):
     t.ok(three.says("ops loses the manual claim"), "the log has the break of a manual claim")
 
 
+def refusals(one, two, three):
+    holder = one.agent()
+    for name in "held.pid", "moved.pid":
+        holder.put(one.path("files", name), "%d\n" % holder.pid, t.CLAIM)
+    for node in two, three, two, three:
+        sh(node, "cd %s; dash -c 'echo $$ >held.pid'; echo 7 | tee -a held.pid; : >new; mv new moved.pid" % node.path("files"))
+    for node in one, two, three:
+        lines = sh(node, "lockfs log --json " + node.path("files")).stdout.splitlines()
+        t.same([(event["by_node"], event["by_command"], os.path.basename(event["path"]))
+                for event in map(json.loads, lines) if event["event"] == "refused"],
+               [(by, *what) for by in ("node2", "node3") for what in (("dash", "held.pid"), ("tee", "held.pid"), ("mv", "moved.pid"))],
+               node.name + " shows each refused program once for each node")
+    text = sh(one, "lockfs log " + one.path("files", "held.pid")).stdout
+    t.ok("REFUSED" in text and "files/held.pid: a write by dash (root on node2, PID " in text, "the log names a refused writer")
+    for name in "held.pid", "moved.pid":
+        holder.unlink(one.path("files", name))
+
+
 def flood(one, three):
     """A user breaks his own lockfiles."""
     def broken_by(uid):
@@ -172,6 +190,7 @@ def test():
     cluster.start(one, two, three)
     breaks(one, two, three)
     jobs_and_manual_claims(one, two, three)
+    refusals(one, two, three)
     flood(one, three)
     permissions(one, two)
     reading(one, two)

@@ -346,8 +346,10 @@ static void op_write(fuse_req_t request, fuse_ino_t inode, const char *data, siz
     const struct node_needs needs = needs_of(io, &event.request);
     /* Identify the writing process if the node needs facts about it, or if it writes to a control
      * file. Such a write may change a setting or a member, and the cluster's history records which
-     * process did that. */
-    if ((tree_is_control(inode) && tree_control(inode) != CONTROL_TOKEN) || needs.ancestors ||
+     * process did that. It also records who was refused a lockfile, which any small file may have
+     * become by the time the write is applied. */
+    if ((tree_is_control(inode) && tree_control(inode) != CONTROL_TOKEN) ||
+        (inode & TREE_ORDINARY && offset <= LIMIT_LOCKFILE_BYTES) || needs.ancestors ||
         needs.pid_namespace)
         identify(request, &event.request.process);
     submit_with(request, &event, &needs, 0);

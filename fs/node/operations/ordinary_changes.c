@@ -307,6 +307,7 @@ int operations__change_ordinary(struct requests *requests, const struct node_req
         command.handle = local__holder_of_moved(requests, request);
     if (local__refuses_claims(requests) && adds_holder(requests, request, &command))
         return -ENOLCK;
+    inflight__name_caller(request, &command); /* for the history, if the change is refused */
     if (request->op == NODE_OP_WRITE)
         return write_file(requests, request, &command);
     const int error = describe(requests, request, &command);

@@ -505,6 +505,39 @@ static int change_name(struct applying *applying, uint32_t *ret_inode)
     }
 }
 
+/* Records a failed command in the history if it was refused a lockfile that it tried to write,
+ * truncate or replace. Its script may ignore the error, and run beside the holder (rule C26). */
+static void record_if_refused(const struct applying *applying, int error)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const uint32_t slot = lock_table__inode(table, command->inode);
+    const struct inode *inode = inode_at(table, slot);
+    const bool writes = command->type == COMMAND_FILE_WRITE;
+    uint32_t name = 0;
+    if (!slot || (error != -EBUSY && error != -ESTALE))
+        return;
+    if (writes && !inode->links && command->file.holder.number) {
+        /* Only the root remembers the name of an unlinked file (rule C22). */
+        const struct inode *current =
+            inode_at(table, lock_table__current_inode(table, lock_number_of(inode)));
+        name = current->former_name ? current->former_name : current->names.head;
+        history__record_refusal(table, inode->lock, name, CAUSE_UNLINKED);
+        return;
+    }
+    if (writes ||
+        (command->type == COMMAND_FILE_SETATTR && command->file.set.attributes & ATTRIBUTE_SIZE)) {
+        name = inode->names.head;
+        while (name && !lock_table__is_name_protected(applying, name))
+            name = dentry_at(table, name)->in_inode.next;
+    } else if (command->type == COMMAND_FILE_RENAME ||
+               (command->type == COMMAND_FILE_CREATE && command->file.truncates)) {
+        name = lock_table__dentry(table, slot, command->name);
+    }
+    if (name && lock_table__is_name_protected(applying, name))
+        history__record_refusal(table, inode->lock, name, CAUSE_NONE);
+}
+
 int lock_table__change_file(struct applying *applying)
 {
     const enum command_type type = applying->command->type;
@@ -516,6 +549,8 @@ int lock_table__change_file(struct applying *applying)
                                                : change_name(applying, &inode);
     if (!error && inode)
         applying->result.inode = inode_at(applying->table, inode)->id;
+    if (error)
+        record_if_refused(applying, error);
     return error;
 }
 

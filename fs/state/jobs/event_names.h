@@ -28,6 +28,7 @@ enum event_type {
     EVENT_KILLED,
     EVENT_RESUMED,
     EVENT_SPARED,
+    EVENT_REFUSED,
     EVENT_TYPES,
 };
 

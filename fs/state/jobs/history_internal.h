@@ -14,6 +14,8 @@
 #include "history.h"
 
 enum { HISTORY_LANES = 16, HISTORY_TEXT_HEAD_BYTES = 3 };
+/* The lane of the notable events for refused writes. Its number is free because runs are plain. */
+enum { HISTORY_LANE_REFUSALS = EVENT_RAN };
 
 /* The class, source and lane in which an event is stored. */
 struct history_place {
@@ -82,6 +84,10 @@ void history__lay_out(struct history *history, struct arena *arena, uint32_t pag
  * next sequence number. */
 void history__append(struct history *history, const struct history_place *place,
                      struct history_head *head, struct span texts);
+/* Visits the events of one lane, beginning with its newest page. Returns false if `visit` has
+ * stopped the walk. */
+bool history__walk_lane(const struct history *history, const struct history_place *place,
+                        history_visitor *visit, void *context);
 /* Adds a page of a snapshot. Returns false if it is not valid, or if there is no room for it. */
 bool history__restore_page(struct history *history, const struct history_place *place, uint64_t day,
                            struct span bytes);
@@ -97,6 +103,10 @@ void history__record_result(struct lock_table *table, const struct command_resul
                             const struct member_view *member);
 /* Records that a dentry has become a lockfile (with CAUSE_NONE), or is about to stop being one. */
 void history__record_lockfile(struct lock_table *table, uint32_t slot, enum effect_cause cause);
+/* Records that the command was not allowed to write a lockfile below the directory for files
+ * `lock`. `slot` is the file's dentry, or 0 if its name is no longer known. */
+void history__record_refusal(struct lock_table *table, uint64_t lock, uint32_t slot,
+                             enum effect_cause cause);
 void history__record_restore(struct lock_table *table, int64_t backup_ms, int64_t wall_ms);
 
 #endif

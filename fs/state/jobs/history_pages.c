@@ -75,12 +75,18 @@ static uint32_t add_page(struct history *history, const struct history_place *pl
     return slot;
 }
 
+static bool is_for_refusals(const struct history_place *place)
+{
+    return place->kind == HISTORY_NOTABLE && place->lane == HISTORY_LANE_REFUSALS;
+}
+
 static void drop_page(struct history *history, uint32_t slot)
 {
     const struct history_page *page = history_page_at(history, slot);
     const enum history_class kind = page->place.kind;
     struct history_source *source = source_at(history, page->source);
-    if (page->last_seq > history->classes[kind].dropped_seq) {
+    /* Refusals are only sampled, so the history counts as complete without them. */
+    if (page->last_seq > history->classes[kind].dropped_seq && !is_for_refusals(&page->place)) {
         history->classes[kind].dropped_seq = page->last_seq;
         history->classes[kind].dropped_ms = page->last_ms;
     }
@@ -124,12 +130,15 @@ static uint32_t page_to_drop(const struct history *history, enum history_class k
 }
 
 /* Drops a page if necessary. A lane of plain events may use at most a quarter of that class's
- * pages, so that one busy lock does not fill the history and inflate every snapshot. */
+ * pages, so that one busy lock does not fill the history and inflate every snapshot. A lane of
+ * refusals is shorter still, since each refusal searches it. */
 static void make_room(struct history *history, const struct history_place *place)
 {
     const struct history_source *source = source_at(history, find_source(history, place));
     const uint32_t pages_max = history->classes[place->kind].pages_max;
-    if (place->kind == HISTORY_PLAIN && 4 * source->lanes[place->lane].count >= pages_max)
+    const uint32_t count = source->lanes[place->lane].count;
+    if ((place->kind == HISTORY_PLAIN && 4 * count >= pages_max) ||
+        (is_for_refusals(place) && count >= LIMIT_HISTORY_REFUSAL_PAGES))
         drop_page(history, source->lanes[place->lane].pages.head);
     else if (history->classes[place->kind].pages_count == pages_max)
         drop_page(history, page_to_drop(history, place->kind));
@@ -272,6 +281,22 @@ bool history__restore_page(struct history *history, const struct history_place *
         page->last_ms = event.head.time_ms;
     }
     memcpy(history_bytes_at(history, slot), bytes.data, bytes.len);
+    return true;
+}
+
+bool history__walk_lane(const struct history *history, const struct history_place *place,
+                        history_visitor *visit, void *context)
+{
+    uint32_t slot = source_at(history, find_source(history, place))->lanes[place->lane].pages.tail;
+    for (; slot; slot = history_page_at(history, slot)->in_lane.prev) {
+        const char *bytes = history_bytes_at(history, slot);
+        const size_t used = history_page_at(history, slot)->used;
+        struct history_event event;
+        for (size_t at = 0; decode((struct span){bytes + at, used - at}, &event);
+             at += event.head.bytes)
+            if (!visit(context, &event))
+                return false;
+    }
     return true;
 }
 
