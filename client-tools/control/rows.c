@@ -123,6 +123,7 @@ static void take_word(struct row *row, char *word)
         row->standby = row->standby || strcmp(key, "standby") == 0;
         row->expired = row->expired || strcmp(key, "expired") == 0;
         row->ended = row->ended || strcmp(key, "ended") == 0;
+        row->unfenced = row->unfenced || strcmp(key, "unfenced") == 0;
         return;
     }
     field_make_readable(word);
@@ -497,6 +498,8 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
                 json_number_or_string(json, column_names[column], field);
         }
         print_names_json(json, row);
+        if (row->unfenced)
+            json_literal(json, "unfenced", "true");
         if (row->deadlock)
             json_literal(json, "deadlock", "true");
         if (row->standby)

@@ -63,6 +63,7 @@ struct row {
     bool standby;                /* a waiter that is expected to wait for a long time */
     bool expired;                /* a claim whose node has been down for longer than the TTL */
     bool ended;                  /* the holder's process has exited */
+    bool unfenced;               /* a lockfile whose holder would not be paused in a network cut */
     size_t openers_count;
     char (*openers)[40];       /* if `ended`: local processes with the file open */
     struct forecast *forecast; /* what fencing would stop; NULL before forecast_make() */

@@ -21,8 +21,9 @@ const struct syntax ls_syntax = {
     .usage = "Usage: lockfs ls [--json] [PATH]\n"
              "List the locks below PATH with their holders, one per line: lock directories,\n"
              "lockfiles, and files that are locked or waited for. PATH defaults to the mount.\n"
-             "A lockfile is marked if the process whose PID it contains has exited. If PATH is\n"
-             "any other file, show which node created it.\n",
+             "A lockfile is marked if the process whose PID it contains has exited, or if its\n"
+             "holder would not be paused in a network cut. If PATH is any other file, show\n"
+             "which node created it.\n",
     .options = option_rows,
     .notes = "Unprintable characters are shown as \\ooo, except in a lock's path in JSON.\n"
              "\n"
@@ -99,7 +100,10 @@ static void print_lock(struct listing *listing, const char *path, const struct r
     }
     rows_describe(holders, waiters, presence, text, sizeof text);
     print_path(path);
-    printf(": %s\n", text);
+    bool unfenced = false;
+    for (size_t i = 0; i < holders->count; i++)
+        unfenced = unfenced || holders->rows[i].unfenced;
+    printf(": %s%s\n", text, unfenced ? "; unfenced: would not be paused in a network cut" : "");
 }
 
 /* Prints the files at and below the lock path that have holders or waiters, and returns their

@@ -118,7 +118,9 @@ void control__add_lockfile(const struct rendering *file, struct text *line,
     add_user_and_age(requests, line, view->uid, view->stamp_ms);
     add_file(file, line, (struct span){view->path, view->path_len});
     add_command(line, &view->process, (struct span){NULL, 0});
-    text_string(line, view->has_ended ? " ended\n" : "\n");
+    const bool is_fenced = view->is_fenced && (view->node != requests->step->config.id ||
+                                               requests->step->config.has_fencer);
+    text_string(line, view->has_ended ? " ended\n" : is_fenced ? "\n" : " unfenced\n");
 }
 
 /* Estimates the remaining time of a manual claim. The lock table has the time that was left at the

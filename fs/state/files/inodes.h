@@ -112,6 +112,7 @@ struct lockfile_view {
     int64_t stamp_ms;
     struct process process; /* the process whose PID is in the file, or else its creator */
     bool has_pid;
+    bool is_fenced; /* its holder is paused before the lockfile expires (rule C30) */
     bool has_ended; /* the file contains a PID, and that process has exited */
     size_t path_len;
     char path[LIMIT_PATH_BYTES]; /* relative to the top directory */

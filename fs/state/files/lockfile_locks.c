@@ -84,6 +84,7 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
         ret_view->stamp_ms = dentry->lockfile.stamp_ms;
         ret_view->process = dentry->lockfile.process;
         ret_view->has_pid = lock_table__has_pid(table, slot);
+        ret_view->is_fenced = lock_table__is_fenced(table, slot);
         ret_view->has_ended = holder_at(table, dentry->holder)->state == HOLDER_ENDED;
         return true;
     }
