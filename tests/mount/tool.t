@@ -593,6 +593,32 @@ def many_ended_lockfiles(node):
         lockfs("break", path)
 
 
+def unfenced_lockfiles(node):
+    holder, path = t.Agent(), node.path("files", "marked.lock")
+    for fence, content, marked in ("off", holder.pid, True), ("on", "", True), ("on", holder.pid, False):
+        holder.put(node.path("files", ".fence"), fence)
+        holder.put(path, str(content), t.CLAIM)
+        t.same(("; unfenced: " in lockfs("ls", path).stdout,
+                json.loads(lockfs("ls", "--json", path).stdout)[0]["holders"][0].get("unfenced", False)), (marked, marked),
+               "ls %s a lockfile %s a PID under fence %s" % ("marks" if marked else "does not mark", "with" if content else "without", fence))
+        holder.unlink(path)
+
+
+def broken_lockfile(node):
+    path = node.path("files", "read.lock")
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
+    os.write(fd, b"mine")
+    lockfs("break", path)
+    t.same((os.pread(fd, 9, 0), os.fstat(fd).st_nlink), (b"mine", 0), "a broken lockfile can be read through a descriptor")
+    reopened = os.open("/proc/self/fd/%d" % fd, os.O_RDONLY)
+    t.fails("ESTALE", "writing a broken lockfile", os.write, fd, b"x")
+    t.fails("ESTALE", "touching a broken lockfile", os.utime, fd)
+    t.fails("ESTALE", "locking a broken lockfile", t.flock, fd, t.EXCLUSIVE)
+    t.fails("ESTALE", "locking a broken lockfile that was opened again", t.flock, reopened, t.EXCLUSIVE)
+    os.close(reopened)
+    os.close(fd)
+
+
 def ended_lockfiles(node):
     """A script has ended without removing its lockfile."""
     nobody = t.Agent(uid=65534)
@@ -727,7 +753,7 @@ def test():
     node = t.Node().start()
     for part in (helps, suggestions, wrong_usage, elsewhere, dead, hangs, status, reserved, token_and_check, create,
                  set_settings, release, break_lock, wait, ls, ended_holder, living_holder, lockfiles,
-                 ended_lockfiles, many_ended_lockfiles, ordinary_names,
+                 ended_lockfiles, many_ended_lockfiles, unfenced_lockfiles, broken_lockfile, ordinary_names,
                  installs):
         t.note(part.__name__)
         part(node)
