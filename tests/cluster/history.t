@@ -109,6 +109,17 @@ def refusals(one, two, three):
         holder.unlink(one.path("files", name))
 
 
+def refusal_after_removal(one, two):
+    writer = one.agent()
+    for name, shown in ("gone.pid", "/gone.pid"), ("files/gone.pid", "/files"):
+        fd = writer.open(one.path(name), os.O_WRONLY | os.O_CREAT)
+        two.eye().unlink(two.path(name))
+        t.fails("ESTALE", "writing one's PID into the removed " + name, writer.write, fd, b"%d\n" % writer.pid)
+        t.ok(has(history(two), event="refused", cause="unlinked", path=shown, by_pid=str(writer.pid)),
+             "the history has the refused write to the removed " + name)
+    writer.kill()
+
+
 def flood(one, three):
     """A user breaks his own lockfiles."""
     def broken_by(uid):
@@ -191,6 +202,7 @@ def test():
     breaks(one, two, three)
     jobs_and_manual_claims(one, two, three)
     refusals(one, two, three)
+    refusal_after_removal(one, two)
     flood(one, three)
     permissions(one, two)
     reading(one, two)
