@@ -69,6 +69,31 @@ def lockfile_script(machines):
     first.run("lockfs break /locks/job.lock; " + start, "lockfs break lets the script run again")
 
 
+def existing_script(machines):
+    script, wrappers = documents.examples("An existing script")
+    flock, run, wait_all = wrappers.splitlines()
+    first, second = machines[:2]
+    careful = re.sub(r"(?m)^echo .*", r"\g<0> || exit", script)
+    daemon = 'start-stop-daemon --start --background --chdir "$PWD" --make-pidfile --pidfile "$PIDFILE" --startas "$PWD/job.sh"\n'
+    shared, local = "/locks/files/old.pid", "$PWD/$HOSTNAME.pid"
+    cases = (("the old script with its file in lockfs", script, shared, "./old.sh", 1, 2),
+             ("the old script with '|| exit'", careful, shared, "./old.sh", 1, 1),
+             ("the old script behind flock", script, local, flock, 1, 1),
+             ("the old script behind lockfs run", script, local, run, 75, 1),
+             ("a daemon behind --wait-all", daemon, local, wait_all, 75, 1))
+    for number, (label, text, file, line, status, jobs) in enumerate(cases):
+        home = installed.folder_with("existing%d" % number, old="#!/bin/bash\n" + text,
+                                     job='#!/bin/sh\necho >>ran; until [ -e "$END" ]; do sleep 0.05; done\n')
+        start = "cd %s; PIDFILE=%s END=%%s %s" % (home, file, line)
+        first.agent.begin("run_script", first.root, start % "end")
+        t.wait_until(lambda: os.path.exists(home + "/ran"))
+        t.same((second.status(start % "ran"), t.cat(home + "/ran").count("\n")), (status, jobs),
+               "%s runs on %d of two machines, and exits with %d on the second" % (label, jobs, status))
+        c.touch(home + "/end")
+        t.same(first.agent.finish()[0], 0, label + " succeeds on the first machine")
+        t.ok(t.comes_true(lambda: second.status(start % "ran") == 0), label + " succeeds on the second machine afterwards")
+
+
 def python_program(machines):
     program = documents.example("A lock in Python")
     home = installed.folder_with("python")
@@ -103,6 +128,7 @@ def test():
     installed.Session("docs/concepts.md", machines).play_page()
     crontab(machines)
     care_of_a_job(machines[0])
+    existing_script(machines)
     lockfile_script(machines)
     python_program(machines)
     short_recipes(machines[0])
