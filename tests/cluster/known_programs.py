@@ -148,11 +148,33 @@ mkfifo "$SAYS.pipe" && { $HOLD >"$SAYS.pipe" & } && $IMPATIENT xauth -f "$F" sou
 kill $!
 """
 
+# efax talks to its modem only when it has the lock. A child process plays the modem.
+EFAX = r"""
+exec /usr/bin/python3 -c 'import os, signal, threading
+modem, line = os.openpty()
+efax = os.getpid()
+if os.fork():
+    os.set_inheritable(line, True)
+    os.execlp("efax", "efax", "-d", os.ttyname(line), "-x", "/LCK..".join(os.path.split(os.environ["F"])), "-o1", "-w")
+os.close(line)
+os.read(modem, 1)
+threading.Thread(target=lambda: (os.system(os.environ["HOLD"]), os.kill(efax, signal.SIGTERM))).start()
+while True:
+    if b"\r" in os.read(modem, 100):
+        os.write(modem, b"\r\nOK\r\n")'
+"""
+
+MRTG = r"""
+mkdir "$SAYS.work" && printf 'WorkDir: %s\nTarget[a]: `%s`\nMaxBytes[a]: 1\nTitle[a]: a\n' "$SAYS.work" "$HOLD" >"$SAYS.cfg" &&
+LANG=C exec mrtg --lock-file "$F" --confcache-file "$SAYS.ok" "$SAYS.cfg"
+"""
+
 NAMES = [
     p.Way("Celery", python("celery.platforms", "lock = celery.platforms.create_pidlock(F)", ""),
           suffix=".pid"),
     p.Way("dotlockfile", 'dotlockfile -r 0 -l "$F" && exec $HOLD', 'dotlockfile -u "$F"'),
     p.Way("dotlockfile -p", 'dotlockfile -p -r 0 -l "$F" && $HOLD && dotlockfile -u "$F"; exit'),
+    p.Way("efax", EFAX, suffix="", atomic=False),
     p.Way("flufl.lock", python("flufl.lock", "lock = flufl.lock.Lock(F, 3600); lock.lock(0)",
                                "lock.unlock()")),
     p.Way("LinkLockFile", python("lockfile.linklockfile",
@@ -165,6 +187,7 @@ NAMES = [
     p.Way("lockfile-create", 'lockfile-create -r 0 -l "$F" && exec $HOLD',
           'lockfile-check -l "$F" && lockfile-touch -o -l "$F" && lockfile-remove -l "$F"'),
     p.Way("mailbox", python("mailbox", "lock = mailbox.mbox(F); lock.lock()", "lock.close()"), suffix=""),
+    p.Way("MRTG", MRTG, suffix=".cfg_l"),
     *(p.Way("noclobber", NOCLOBBER, REMOVE, form="in " + shell, shell=shell)
       for shell in ("bash", "dash", "mksh", "zsh")),
     p.Way("noclobber", "exec busybox sh -c '%s'" % NOCLOBBER, REMOVE, form="in busybox"),
@@ -178,6 +201,8 @@ NAMES = [
     p.Way("File::NFSLock", perl("File::NFSLock", '$lock = File::NFSLock->new($F, "NONBLOCKING")')),
     p.Way("rlock", 'exec rlock --retries=0 --poll_retries=1 --max_age=nil "$F" -- $HOLD'),
     p.Way("rsnapshot", RSNAPSHOT, suffix=".pid"),
+    p.Way("start-stop-daemon -m", 'exec start-stop-daemon --start --make-pidfile --pidfile "$F" --startas $HOLD',
+          suffix=".pid"),
     p.Way("xauth", XAUTH, suffix=""),
     # These two look for the file before they create it: findings/lockfile-simple-root.sh.
     p.Way("LockFile::Simple", perl("LockFile::Simple", "$lock = LockFile::Simple->make->trylock($F)",
@@ -225,19 +250,39 @@ HG = 'exec hg -R "$F" --config ui.timeout=0 --config hooks.pretxnopen=$HOLD book
 
 SEM = 'PARALLEL_HOME=$F exec sem --will-cite --fg --semaphore-timeout -2 --id one $HOLD'
 
+# dehydrated has its lock when it first calls its certificate authority, for which a false curl stands in.
+DEHYDRATED = r"""
+mkdir "$SAYS.bin" && printf '#!/bin/sh\n[ "$1" != -V ] || exec echo curl 7\n%s\nexit 1\n' "$HOLD" >"$SAYS.bin/curl" &&
+chmod +x "$SAYS.bin/curl" && echo "BASEDIR=$F CA=http://localhost" >"$SAYS.conf" &&
+PATH=$SAYS.bin:$PATH exec dehydrated --config "$SAYS.conf" --register
+"""
+
+LOCK_DIR = """
+exec lua5.4 -e 'lock = assert(require("lfs").lock_dir(os.getenv("F"))); os.execute(os.getenv("HOLD")); lock:free()'
+"""
+
+REPREPRO = r"""
+mkdir -p "$SAYS.repo/conf" &&
+printf 'Codename: a\nArchitectures: amd64\nComponents: main\nDebIndices: Packages . %s\n' "$HOLD" >"$SAYS.repo/conf/distributions" &&
+exec reprepro --basedir "$SAYS.repo" --dbdir "$F" export
+"""
+
 FOLDER = {"prepare": 'mkdir "$F"', "suffix": ""}
 
 DIRECTORIES = [
     p.Way("apt-get", APT, **FOLDER),
     p.Way("borg", borg(True), **FOLDER),
     p.Way("cvs", CVS, **FOLDER),
+    p.Way("dehydrated", DEHYDRATED, **FOLDER),
     p.Way("git", GIT, prepare='git init --template= "$F"', suffix=""),
     p.Way("hg", HG, prepare='hg init "$F"', suffix=""),
+    p.Way("Lua lfs.lock_dir", LOCK_DIR, **FOLDER),
     p.Way("mkdir", 'mkdir "$F" && exec $HOLD', 'rmdir "$F"'),
     p.Way("mkdir", 'mkdir "$F" && echo $$ >"$F/pid" && exec $HOLD', 'rm -r "$F"', form="with a pid file"),
     p.Way("MkdirLockFile", python("lockfile.mkdirlockfile",
                                   "lock = lockfile.mkdirlockfile.MkdirLockFile(F); lock.acquire(0)")),
     p.Way("proper-lockfile", PROPER_LOCKFILE),
+    p.Way("reprepro", REPREPRO, **FOLDER),
     p.Way("sem", SEM, **FOLDER),
     p.Way("Symfony", SYMFONY, **FOLDER),
 ]

@@ -44,7 +44,7 @@ rmdir "$COUNTS/inside"
 """
 
 
-class Row(collections.namedtuple("Row", "way place process machine cut")):
+class Row(collections.namedtuple("Row", "way place process machine fenced fence pattern")):
     """A way with what the manual says of it. Each part of the test has a file of its own."""
 
     def file(self, part):
@@ -55,10 +55,16 @@ class Row(collections.namedtuple("Row", "way place process machine cut")):
 
 
 def read_table():
-    text = t.cat(t.REPOSITORY + "/docs/compatibility.md")
-    table = {name: results
-             for *results, names in re.findall(r"^\| `/locks/?(\w*)` \| (\w+) \| (\w+) \| (\w+) \| (.*) \|$", text, re.M)
-             for name in names.split(", ")}
+    text = t.cat(t.REPOSITORY + "/docs/compatibility.md").partition("| What to set |\n")[2].partition("\n\n")[0]
+    lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines()[1:]]
+    names = [cells[0].strip("@ †‡").lower() for cells in lines]
+    t.same(names, sorted(names), "the manual lists the programs alphabetically")
+    table = {}
+    for name, _, _, _, process, machine, fenced, settings in lines:
+        if not name.endswith(("†", "‡")):
+            table[name] = ("files" if "`/locks/files`" in settings else "", process, machine,
+                           fenced == "yes", "all" if "`fence all`" in settings else "on",
+                           " ".join(re.findall(r"`lockfiles (.*?)`", settings)))
     t.same(sorted(table), sorted({way.name for way in k.WAYS}), "the manual lists the known programs")
     t.ok(len(table) >= 50, "the manual lists at least 50 programs")
     rows = [Row(way, *table[way.name]) for way in k.WAYS
@@ -88,15 +94,22 @@ def prepare(rows, node, part):
            part + ": the files of the programs are prepared")
 
 
+def set_patterns(rows, node):
+    node.put(" ".join(["lockfiles"] + [row.pattern for row in rows if row.pattern]) + "\n", ".lockfs", "settings")
+
+
 def hold(rows, node, part):
-    prepare(rows, node, part)
+    """The programs that need no pattern lock first, so that they cannot profit from that of another."""
     runs = []
-    for row, run in side_by_side(rows, lambda row: row.way.start(node, row.path(node, part), 1000),
-                                 lambda _, run: os.path.exists(run.says) or run.process.poll() is not None):
-        if t.ok(run.got(), "%s: %s gets a free lock" % (part, row.way.label)):
-            runs.append(run)
-        else:
-            t.note(run.said())
+    for group in ([row for row in rows if not row.pattern], [row for row in rows if row.pattern]):
+        set_patterns(group, node)
+        prepare(group, node, part)
+        for row, run in side_by_side(group, lambda row: row.way.start(node, row.path(node, part), 1000),
+                                     lambda _, run: os.path.exists(run.says) or run.process.poll() is not None):
+            if t.ok(run.got(), "%s: %s gets a free lock" % (part, row.way.label)):
+                runs.append(run)
+            else:
+                t.note(run.said())
     return runs
 
 
@@ -164,7 +177,7 @@ def cut_off(cluster, node, rows, runs, setting):
     t.note("with fence %s, %d of %d programs run on, in %d of %d ways: %s" %
            (setting, len(names), len({row.way.name for row in rows}), len(ways), len(runs),
             ", ".join(way.label for way in ways)))
-    t.same(sorted(names), sorted({row.way.name for row in rows if row.cut not in ("on", setting)}),
+    t.same(sorted(names), sorted({row.way.name for row in rows if not row.fenced or row.fence not in ("on", setting)}),
            "with fence %s, a cut stops the programs for which the manual says so" % setting)
     t.same([way.label for way in ways if re.search(r"(echo|ln -s) \$\$", way.take)], [],
            "with fence %s, no script that writes its PID into its lockfile runs on" % setting)
@@ -195,10 +208,17 @@ def body():
         run.kill()
     expect(rows, two, "process", "after its process was killed", lambda row: row.process)
     contend([row for row in rows if row.way.atomic], (one, two))
-    expect(rows, two, "machine", "after its machine has died", lambda row: row.machine)
+    expect(rows, two, "machine", "after its machine has died",
+           lambda row: "stays" if row.pattern and row.fence == "all" else row.machine)
 
+    # The dead machine returns, so that there is still a quorum after the next cut.
+    cluster.heal()
+    victim.boot()
+    cluster.start(victim)
     one.put("fence all\n", ".lockfs", "settings")
     cut_off(cluster, one, rows, hold(rows, one, "cut"), "all")
+    expect([row for row in rows if row.fence == "all"], two, "cut", "after its machine has died under fence all",
+           lambda row: row.machine)
 
 
 t.main(body, limit_s=480)
