@@ -57,7 +57,7 @@ def check_drain(node):
     f.Job(node, "draining.pid", "echo $$ >$F && $WORK")
     node.begin_drain()
     t.ok("No locks available" in take(node, "late.pid").stderr, "a draining node refuses a new holder")
-    t.same(p.run(node, "echo 4000000 >$F", F=node.path("files", "late.lock")).returncode, 0, "but stores other numbers")
+    t.same(p.run(node, "echo 4000000 >$F", F=node.path("files", "late.lock")).returncode, 0, "a draining node stores other numbers")
 
 
 def body():
@@ -69,7 +69,7 @@ def body():
     t.same(sorted(row.file for row in other.rows("files", "holders")), sorted(HOLDERS), "exactly the lockfiles are listed")
     t.same([name for name in HOLDERS if t.outcome(other.eye().unlink, other.path("files", name)) != "EBUSY"], [],
            "another node can remove none of them")
-    t.ok("busy" in take(other, "plain.pid").stderr, "nor can it write its own PID")
+    t.ok("busy" in take(other, "plain.pid").stderr, "another node cannot write its own PID")
 
     cluster.isolate(node)
     t.ok(t.comes_true(lambda: not set(HOLDERS) & set(other.ls("files")), 90), "the lockfiles expire in a cut")

@@ -117,6 +117,11 @@ struct found_pid lockfile_find_pid(struct span text, enum pid_syntax syntax, uin
     return found;
 }
 
+enum pid_syntax lock_table_exclusive_syntax(const struct lock_table *table)
+{
+    return lock_table_has_format(table, FORMAT_PID_FILES) ? PID_IN_TEXT : PID_FIRST_WORD;
+}
+
 /* The holder's node has checked the host name when it accepted `number`. */
 bool lock_table__contains_pid(const struct lock_table *table, uint32_t slot,
                               const struct inode *inode, uint32_t number)

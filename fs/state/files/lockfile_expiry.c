@@ -95,6 +95,8 @@ static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cau
     } else if (dentry_at(table, slot)->lockfile.keeps_name) {
         announce_loss(applying, slot, cause, (struct span){NULL, 0});
         lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
+        /* A write through the former holder's descriptor must fail, as after a removal. */
+        lock_table__renumber_inode(applying, dentry_at(table, slot)->inode);
     } else if (lock_table__has_pid(table, slot) ||
                (lock_table__has_no_bytes(table, inode) && !is_alias)) {
         end_lockfile(applying, slot, cause);

@@ -36,11 +36,6 @@ static bool is_removed_lockfile(const struct inode *inode)
     return !inode->links && inode->had_lockfile_name;
 }
 
-enum pid_syntax lock_table_exclusive_syntax(const struct lock_table *table)
-{
-    return lock_table_has_format(table, FORMAT_PID_FILES) ? PID_IN_TEXT : PID_FIRST_WORD;
-}
-
 enum pid_syntax lock_table_syntax_to_take(const struct lock_table *table, uint64_t id,
                                           uint64_t directory, struct span name)
 {

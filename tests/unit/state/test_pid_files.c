@@ -108,15 +108,16 @@ static void test_life(int64_t (*take)(const char *, const char *), const char *p
     be(1, 7);
     const uint64_t record = holder_of(path).id;
     tap_ok(!take(path, "7\n") && holder_of(path).id == record,
-           "its holder keeps its record when it writes again");
+           "a holder keeps its record when it writes again");
     end_holder(path);
     be(2, 8);
     tap_equal(take(path, "8\n"), 0, "another node takes the stale file over");
     root_expire(1, LIFETIME_MS);
     be(3, 9);
-    tap_equal(take(path, "9\n"), -EBUSY, "it is protected again, and outlives its first node");
+    tap_equal(take(path, "9\n"), -EBUSY,
+              "a file that was taken over is protected again, and outlives its first node");
     root_expire(2, LIFETIME_MS);
-    tap_ok(!root_find(path), "it goes with its second node");
+    tap_ok(!root_find(path), "a file that was taken over goes with its second node");
 }
 
 static void test_races(void)
@@ -132,8 +133,9 @@ static void test_races(void)
     be(1, 7);
     tap_equal(root_write(removed, "7"), -ESTALE,
               "a PID is refused if a rival has removed the file");
-    tap_equal(root_write(replaced, "7"), -ESTALE, "or has replaced it");
-    tap_equal(root_write(data, "7"), 0, "but not in a removed file with another name");
+    tap_equal(root_write(replaced, "7"), -ESTALE,
+              "a PID is refused if a rival has replaced the file");
+    tap_equal(root_write(data, "7"), 0, "a PID is accepted in a removed file with another name");
 
     put("pid", "7");
     root_truncate(root_find("pid"), 0);
@@ -211,7 +213,8 @@ static void test_prepared_file(void)
     tap_ok(root_is_lockfile("files/app.pid"), "a user takes a file that root has prepared");
     root_expire(1, LIFETIME_MS);
     be(2, 8);
-    tap_ok(!root_write(inode, "8") && root_is_lockfile("files/app.pid"),
+    tap_ok(root_write(inode, "8") == -ESTALE && !root_write(root_find("files/app.pid"), "8") &&
+               root_is_lockfile("files/app.pid"),
            "after its node's death, the file is free but still there");
 }
 
@@ -248,9 +251,10 @@ static void test_learner(void)
     be(2, 8);
     tap_ok(!put("files/own/b.pid", "8") && root_is_lockfile("files/own/b.pid"),
            "a learner takes a lockfile within its path");
-    tap_equal(put("files/own/alias", "8"), -EPERM, "but not outside it, through a hard link");
+    tap_equal(put("files/own/alias", "8"), -EPERM,
+              "a learner takes no lockfile outside its path through a hard link");
     tap_equal(root_rename("files/own/b.pid", "files/own/held.pid"), -EBUSY,
-              "its rename onto a held lockfile fails as on a voter");
+              "a learner's rename onto a held lockfile fails as on a voter");
     root_submit((struct command){.type = COMMAND_LEAVE, .member.id = 2});
     tap_equal(put("files/own/c.pid", "8"), -ENOLCK, "a member that leaves takes no lockfile");
 }
@@ -264,7 +268,8 @@ static void test_old_format(void)
     tap_ok(!root_is_lockfile("a.pid") && !root_is_lockfile("b.pid"),
            "in the old format, only exclusive creation makes a lockfile");
     root_write(root_create("c.lock"), "a: b\npid: 99\n");
-    tap_ok(root_is_lockfile("c.lock"), "and any labelled number keeps it one");
+    tap_ok(root_is_lockfile("c.lock"),
+           "in the old format, a file with any labelled PID is a lockfile");
 }
 
 int main(void)
