@@ -47,7 +47,8 @@ WAITS_AGAIN = HANDS_ON % ("flock(file, fcntl.LOCK_EX)", "_thread.start_new_threa
 INHERITS_OFD = HANDS_ON % ("fcntl(file, fcntl.F_OFD_SETLK, bytes(32))", "time.sleep(600)", "pass")
 
 PRESUMED = ("mkdir $F", "ln $F.tmp $F", "ln -s mine $F", "(set -C; : >$F)", "lockfile $F", "dotlockfile $F",
-            "lockfile-create -l $F", "mkdir $F && echo $$ | tee $F/pid", "mkdir $F && touch -d '1 hour' $F $F/info")
+            "lockfile-create -l $F", "mkdir $F && echo $$ | tee $F/pid", "mkdir $F && touch -d '1 hour' $F $F/info",
+            "(set -C; date >$F; :)", "(mkdir $F; :)")
 COPIES = ("mkdir $F.1; echo one >$F.1/file; cp -r $F.1 $F", "mkdir $F.1; cp -a $F.1 $F",
           "mkdir $F; tar cPf $F.tar $F; rmdir $F; tar xPf $F.tar", "ln -s v2 $F; tar cPf $F.tar $F; rm $F; tar xPf $F.tar")
 

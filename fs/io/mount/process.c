@@ -515,10 +515,17 @@ int process_signal(const struct process *process, int signal_number, uint32_t se
 static struct relative relative_of(const struct proc_stat *status)
 {
     const uint64_t pf_forknoexec = 0x40; /* PF_FORKNOEXEC in linux/sched.h */
+    const bool is_subshell = (status->flags & pf_forknoexec) != 0;
+    /* A shell without job control makes its background jobs ignore SIGQUIT (POSIX, "Signals and
+     * Error Handling"). So do bash 5.2, dash 0.5.12 and BusyBox 1.35. With job control, a job leads
+     * a process group instead. */
+    const bool is_job = (status->ignored_signals & SIGNAL_BIT(SIGQUIT)) != 0 ||
+                        status->group == status->process.pid;
 
     return (struct relative){.process = status->process,
                              .parent = status->parent,
-                             .is_subshell = (status->flags & pf_forknoexec) != 0,
+                             .is_subshell = is_subshell,
+                             .is_foreground = is_subshell && !is_job,
                              .is_interactive = proc_is_interactive(status)};
 }
 

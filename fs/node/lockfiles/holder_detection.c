@@ -202,14 +202,16 @@ static bool names_process(const struct requests *requests, const struct lineage 
 
 /* Lists the presumed holders: the creator, and the ancestors on whose behalf it acts. If too many
  * subshells are nested, the innermost ones and the script are kept. */
-static void presume(const struct node_request *request, struct process_id *ret_processes)
+static void presume(const struct node_request *request, struct holder_verdict *verdict)
 {
     const struct lineage *lineage = request->lineage;
     for (size_t i = 0; i < lineage->count; i++) {
         const struct relative *relative = &lineage->ancestors[i];
         if (i && relative->is_interactive)
             break;
-        ret_processes[i < LIMIT_HOLDER_PROCESSES ? i : LIMIT_HOLDER_PROCESSES - 1] =
+        verdict->is_for_script =
+            i >= 2 && (i == 2 || verdict->is_for_script) && lineage->ancestors[i - 1].is_foreground;
+        verdict->processes[i < LIMIT_HOLDER_PROCESSES ? i : LIMIT_HOLDER_PROCESSES - 1] =
             process_id_of(&relative->process);
         if (!lineage_acts_for_parent(lineage, i, request->op))
             break;
@@ -237,37 +239,39 @@ static bool is_holder_pid(const struct lineage *lineage, const struct process_id
  * Decides whether fencing may stop the process whose PID is in the lockfile. If so, returns a PID
  * of 0, and otherwise the process to stop instead.
  *
- * The named process may be stopped only if it is the writer, the writer's parent (if the writer is
- * a subshell or uses link or symlink), or a child of these. In a background job, for example, $$ is
- * the PID of the main script, which is a bystander. For mv(1), the shell that runs it is the
- * writer.
+ * The named process may be stopped only if it is the writer, a shell for which the writer acts, or
+ * a child of these. The search ends at a background job, in which $$ is the PID of the main script,
+ * a bystander.
  */
-static struct process_id fenced_instead(const struct node_request *request)
+static struct process_id fenced_instead(const struct node_request *request,
+                                        const struct change *change)
 {
     const struct lineage *lineage = request->lineage;
-    const size_t writer = request->op == NODE_OP_RENAME && lineage->count > 1;
-    const bool acts_for_parent = lineage->ancestors[writer].is_subshell ||
-                                 request->op == NODE_OP_LINK || request->op == NODE_OP_SYMLINK;
+    /* In `set -C; cat >FILE`, the writer was still a subshell when it created the file. */
+    const bool was_subshell = change->present.inode == change->file && !change->present.number &&
+                              change->present.processes[0].pid == request->process.pid &&
+                              change->present.processes[1].pid;
+    const bool acts_for_parent =
+        lineage->ancestors[0].is_subshell || was_subshell || request->op != NODE_OP_WRITE;
     struct process_id worker = {.pid = 0};
-    for (size_t i = 0; i <= writer + acts_for_parent && i < lineage->count; i++) {
+    for (size_t i = 0; i < lineage->count; i++) {
         const struct process *process = &lineage->ancestors[i].process;
         if (process->pid == lineage->named.process.pid || process->pid == lineage->named.parent)
             return (struct process_id){.pid = 0};
         worker = process_id_of(process);
+        if (!(i ? lineage->ancestors[i].is_foreground : acts_for_parent))
+            break;
     }
     return worker;
 }
 
-/* Whether the process has had the lockfile created, and lets another program write its PID, as in
- * `set -C; cat >FILE`. For a directory, `cp -r` looks the same. There the process counts only if
- * `fence all` has fenced it already, so that it stays fenced after `echo $$ | tee DIR/pid`. */
-static bool has_created(const struct change *change, const struct process *process)
+/* Whether the process is already fenced as a presumed holder. With `fence all`, a script that has
+ * run `mkdir DIR` thus stays fenced after `echo $$ | tee DIR/pid`. */
+static bool is_fenced_already(const struct holder_view *holder, const struct process *process)
 {
-    const struct holder_view *holder = &change->present;
-    const struct process_id creators[LIMIT_HOLDER_PROCESSES] = {holder->processes[0],
-                                                                holder->processes[1]};
-    return (holder->fence_key || holder->inode == change->file) && !holder->number &&
-           process_is_among(process, creators);
+    const struct process_id fenced[LIMIT_HOLDER_PROCESSES] = {holder->processes[0],
+                                                              holder->processes[1]};
+    return holder->fence_key && !holder->number && process_is_among(process, fenced);
 }
 
 /* Whether the request shows that the lockfile's creator is only copying it. A tool that locks for
@@ -298,7 +302,7 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
     if (!lineage || !examine(requests, request, &change))
         return verdict;
     if (change.creates)
-        presume(request, verdict.processes);
+        presume(request, &verdict);
     if (!names_process(requests, lineage, change.pid.host))
         return verdict;
     const struct process *named = &lineage->named.process;
@@ -310,8 +314,8 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
     verdict = (struct holder_verdict){.number = lineage->number,
                                       .processes = {process_id_of(named)},
                                       .comm = {named->comm, strlen(named->comm)}};
-    if (!has_created(&change, named))
-        verdict.processes[1] = fenced_instead(request);
+    if (!is_fenced_already(&change.present, named))
+        verdict.processes[1] = fenced_instead(request, &change);
     /* Under a claim, a PID file is only information, and must not keep the next holder out. */
     verdict.takes_lockfile =
         is_own && !lock_table_has_claim_of(requests->table, requests->step->config.id,
