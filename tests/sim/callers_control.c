@@ -252,6 +252,17 @@ static void set_cluster_ttl(struct server *server)
     go(server, job);
 }
 
+void callers_set_lockfiles(struct server *server, const char *patterns)
+{
+    struct control_job *job = begin(server, 0, "settings", true);
+
+    if (job == NULL)
+        return;
+    job->of_cluster = true;
+    snprintf(job->text, sizeof(job->text), "lockfiles %s\n", patterns);
+    go(server, job);
+}
+
 void callers_change_setting(struct server *server)
 {
     const unsigned at = 1 + (unsigned)callers_draw(server, WORLD_DIRS - 1);
@@ -383,7 +394,7 @@ static void end_job(struct server *server, struct control_job *job, int error)
         return;
     }
     if (job->of_cluster) {
-        stats->cluster_ttls_set += error == 0;
+        stats->cluster_ttls_set += error == 0 && strncmp(job->text, "ttl", 3) == 0;
         return;
     }
     if (error != 0 || dir->number != job->number)

@@ -9,6 +9,7 @@
 
 #include "fs/lockfs.h"
 #include "fs/node/local_state/tree.h"
+#include "pid_files.h"
 #include "server_node.h"
 
 /* The files that workers lock. The first is in a lock directory, and the others are in the root. */
@@ -48,14 +49,14 @@ static struct span name_of(const struct worker *worker)
 
 uint64_t worker_look_up(const struct lock_table *table, const struct worker *worker)
 {
+    if (worker->script != 0)
+        return pid_files_look_up(table, worker->file);
     return lock_table_look_up(table, LOCK_TABLE_ROOT, name_of(worker));
 }
 
 /* Requests */
 
-/* Lets a request reach the leader, but makes its server learn the result late, or from a
- * snapshot. */
-static void hide_result(struct server *server)
+void workers_hide_result(struct server *server)
 {
     struct sim *sim = server->sim;
 
@@ -92,7 +93,7 @@ static void send(struct server *server, struct worker *worker, struct node_reque
               worker->process.pid, request.op, request.handle);
     if (request.op == NODE_OP_SETLK && !server->sim->plan.has_only_outages &&
         callers_draw(server, 40) == 0)
-        hide_result(server);
+        workers_hide_result(server);
     worker->slot = NODE_NO_SLOT; /* the oracles see the step before the slot is known */
     worker->slot = callers_send(server, &asked, &request);
 }
@@ -428,7 +429,10 @@ void workers_act(struct server *server)
 {
     /* The root accepts ordinary files only after the directory `files` has been created. */
     for (unsigned i = 0; i < WORKERS && files_top(node_table(node_of(server))) != 0; i++)
-        act(server, &fencer_of(server)->workers[i]);
+        if (server->sim->plan.profile == PROFILE_PID_FILES)
+            pid_script_act(server, &fencer_of(server)->workers[i]);
+        else
+            act(server, &fencer_of(server)->workers[i]);
     if (node_kind_of(server)->stop_us != 0 && callers_draw(server, 2) == 0)
         take_locks_for_stop(server);
 }
@@ -483,6 +487,10 @@ void workers_reply(struct server *server, unsigned number, enum node_op op,
     struct worker *worker = &fencer_of(server)->workers[number - 1];
     const int error = reply->type == NODE_REPLY_ERROR ? reply->error : 0;
 
+    if (worker->script != 0) {
+        pid_script_reply(server, worker, reply);
+        return;
+    }
     trace_say(server->sim, server, "worker %llu is answered: error %llu", worker->process.pid,
               (uint64_t)-error, 0);
     if (error == -ETIMEDOUT)
@@ -511,6 +519,8 @@ void workers_daemon_gone(struct server *server)
         struct worker *worker = &fencer_of(server)->workers[i];
         if (worker_lives(worker) && worker->promised_us != 0 && worker->handles[0] != 0)
             promised_add(&node_kind_of(server)->promised, worker->handles[0]);
+        if (worker->script != 0)
+            pid_script_daemon_gone(server, worker);
         worker->is_unsure |= worker->slot != 0;
         worker->handles[0] = worker->handles[1] = worker->slot = 0;
         if (worker->manner != WORKS_BY_LOCKFILE || worker->step != WORKER_HOLDS)

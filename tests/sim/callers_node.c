@@ -145,7 +145,7 @@ bool callers_is_alive(const struct server *server, const struct process *process
 {
     if (server->sim->plan.profile == PROFILE_HOLDERS && process->pid > CALLERS_PIDS)
         return holders_is_alive(server->sim, process);
-    if (server->sim->plan.profile == PROFILE_FENCES)
+    if (server->sim->plan.workload == PROFILE_FENCES)
         return workers_is_alive(server, process);
     return process->pid >= 1 && process->pid <= CALLERS_PIDS &&
            callers_process(server, process->pid).start == process->start;
@@ -357,7 +357,7 @@ void callers_act(struct server *server)
         callers_root_act(server);
         return;
     }
-    if (server->sim->plan.profile == PROFILE_FENCES) {
+    if (server->sim->plan.workload == PROFILE_FENCES) {
         workers_act(server);
         return;
     }
@@ -404,7 +404,7 @@ void callers_wind_down(struct server *server)
     callers_tell_of_dead(server);
     if (server->sim->plan.profile == PROFILE_HOLDERS)
         callers_holders_wind_down(server);
-    else if (server->sim->plan.profile == PROFILE_FENCES)
+    else if (server->sim->plan.workload == PROFILE_FENCES)
         workers_act(server);
     else if (server->sim->plan.workload == PROFILE_ROOT)
         callers_root_wind_down(server);

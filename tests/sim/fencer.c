@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "pid_files.h"
 #include "server_node.h"
 
 static void follow_verdicts(struct server *server);
@@ -195,7 +196,7 @@ static void report_outcome(struct server *server, struct fencer_row *row,
     if (worker != NULL) {
         row->last.count = row->last.named = 1;
         row->last.processes[0] = worker->process;
-    } else if (server->sim->plan.profile != PROFILE_FENCES) {
+    } else if (server->sim->plan.workload != PROFILE_FENCES) {
         row->last.count = row->fence.id % 8 != 0;
     }
     send_report(server, &row->last);
@@ -221,6 +222,8 @@ static struct worker *follow_verdict(struct server *server, struct fencer_row *r
         row->is_paused = false;
         return NULL;
     }
+    if (worker != NULL && worker->script != 0 && row->fence.kind == FENCE_LOCKFILE)
+        oracle_stopped_for_lockfile(server, worker);
     if (verdict == FENCE_KILL || (worker != NULL && worker->reach == REACH_UNTRACEABLE)) {
         report_outcome(server, row, FENCE_KILLED,
                        row->fence.cause ? row->fence.cause : FENCE_CANNOT_PAUSE);

@@ -61,6 +61,7 @@ struct worker {
     enum worker_reach reach;
     struct process process;
     unsigned file;
+    size_t script; /* its number in the profile `pid-files`, where `file` is a name of that; or 0 */
     uint64_t inode;
     uint64_t handles[WORKER_HANDLES];
     uint32_t slot;          /* slot of its request in flight, or 0 */
@@ -131,6 +132,9 @@ bool workers_is_alive(const struct server *server, const struct process *process
 bool workers_have_open(const struct server *server, uint64_t handle);
 void workers_daemon_gone(struct server *server);
 void workers_strike(struct server *server);
+/* Lets a request reach the leader, but makes its server learn the result late, or from a
+ * snapshot. */
+void workers_hide_result(struct server *server);
 /* Returns the inode that currently has the name of the worker's lockfile, or 0. */
 uint64_t worker_look_up(const struct lock_table *table, const struct worker *worker);
 bool worker_relies(const struct worker *worker);

@@ -23,6 +23,7 @@
  *   root.h               programs with lockfiles and flock files, and their oracles
  *   holders.h            scripts that hold lockfiles and exit, and their oracles
  *   fences.h             the fencer, the programs that it stops, and their oracles
+ *   pid_files.h          fenced scripts that write PID files in many ways, and their oracles
  *   linear.h             the linearizability checker
  */
 #ifndef TESTS_SIM_NODE_KIND_H
@@ -149,6 +150,7 @@ struct world {
     struct files_oracle *files;
     struct root_oracle *root;
     struct holders_world *holders;
+    struct pid_world *pid_files;
     struct answers_oracle *answers;
 };
 
@@ -435,6 +437,7 @@ uint64_t callers_dir(struct server *server, unsigned at);
 void callers_make_dir(struct server *server);
 void callers_remove_dir(struct server *server);
 void callers_change_setting(struct server *server);
+void callers_set_lockfiles(struct server *server, const char *patterns);
 /* Sets the TTL of the file's lock to the minimum. */
 void callers_shorten(struct server *server, const struct place *place);
 void callers_read_control(struct server *server);

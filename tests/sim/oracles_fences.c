@@ -130,7 +130,7 @@ void oracle_fences_effect(struct sim *sim, const struct effect *effect)
 {
     struct server *server = server_by_id(sim, effect->node);
 
-    if (sim->plan.profile != PROFILE_FENCES || server == NULL)
+    if (sim->plan.workload != PROFILE_FENCES || server == NULL)
         return;
     trace_say(sim, server, "the ledger has effect %04llu for claim %llu of handle %llx",
               100 * effect->type + effect->cause, effect->token, effect->handle);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "node_kind.h"
+#include "pid_files.h"
 #include "tests/lib/node_inspect.h"
 
 static bool is_lock_free(const struct server *server, uint64_t number, char *ret_why,
@@ -40,7 +41,10 @@ bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size)
     if (sim->plan.profile == PROFILE_HOLDERS)
         return oracle_no_holders_left(sim, ret_why, why_size) &&
                oracle_no_files_left(sim, ret_why, why_size);
-    if (sim->plan.profile == PROFILE_FENCES)
+    if (sim->plan.profile == PROFILE_PID_FILES &&
+        !oracle_pid_files_are_free(sim, ret_why, why_size))
+        return false;
+    if (sim->plan.workload == PROFILE_FENCES)
         return oracle_no_fences_left(sim, ret_why, why_size);
     if (sim->plan.profile == PROFILE_JOBS)
         return jobs_are_true(sim, ret_why, why_size);

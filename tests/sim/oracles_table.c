@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "node_kind.h"
+#include "pid_files.h"
 
 struct world *world_of(struct sim *sim)
 {
@@ -45,6 +46,7 @@ void world_end(struct sim *sim)
     answers_oracle_destroy(world->answers);
     files_oracle_destroy(world->files);
     root_oracle_destroy(world->root);
+    pid_world_destroy(world->pid_files);
     holders_destroy(world->holders);
     free(world);
     sim->world = NULL;

@@ -35,6 +35,7 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_JOBS] = "jobs",
     [PROFILE_HOLDERS] = "holders",
     [PROFILE_FENCES] = "fences",
+    [PROFILE_PID_FILES] = "pid-files",
 };
 
 /* Relative frequencies of the profiles, for servers that run only the Raft core. */
@@ -265,6 +266,8 @@ static const uint8_t *weights_of(enum profile profile)
 {
     if (profile == PROFILE_HOLDERS)
         return weights[PROFILE_ROOT];
+    if (profile == PROFILE_PID_FILES)
+        return weights[PROFILE_FENCES];
     return weights[profile == PROFILE_FILES ? PROFILE_NAMES : profile];
 }
 
@@ -394,8 +397,8 @@ static void make_votes(struct plan *plan, struct rng *rng)
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 1, 4);
 }
 
-/* Plans the profile `fences`. A quarter of the runs have only outages of the whole cluster, which
- * must not cost any holder its lock. */
+/* Plans the profiles `fences` and `pid-files`. A quarter of the runs have only outages of the whole
+ * cluster, which must not cost any holder its lock. */
 static void make_fences(struct plan *plan, struct rng *rng, bool has_live_restarts)
 {
     if (rng_below(rng, 2) == 0) { /* longer timeouts let the run cover several long outages */
@@ -406,6 +409,8 @@ static void make_fences(struct plan *plan, struct rng *rng, bool has_live_restar
     plan->fault_us = 250 * (uint64_t)plan->ttl_ms * rng_between(rng, 1, 6);
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 2, 8);
     plan->batch_max = 4;
+    if (plan->profile == PROFILE_PID_FILES)
+        plan->weights[FAULT_REBOOT] = 2;
     plan->has_only_outages = rng_below(rng, 4) == 0 && !has_live_restarts;
     if (!plan->has_only_outages)
         return;
@@ -420,7 +425,7 @@ static bool has_fencers(const struct plan *plan, const struct options *options)
 {
     if (!options->nodes || plan->workload == PROFILE_ROOT || plan->workload == PROFILE_FILES)
         return false;
-    return plan->profile == PROFILE_FENCES || options->fence ||
+    return plan->workload == PROFILE_FENCES || options->fence ||
            (options->all_profiles && options->seed % 5 < 2);
 }
 
@@ -607,7 +612,7 @@ void plan_make(struct plan *plan, const struct options *options)
             (enum profile)(options->seed / 4 % (options->nodes ? PROFILES_COUNT : PROFILE_LEASES));
     if (options->profile >= 0)
         plan->profile = (enum profile)options->profile;
-    plan->workload = plan->profile;
+    plan->workload = plan->profile == PROFILE_PID_FILES ? PROFILE_FENCES : plan->profile;
     if (plan->profile == PROFILE_READ_LEASES && options->seed % 5 == 0)
         plan->servers = 1; /* read leases have a special rule for a single voter */
     if (options->servers != 0)
@@ -654,7 +659,7 @@ void plan_make(struct plan *plan, const struct options *options)
         choose_for_nodes(plan, &rng);
     if (plan->profile == PROFILE_READ_LEASES)
         make_read_leases(plan, &rng);
-    if (options->nodes && plan->profile == PROFILE_FENCES)
+    if (options->nodes && plan->workload == PROFILE_FENCES)
         make_fences(plan, &rng, options->live_restarts);
     plan->has_fencers = has_fencers(plan, options);
     if (has_far_nodes(plan, options))

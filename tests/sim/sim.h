@@ -223,6 +223,15 @@ enum sim_exit {
     X(killed_at_stop, 0)                                                                           \
     X(leases_promised, 0)                                                                          \
     X(pid_owners_killed, 0)                                                                        \
+    X(pid_files_renamed, 0)                                                                        \
+    X(pid_files_taken_over, 0)                                                                     \
+    X(pid_files_labelled, 0)                                                                       \
+    X(pid_files_by_pattern, 0)                                                                     \
+    X(pid_files_locked, 0)                                                                         \
+    X(pid_files_expired, 0)                                                                        \
+    X(pid_files_in_old_format, 0)                                                                  \
+    X(pid_writes_refused, 0)                                                                       \
+    X(pid_data_written, 0)                                                                         \
     X(outages, 0)                                                                                  \
     X(file_reads, 2)                                                                               \
     X(file_reads_checked, 2)                                                                       \
@@ -633,6 +642,7 @@ enum profile {
     PROFILE_JOBS,        /* callers also run jobs, and choose labels and TTLs: jobs.c */
     PROFILE_HOLDERS,     /* scripts write their PIDs into lockfiles, lose them and exit */
     PROFILE_FENCES,      /* programs work under their locks until they are stopped: fences.h */
+    PROFILE_PID_FILES,   /* scripts write PID files in many ways, and are fenced: pid_files.h */
     PROFILES_COUNT,
 };
 

@@ -46,11 +46,11 @@ def test_usage():
 
 def test_all_profiles():
     named = re.search(r"--profile NAME(.*?)\(", run(SIM, "--help").stdout, re.S).group(1)
-    wanted = set(re.findall(r"\w+", named)) - {"of", "nodes", "also"}
+    wanted = set(re.findall(r"[\w-]+", named)) - {"of", "nodes", "also"}
     for first, parity in enumerate(("even", "odd")):
         outputs = [run(SIM, "--kind", "node", "--all-profiles", "--seed", str(seed), "--events", "1").stdout
                    for seed in range(first, 4 * len(wanted), 2)]
-        ok(set(re.findall(r"--profile (\w+)", "".join(outputs))) == wanted,
+        ok(set(re.findall(r"--profile ([\w-]+)", "".join(outputs))) == wanted,
            "--all-profiles leaves none out among the %s seeds" % parity)
 
 
@@ -135,6 +135,18 @@ def test_fences():
         ok(result.returncode == 0, "no job goes on after a snapshot has hidden the expiry of some of its bytes", result.stdout)
     result = run(SIM, "--kind", "node", "--fence", "--profile", "leases", "--seed", "1", "--total-events", "100000")
     ok(result.returncode == 0, "claims exclude each other although the fencer stops nobody", result.stdout)
+
+
+def test_pid_files():
+    counters = ("pid_files_renamed", "pid_files_taken_over", "pid_files_labelled", "pid_files_by_pattern",
+                "pid_files_locked", "pid_files_expired", "pid_files_in_old_format", "pid_writes_refused",
+                "pid_data_written", "pid_owners_killed")
+    for live_restarts, events in (([], 450000), (["--live-restarts"], 50000)):
+        result = explore("--kind", "node", "--profile", "pid-files", *live_restarts, events=events,
+                         counters=() if live_restarts else counters)
+        ok(result.returncode == 0 and (has_reached(result, counters) or live_restarts),
+           " ".join(["a PID file admits one script however it is written, and data are left alone", *live_restarts]),
+           result.stdout)
 
 
 def test_manual():
@@ -229,6 +241,7 @@ test_nodes()
 test_root()
 test_holders()
 test_fences()
+test_pid_files()
 test_manual()
 test_jobs()
 test_operator()
