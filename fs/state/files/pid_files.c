@@ -45,11 +45,11 @@ enum pid_syntax lock_table_syntax_to_take(const struct lock_table *table, uint64
     const uint32_t slot = name.len
                               ? lock_table__dentry(table, lock_table__inode(table, directory), name)
                               : lock_table__name_to_take(table, inode);
-    if (dentry_at(table, slot)->was_exclusive)
+    if (dentry_at(table, slot)->was_exclusive || is_removed_lockfile(inode))
         return PID_IN_TEXT;
     const bool counts = name.len ? dentry_at(table, slot)->lockfile.session ||
                                        lock_table_is_lockfile_name(table, name)
-                                 : slot || is_removed_lockfile(inode);
+                                 : slot;
     return counts ? PID_ALONE : PID_NOWHERE;
 }
 
@@ -84,11 +84,12 @@ int lock_table__check_taking(struct applying *applying, const struct inode *inod
 {
     struct lock_table *table = applying->table;
     const struct member_view *member = lock_table__member(table, applying->command->node);
+    /* A rival has removed the file while it was empty, so the PID would keep nobody out. */
+    if (applying->command->file.holder.number && may_be_taken(table, inode) &&
+        is_removed_lockfile(inode))
+        return -ESTALE;
     if (!lock_table__takes_lockfile(applying, inode))
         return 0;
-    /* A rival has removed the file while it was empty, so the PID would keep nobody out. */
-    if (is_removed_lockfile(inode))
-        return -ESTALE;
     if (applying->command->type == COMMAND_FILE_WRITE &&
         is_senders(applying, lock_table__lockfile_of(table, inode)))
         return 0;

@@ -136,6 +136,12 @@ static void test_races(void)
     tap_equal(root_write(replaced, "7"), -ESTALE,
               "a PID is refused if a rival has replaced the file");
     tap_equal(root_write(data, "7"), 0, "a PID is accepted in a removed file with another name");
+    root.holder.takes_lockfile = false;
+    tap_equal(root_write(removed, "7"), -ESTALE,
+              "a creator's PID is refused although its node has not seen the removal");
+    tap_equal(lock_table_syntax_to_take(root.fixture->table, (uint64_t)removed, 0, span_of("")),
+              PID_IN_TEXT, "a node looks for a labelled PID in a removed lockfile");
+    be(1, 7);
 
     put("pid", "7");
     root_truncate(root_find("pid"), 0);
