@@ -317,6 +317,7 @@ void lockfiles_abandon_change(struct requests *requests, struct request *request
     if (!inflight__get_change(requests, request, &command))
         return;
     const uint64_t id = inode_changed_by(requests, &command);
+    lockfiles__abandon_pid_write(requests, &command, id);
     if (defer(requests, &command, command.seq))
         request->kind = KIND_UNLOCK;
     else if (lockfiles_get_own(requests, id, &lockfile))

@@ -9,6 +9,12 @@
  */
 #include "lockfiles_internal.h"
 
+/* The key in `given_up` of a failed PID write, whose fence has no key yet. */
+static uint64_t write_key(uint64_t inode, const struct process_id *fenced)
+{
+    return hash_number(hash_number(hash_number(inode) + fenced->pid) + fenced->start);
+}
+
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
 {
     return recent_has(&requests->lockfiles->given_up, holder->fence.key) ||
@@ -64,6 +70,9 @@ static void kill_holder(struct requests *requests, uint32_t row, const struct fe
 static void keep_fence(struct requests *requests, uint32_t row, const struct fenced_holder *holder)
 {
     const bool must_end = holder->fence.is_broken || requests->lockfiles->fences.ends_all;
+    if (!row &&
+        recent_has(&requests->lockfiles->given_up, write_key(holder->inode, holder->processes)))
+        return;
     if (!row && !must_end && awaits_renewal(requests))
         return;
     const struct fence wanted = fence_of(requests, holder);
@@ -183,20 +192,38 @@ int64_t lockfiles_update_fences(struct requests *requests)
 
 /* Local events that affect fences but are not in the lock table */
 
-void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
-                              bool is_reported)
+/* If a lockfile with a PID has a second holder, that one is fenced. */
+static const struct process_id *fenced_among(const struct process_id *holders)
+{
+    return &holders[holders[1].pid != 0];
+}
+
+void lockfiles__abandon_pid_write(struct requests *requests, const struct command *command,
+                                  uint64_t file)
+{
+    const struct holder_verdict *verdict = &command->file.holder;
+    struct holder_view present = {.inode = file};
+    if (!verdict->number ||
+        (command->type != COMMAND_FILE_WRITE && command->type != COMMAND_FILE_RENAME))
+        return;
+    lock_table_get_holder_of(requests->table, command->inode, &present);
+    if (present.node != requests->step->config.id || present.number != verdict->number)
+        recent_put(&requests->lockfiles->given_up,
+                   write_key(present.inode, fenced_among(verdict->processes)));
+}
+
+void lockfiles_note_pid_write(struct requests *requests, const struct command *command)
 {
     struct holder_view holder;
     const uint64_t id = command->type == COMMAND_FILE_RENAME
                             ? lock_table_look_up(requests->table, command->inode, command->name)
                             : command->inode;
-    if (!command->file.holder.number || !lock_table_get_holder_of(requests->table, id, &holder) ||
-        !holder.fence_key || holder.number != command->file.holder.number)
+    if (!lock_table_get_holder_of(requests->table, id, &holder) || !holder.fence_key)
         return;
-    if (is_reported)
+    recent_forget(&requests->lockfiles->given_up,
+                  write_key(holder.inode, fenced_among(holder.processes)));
+    if (holder.number && holder.number == command->file.holder.number)
         recent_forget(&requests->lockfiles->given_up, holder.fence_key);
-    else if (!fencing_lockfile_row(requests->fencing, holder.fence_key))
-        recent_put(&requests->lockfiles->given_up, holder.fence_key);
 }
 
 void lockfiles_holder_killed(struct requests *requests, uint64_t key)

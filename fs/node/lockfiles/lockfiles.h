@@ -50,11 +50,9 @@ int64_t lockfiles_update_fences(struct requests *requests);
 /* Schedules a review of all lockfile fences. Call it when a snapshot has replaced the lock
  * table. */
 void lockfiles_sweep_fences(struct requests *requests);
-/* Keeps a lockfile from being fenced because of a PID write that its writer believes to have
- * failed. Call this when a FILE_WRITE or FILE_RENAME has been applied. `is_reported` says whether
- * the writer gets a success reply. */
-void lockfiles_note_pid_write(struct requests *requests, const struct command *command,
-                              bool is_reported);
+/* Call this when a FILE_WRITE or FILE_RENAME is reported as successful. A holder whose earlier
+ * attempt has failed is fenced from then on. */
+void lockfiles_note_pid_write(struct requests *requests, const struct command *command);
 /* Updates the fence of a lockfile whose holder has been killed. If another process has written its
  * own PID into the lockfile in the meantime, that process is fenced now. */
 void lockfiles_holder_killed(struct requests *requests, uint64_t key);

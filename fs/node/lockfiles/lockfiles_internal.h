@@ -91,6 +91,11 @@ struct lockfiles {
 
 /* Whether the lock table has changes that the fences of lockfiles do not reflect yet. */
 bool lockfiles__are_fences_behind(const struct requests *requests);
+/* Keeps a process from being fenced for a PID whose write or rename it believes to have failed. The
+ * command may still be applied, even unnoticed in a session that has lapsed. `file` is the inode
+ * that it writes or renames. */
+void lockfiles__abandon_pid_write(struct requests *requests, const struct command *command,
+                                  uint64_t file);
 /* Whether this node has given up on a change to this inode of one of its lockfiles, and does not
  * know whether it took effect. */
 bool lockfiles__may_have_changed(const struct requests *requests, uint64_t id);

@@ -406,8 +406,9 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
         inflight__forget_undo(
             requests, requests->inflight->undos_in_order.head); /* undos are applied in order */
     lockfiles_removals_applied(requests, command, error);
-    if (!error && (command->type == COMMAND_FILE_WRITE || command->type == COMMAND_FILE_RENAME))
-        lockfiles_note_pid_write(requests, command, request);
+    if (request && !error &&
+        (command->type == COMMAND_FILE_WRITE || command->type == COMMAND_FILE_RENAME))
+        lockfiles_note_pid_write(requests, command);
     if (!request)
         return;
     assert(request->seq == command->seq);

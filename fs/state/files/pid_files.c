@@ -147,6 +147,7 @@ bool lock_table__refresh_lockfile(struct applying *applying, uint32_t slot,
         !lock_table__names_same_holder(applying, holder) || !may_be_taken(table, inode) ||
         !lock_table__contains_pid(table, slot, inode, holder->number))
         return false;
+    lock_table__note_fence_change(table, dentry_at(table, slot)->holder);
     holder->inode = inode->id;
     holder->lock_number = lock_number_of(inode);
     return true;

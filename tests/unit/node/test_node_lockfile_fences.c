@@ -380,6 +380,49 @@ static void test_late_pid(bool has_timeout)
               "a late PID is fenced only if its write has succeeded");
 }
 
+static void open_plainly(const char *name)
+{
+    const struct node_request create = {.op = NODE_OP_CREATE,
+                                        .inode = directory,
+                                        .name = span_of(name),
+                                        .mode = 0644,
+                                        .open.write = true};
+    const uint32_t slot = nodes_ask(nodes, N, create, HOLDER);
+    nodes_wait(nodes, N, slot, TIMEOUT_MS);
+    const struct node_reply *reply = nodes_reply(nodes, N, slot);
+    file = (struct nodes_file){N, reply->inode, reply->handle};
+    lockfile = reply->attr.ino;
+}
+
+static int put_pid(bool renames, bool is_answered)
+{
+    const struct node_request rename = {.op = NODE_OP_RENAME,
+                                        .inode = directory,
+                                        .name = span_of("new"),
+                                        .rename = {.inode = directory, .name = span_of("j.lock")}};
+    open_plainly(renames ? "new" : "j.lock");
+    if (renames)
+        write_text("7");
+    if (!is_answered)
+        nodes_hold(nodes, A, N, NODES_ALL);
+    return renames ? call_as("job", rename) : write_text("7");
+}
+
+/* The node gets no result for the commands of a session that has lapsed. */
+static void test_pid_in_lapsed_session(bool renames)
+{
+    const char *call = renames ? "rename" : "write";
+    begin("fence on");
+    tap_equal(put_pid(renames, false), -ETIMEDOUT, "the %s of a PID times out", call);
+    cut_for(NODES_TTL_MS);
+    nodes_let_go_all(nodes);
+    heal();
+    settle();
+    tap_ok(lock_table_is_lockfile(node_table(nodes_at(nodes, N)->node), lockfile) && !fence()->id,
+           "the failed %s takes effect, but its caller is not fenced", call);
+    tap_ok(!put_pid(renames, true) && fence()->id, "a second %s gets the fence", call);
+}
+
 static void test_old_lease(void)
 {
     begin_with("fence all", 60 * NODES_TTL_MS);
@@ -593,6 +636,8 @@ int main(void)
     test_removals();
     test_late_pid(false);
     test_late_pid(true);
+    test_pid_in_lapsed_session(false);
+    test_pid_in_lapsed_session(true);
     test_old_lease();
     test_many_changes();
     test_break(restart, "a restart");
