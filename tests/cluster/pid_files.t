@@ -14,6 +14,8 @@ HOLDERS = {
     "nested.lock": "( (echo $$ >$F); :)",
     "moved.lock": "echo $$ >$F.new; mv $F.new $F",
     "moved-in-subshell.lock": "(echo $$ >$F.new; mv $F.new $F; :)",
+    "moved-from-disk.lock": "echo $$ >$N.new; mv $N.new $F",
+    "tee.lock": "mkdir $F; echo $$ | tee $F/pid",
     "refreshed.lock": "set -C; echo pid=$$ >$F; echo pid=$$ again >$F.new; mv $F.new $F",
     "LCK..moved-first": "exec 9>$F.new; mv $F.new $F; echo $$ >&9",
     "child.pid": "$WORK & echo $! >$F; wait; exit",
@@ -67,7 +69,7 @@ def body():
     t.wait_until(lambda: other.cat("files", "holders").count("ended") == 2)
     holders, others = start(node, HOLDERS), start(node, OTHERS)
     t.same(sorted(row.file for row in other.rows("files", "holders")), sorted(HOLDERS), "exactly the lockfiles are listed")
-    t.same([name for name in HOLDERS if t.outcome(other.eye().unlink, other.path("files", name)) != "EBUSY"], [],
+    t.same([name for name in HOLDERS if "busy" not in p.run(other, "rm -r $F", F=other.path("files", name)).stderr], [],
            "another node can remove none of them")
     t.ok("busy" in take(other, "plain.pid").stderr, "another node cannot write its own PID")
 

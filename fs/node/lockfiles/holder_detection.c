@@ -235,6 +235,20 @@ static bool is_holder_pid(const struct lineage *lineage, const struct process_id
     return false;
 }
 
+/* Whether a program writes the first PID into an exclusively created lockfile for the script with
+ * that PID. Examples are `set -C; cat >FILE`, `mkdir DIR; tee DIR/pid`, and mv(1) from another
+ * filesystem. A program that both creates and fills a directory is copying it. */
+static bool fills_for_script(const struct node_request *request, const struct change *change)
+{
+    const struct holder_view *present = &change->present;
+    const struct process *named = &request->lineage->named.process;
+    const bool is_creator = present->processes[0].pid == request->process.pid;
+    if (present->number || (is_creator && present->inode != change->file))
+        return false;
+    return process_is_among(named, present->processes) ||
+           (is_creator && local__same_process(named, &request->lineage->ancestors[1].process));
+}
+
 /*
  * Decides whether fencing may stop the process whose PID is in the lockfile. If so, returns a PID
  * of 0, and otherwise the process to stop instead.
@@ -247,12 +261,8 @@ static struct process_id fenced_instead(const struct node_request *request,
                                         const struct change *change)
 {
     const struct lineage *lineage = request->lineage;
-    /* In `set -C; cat >FILE`, the writer was still a subshell when it created the file. */
-    const bool was_subshell = change->present.inode == change->file && !change->present.number &&
-                              change->present.processes[0].pid == request->process.pid &&
-                              change->present.processes[1].pid;
-    const bool acts_for_parent =
-        lineage->ancestors[0].is_subshell || was_subshell || request->op != NODE_OP_WRITE;
+    const bool acts_for_parent = lineage->ancestors[0].is_subshell ||
+                                 fills_for_script(request, change) || request->op != NODE_OP_WRITE;
     struct process_id worker = {.pid = 0};
     for (size_t i = 0; i < lineage->count; i++) {
         const struct process *process = &lineage->ancestors[i].process;

@@ -605,7 +605,8 @@ int main(void)
     test_no_fencer();
     test_who_is_fenced();
     test_whose_pid(false, NODE_OP_WRITE, HOLDER + 1, HOLDER + 1);
-    test_whose_pid(false, NODE_OP_WRITE, SCRIPT, HOLDER);
+    test_whose_pid(false, NODE_OP_WRITE, SCRIPT, SCRIPT);
+    test_whose_pid(false, NODE_OP_WRITE, SCRIPT - 1, HOLDER);
     test_whose_pid(true, NODE_OP_WRITE, SCRIPT, SCRIPT);
     test_whose_pid(true, NODE_OP_WRITE, SCRIPT - 1, SCRIPT);
     test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT, SCRIPT);
