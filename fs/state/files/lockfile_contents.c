@@ -49,6 +49,10 @@ static struct span read_text(const struct lock_table *table, const struct inode 
 /* PIDs in lockfiles */
 
 #define WHITE_SPACE " \t\r\n\v\f"
+#define DIGITS      "0123456789"
+#define AFTER_LABEL " \t:=\"'"
+
+enum { LABEL_LEN = sizeof "pid" - 1 };
 
 /* Returns the PID that begins at `start`, after any blanks, or 0. */
 static uint32_t pid_at(struct span text, size_t start)
@@ -67,16 +71,13 @@ static uint32_t pid_at(struct span text, size_t start)
     return number <= LIMIT_PID ? number : 0;
 }
 
-/* Returns the position of the next number after `at` that has the label "pid", or 0. */
-static size_t next_labelled(struct span text, size_t at)
+/* Returns the end of the next label "pid" after `at` that is followed by a number, or 0. */
+static size_t next_label(struct span text, size_t at)
 {
-    for (; at < text.len; at++) {
-        if (!has_at(text, at, "pid") || (at && is_letter(text.data[at - 1])))
-            continue;
-        const size_t value = skip(text, at + 3, " \t:=\"'");
-        if (is_digit(char_at(text, value)))
-            return value;
-    }
+    for (; at < text.len; at++)
+        if (has_at(text, at, "pid") && (!at || !is_letter(text.data[at - 1])) &&
+            is_digit(char_at(text, skip(text, at + LABEL_LEN, AFTER_LABEL))))
+            return at + LABEL_LEN;
     return 0;
 }
 
@@ -105,14 +106,23 @@ struct found_pid lockfile_find_pid(struct span text, enum pid_syntax syntax, uin
     struct found_pid found = {.number = 0};
     const size_t start = syntax == PID_FIRST_WORD ? 0 : skip(text, 0, WHITE_SPACE);
     if (!text.len || syntax == PID_NOWHERE ||
-        (syntax == PID_ALONE &&
-         skip(text, skip(text, start, "0123456789"), WHITE_SPACE) < text.len))
+        (syntax == PID_ALONE && skip(text, skip(text, start, DIGITS), WHITE_SPACE) < text.len))
         return found;
     found.number = pid_at(text, start);
     if (syntax != PID_IN_TEXT || (expected && found.number == expected))
         return found;
-    for (size_t at = 0; (at = next_labelled(text, at));)
-        prefer(&found, (struct found_pid){.number = pid_at(text, at)}, expected);
+    /* A time such as "10:15", or the label "parent_pid", counts only if there is nothing better. */
+    struct found_pid doubtful = {.number = 0};
+    if (!is_one_of(char_at(text, skip(text, start, DIGITS)), WHITE_SPACE)) {
+        doubtful = found;
+        found.number = 0;
+    }
+    for (size_t at = 0; (at = next_label(text, at));) {
+        const bool has_prefix = at > LABEL_LEN && is_one_of(text.data[at - LABEL_LEN - 1], "_-");
+        prefer(has_prefix ? &doubtful : &found,
+               (struct found_pid){.number = pid_at(text, skip(text, at, AFTER_LABEL))}, expected);
+    }
+    prefer(&found, doubtful, expected);
     prefer(&found, pid_after_host(text, start), expected);
     return found;
 }
@@ -185,7 +195,7 @@ static bool is_document(const struct lock_table *table, struct span text)
             return false;
         has_lines |= at && text.data[at - 1] == '\n' && text.data[at] != '\n';
     }
-    return has_lines && (lock_table_has_format(table, FORMAT_PID_FILES) || !next_labelled(text, 0));
+    return has_lines && (lock_table_has_format(table, FORMAT_PID_FILES) || !next_label(text, 0));
 }
 
 /* Removes the first component and the slashes after it from a path, and returns that component. */
