@@ -456,6 +456,7 @@ static int rename_name(struct applying *applying, uint32_t directory)
     lock_table__touch_inode(inode_at(table, from), command);
     lock_table__note_if_taken(applying, source);
     lock_table__note_if_taken(applying, target);
+    lock_table__note_name_removed(applying->table, source);
     lock_table__drop_dentry(applying->table, source);
     lock_table__report_name(table, NAME_MOVED, inode_at(table, inode)->id);
     inode_at(table, inode)->stamp_ms = command->stamp_ms;

@@ -56,7 +56,7 @@ enum pid_syntax lock_table_syntax_to_take(const struct lock_table *table, uint64
 void lock_table__note_name_removed(struct lock_table *table, uint32_t slot)
 {
     if (lock_table_has_format(table, FORMAT_PID_FILES))
-        inode_of_dentry(table, slot)->had_lockfile_name =
+        inode_of_dentry(table, slot)->had_lockfile_name |=
             lock_table__has_lockfile_name(table, slot);
 }
 
@@ -80,6 +80,18 @@ static bool is_senders(const struct applying *applying, uint32_t slot)
            !is_lost_lockfile(applying->table, slot);
 }
 
+/* Whether another node has just written its PID over a longer one, and has yet to cut off the rest.
+ * That truncation would succeed even after a second PID, and both writers would work. */
+static bool is_being_taken(const struct applying *applying, const struct inode *inode)
+{
+    const struct lock_table *table = applying->table;
+    const struct dentry *dentry = dentry_at(table, lock_table__name_to_take(table, inode));
+    const struct holder *holder = holder_at(table, dentry->holder);
+    return dentry->lockfile.state == LOCKFILE_AWAITS_PID && holder->number &&
+           holder->node != applying->command->node &&
+           is_young_lockfile(&dentry->lockfile, applying->command);
+}
+
 int lock_table__check_taking(struct applying *applying, const struct inode *inode)
 {
     struct lock_table *table = applying->table;
@@ -93,6 +105,8 @@ int lock_table__check_taking(struct applying *applying, const struct inode *inod
     if (applying->command->type == COMMAND_FILE_WRITE &&
         is_senders(applying, lock_table__lockfile_of(table, inode)))
         return 0;
+    if (is_being_taken(applying, inode))
+        return -EBUSY;
     /* After a restore, a holder in the old cluster may still be running (rule C14). */
     if (table->quarantine_ms)
         return -EBUSY;

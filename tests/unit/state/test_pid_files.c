@@ -147,6 +147,14 @@ static void test_races(void)
               PID_IN_TEXT, "a node looks for a labelled PID in a removed lockfile");
     be(1, 7);
 
+    const int64_t moved = root_open("moved.pid");
+    root.holder.takes_lockfile = false;
+    root_rename("moved.pid", "stale");
+    root_unlink("stale");
+    be(1, 7);
+    tap_equal(root_write(moved, "7"), -ESTALE,
+              "a PID is refused if a rival has moved the file away and removed it");
+
     put("pid", "7");
     root_truncate(root_find("pid"), 0);
     root.now_ms += LIMIT_LOCKFILE_EMPTY_MS;
@@ -158,6 +166,10 @@ static void test_races(void)
     end_holder("long.pid");
     be(2, 8);
     root_write(root_find("long.pid"), "8\n");
+    be(3, 9);
+    tap_equal(root_write(root_find("long.pid"), "9\n"), -EBUSY,
+              "a second PID is refused while the first is being completed");
+    be(2, 8);
     root_truncate(root_find("long.pid"), 2);
     tap_ok(root_is_lockfile("long.pid"), "a longer PID may be overwritten first and cut off later");
 
