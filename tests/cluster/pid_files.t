@@ -43,6 +43,7 @@ OTHERS = {
     "under-flock.pid": "exec 9>$F.x; flock 9; echo $$ >$F; exec 9>&-",
     "under-run.pid": "$LOCKFS run $F.x -c 'echo $$ >$F'",
 }
+IN_DIRECTORY = "mkdir $F && echo $$ >$F/pid && $WORK"
 
 
 def take(node, name):
@@ -53,6 +54,15 @@ def start(node, scripts):
     jobs = {name: f.Job(node, "files/" + name, "set -e; %s; $WORK" % script) for name, script in scripts.items()}
     t.wait_until(lambda: set(scripts) <= set(node.ls("files")) and node.cat("files", "child.pid"))
     return jobs
+
+
+def check_break(node, other):
+    p.run(node, "umask 0; : >$F", F=node.path("files", "prepared.pid"))
+    job = f.Job(node, "files/prepared.pid", "echo $$ >$F && $WORK", uid=65534)
+    result = p.run(other, t.BUILD + "/lockfs break $F", F=other.path(job.name))
+    t.note(result.stderr)
+    t.same((result.returncode, f.become("ended", job), "prepared.pid" in other.ls("files")), (0, True, True),
+           "lockfs break kills a user's process, and leaves the PID file that root has created for it")
 
 
 def check_drain(node):
@@ -72,11 +82,18 @@ def body():
     t.same([name for name in HOLDERS if "busy" not in p.run(other, "rm -r $F", F=other.path("files", name)).stderr], [],
            "another node can remove none of them")
     t.ok("busy" in take(other, "plain.pid").stderr, "another node cannot write its own PID")
+    check_break(node, other)
+    in_directory = f.Job(node, "files/running", IN_DIRECTORY)
 
-    cluster.isolate(node)
+    cluster.isolate_from_reads(node)
+    t.ok(p.run(node, "rm $F/pid", F=node.path(in_directory.name)).returncode,
+         "without a quorum, a PID file is not removed from a directory that would have to stay")
     t.ok(t.comes_true(lambda: not set(HOLDERS) & set(other.ls("files")), 90), "the lockfiles expire in a cut")
     for name, job in holders.items():
         t.same(job.state(), "paused", "by then, the holder of %s is paused" % name)
+    t.wait_until(lambda: not other.rows("files", "holders"))
+    t.same((in_directory.state(), other.ls("files", "running")), ("paused", ["pid"]),
+           "a script that locks with mkdir is paused, and leaves the PID by which its successor finds the lock stale")
     cluster.heal()
     t.ok(f.become("ended", *holders.values()), "the holders are killed after the cut")
     for name, job in others.items():

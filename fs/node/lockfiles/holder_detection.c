@@ -137,10 +137,12 @@ void lockfiles_add_needs(const struct requests *requests, const struct node_requ
                          struct node_needs *needs)
 {
     struct change change;
-    /* The I/O layer identifies a writer only if it is asked for some fact about it. */
-    needs->pid_namespace |= writes_lone_number(request);
-    if (!examine(requests, request, &change))
+    if (!examine(requests, request, &change)) {
+        /* lockfiles_note_change() needs the script that runs mkdir(1). */
+        needs->ancestors |= request->op == NODE_OP_MKDIR && request->inode != NODE_ROOT_INODE &&
+                            local__ordinary_inode(requests, request->inode);
         return;
+    }
     needs->lineage = needs->pid_namespace = true;
     needs->number = change.pid.number;
     needs->host_names = change.pid.host.len;
@@ -152,11 +154,23 @@ static uint64_t writer_key(uint64_t file, const struct process *writer)
     return hash_number(file) ^ process_id_hash(process_id_of(writer));
 }
 
-void lockfiles_note_writer(struct requests *requests, const struct node_request *request)
+void lockfiles_note_change(struct requests *requests, const struct node_request *request)
 {
     if (writes_lone_number(request))
         recent_put(&requests->lockfiles->pid_writes,
                    writer_key(file_of(requests, request), &request->process));
+    for (size_t i = 0; request->op == NODE_OP_MKDIR && i < 2 && i < request->ancestors_count; i++)
+        recent_put(&requests->lockfiles->pid_writes,
+                   writer_key(file_of(requests, request), &request->ancestors[i]));
+}
+
+static bool has_made_directory(const struct requests *requests, uint64_t file,
+                               const struct process *process)
+{
+    struct inode_view inode;
+    return lock_table_get_inode(requests->table, file, &inode) &&
+           lock_table_get_inode(requests->table, inode.parent, &inode) &&
+           recent_has(&requests->lockfiles->pid_writes, writer_key(inode.parent, process));
 }
 
 /* Whether the PID is that of the caller, of a script for which it acts as a subshell or as mv(1),
@@ -326,6 +340,7 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
                                       .comm = {named->comm, strlen(named->comm)}};
     if (!is_fenced_already(&change.present, named))
         verdict.processes[1] = fenced_instead(request, &change);
+    verdict.made_directory = is_own && has_made_directory(requests, change.file, named);
     /* Under a claim, a PID file is only information, and must not keep the next holder out. */
     verdict.takes_lockfile =
         is_own && !lock_table_has_claim_of(requests->table, requests->step->config.id,

@@ -33,8 +33,9 @@ void lockfiles_checkpoint(struct lockfiles *lockfiles, struct checkpoint *checkp
  * that lockfiles_judge_holder() needs. */
 void lockfiles_add_needs(const struct requests *requests, const struct node_request *request,
                          struct node_needs *needs);
-/* Remembers the caller of a WRITE if the data may be a PID, for a later rename of the file. */
-void lockfiles_note_writer(struct requests *requests, const struct node_request *request);
+/* Remembers the caller of a WRITE if the data may be a PID, for a later rename of the file. Also
+ * remembers the caller of a MKDIR, which may put a PID file there. */
+void lockfiles_note_change(struct requests *requests, const struct node_request *request);
 /* Decides which processes hold the lockfile that a request creates or writes. The result points
  * into the request. */
 struct holder_verdict lockfiles_judge_holder(const struct requests *requests,

@@ -74,7 +74,9 @@ struct lockfiles {
     struct lockfile_fences fences;
     /* Keys of lockfiles that need no fence, because their programs do not rely on them. */
     struct recent_table given_up;
-    struct recent_table pid_writes; /* each key combines a file and the process that wrote it */
+    /* Each key combines a process with a file into which it wrote a number, or a directory in which
+     * it made another. */
+    struct recent_table pid_writes;
     struct holder_watches watches;
     uint64_t exits_due_ms; /* when the processes that the fencer has killed should have exited */
     struct slab removals;

@@ -87,7 +87,6 @@ static int write_file(struct requests *requests, const struct node_request *requ
                       struct command *command)
 {
     struct span data = request->write.data;
-    lockfiles_note_writer(requests, request);
     command->type = COMMAND_FILE_WRITE;
     command->file.offset = request->write.offset;
     command->file.append = request->write.append;
@@ -307,6 +306,7 @@ int operations__change_ordinary(struct requests *requests, const struct node_req
         command.handle = local__holder_of_moved(requests, request);
     if (local__refuses_claims(requests) && adds_holder(requests, request, &command))
         return -ENOLCK;
+    lockfiles_note_change(requests, request);
     inflight__name_caller(request, &command); /* for the history, if the change is refused */
     if (request->op == NODE_OP_WRITE)
         return write_file(requests, request, &command);

@@ -26,6 +26,12 @@ static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_c
 {
     const struct inode *inode = inode_of_dentry(applying->table, slot);
     announce_loss(applying, slot, cause, (struct span){NULL, 0});
+    if (dentry_at(applying->table, slot)->keeps_name) {
+        lock_table__make_ordinary(applying->table, slot, CAUSE_UNLINKED);
+        /* A write through the former holder's descriptor must fail, as after a removal. */
+        lock_table__renumber_inode(applying, dentry_at(applying->table, slot)->inode);
+        return;
+    }
     for (uint32_t in; (in = inode->dentries.head);) {
         if (is_revoked_lockfile(applying->table, in))
             announce_loss(applying, in, cause, (struct span){NULL, 0});
@@ -92,11 +98,6 @@ static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cau
     const bool is_alias = lock_table__is_alias(table, slot);
     if (is_revoked_lockfile(table, slot)) {
         end_lockfile(applying, slot, CAUSE_FORCED);
-    } else if (dentry_at(table, slot)->lockfile.keeps_name) {
-        announce_loss(applying, slot, cause, (struct span){NULL, 0});
-        lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
-        /* A write through the former holder's descriptor must fail, as after a removal. */
-        lock_table__renumber_inode(applying, dentry_at(table, slot)->inode);
     } else if (lock_table__has_pid(table, slot) ||
                (lock_table__has_no_bytes(table, inode) && !is_alias)) {
         end_lockfile(applying, slot, cause);

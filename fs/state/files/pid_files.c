@@ -114,7 +114,8 @@ int lock_table__check_taking(struct applying *applying, const struct inode *inod
 }
 
 /* Whether the sender could create the name again if lockfs removed it. Its supplementary groups are
- * unknown, so a file that it owns is taken as a sign that it is in the directory's group. */
+ * unknown, so a file that it owns is taken as a sign that it is in the directory's group, unless
+ * that is root's. */
 static bool may_recreate(const struct applying *applying, uint32_t slot)
 {
     const struct lock_table *table = applying->table;
@@ -125,7 +126,8 @@ static bool may_recreate(const struct applying *applying, uint32_t slot)
     if (!command->uid || command->uid == directory.uid)
         return true;
     return (owns_file || !(directory.mode & MODE_STICKY)) &&
-           directory.mode & (owns_file || command->gid == directory.gid ? 022 : 002);
+           directory.mode &
+               ((owns_file && directory.gid) || command->gid == directory.gid ? 022 : 002);
 }
 
 void lock_table__take_lockfile(struct applying *applying, uint32_t slot)
@@ -146,9 +148,14 @@ void lock_table__take_lockfile(struct applying *applying, uint32_t slot)
         return;
     /* A late undo of the name's creation must not remove the new holder's lockfile. */
     lock_table__forget_creator(table, slot);
-    dentry->lockfile =
-        (struct lockfile){.is_plain = !dentry->was_exclusive,
-                          .keeps_name = !dentry->was_exclusive && !may_recreate(applying, slot)};
+    dentry->lockfile = (struct lockfile){.is_plain = !dentry->was_exclusive};
+    /* A script that locks with mkdir takes a directory without its PID file for one that is held.
+     */
+    const bool is_in_lock =
+        above->was_exclusive || (applying->command->file.holder.made_directory &&
+                                 !lock_table__has_full_lockfile_name(table, slot));
+    if (dentry->lockfile.is_plain && (!may_recreate(applying, slot) || is_in_lock))
+        dentry->keeps_name = true;
     lock_table__begin_lockfile(applying, slot, LOCKFILE_AWAITS_PID);
 }
 
