@@ -345,7 +345,8 @@ static void begin(struct server *server, struct worker *worker)
                                 .node = server->id,
                                 .began_upgraded = format > FORMAT_OLDEST};
 
-    if (format == 0)
+    if (format == 0 ||
+        server->sim->now_us < pid_world_of(server->sim)->unused_until_us[script.name])
         return;
     for (unsigned i = 0; i < WORKERS; i++)
         if (fencer_of(server)->workers[i].script != 0 &&
@@ -371,14 +372,33 @@ static void begin(struct server *server, struct worker *worker)
               script.name, (uint64_t)(script.recipe - recipes));
 }
 
+/* Cuts a script's node off until its lockfiles have expired. The others leave its file alone, since
+ * they would soon replace one that is not protected. */
+static void outlast_lockfiles(struct server *server, struct worker *worker)
+{
+    struct sim *sim = server->sim;
+    const uint64_t ttl_us = 1000 * (uint64_t)sim->plan.ttl_ms;
+
+    if (sim->recovering || sim->plan.has_only_outages || sim->now_us < sim->absent_until_us)
+        return;
+    const uint64_t until_us = sim->now_us + 1000 * LIMIT_LOCKFILE_GRACE_MS + 3 * ttl_us;
+    pid_world_of(sim)->unused_until_us[worker->file] = until_us;
+    sim->absent_until_us = worker->until_us = until_us + ttl_us;
+    adversary_isolate(server, until_us);
+}
+
 static void begin_work(struct server *server, struct worker *worker)
 {
     struct sim *sim = server->sim;
     struct pid_script *script = script_of(server, worker);
 
     begin_step(server, worker, WORKER_HOLDS, 12);
+    if (callers_draw(server, script->recipe->text == TEXT_DATA || script->is_in_doubt ? 2 : 30) ==
+        0)
+        outlast_lockfiles(server, worker);
     world_of(sim)->served |= sim->recovering;
-    if (script->promise == PROMISED_ORDINARY)
+    /* A kill that was ordered while the file was still a PID file may come a moment later. */
+    if (script->promise == PROMISED_ORDINARY && !(script->was_holder && worker->may_be_killed))
         script->spared_as = "has written an ordinary file";
     sim->stats->pid_data_written += script->promise == PROMISED_ORDINARY;
     if (script->promise == PROMISED_LOCKFILE || worker->manner == WORKS_BY_FLOCK) {

@@ -32,7 +32,7 @@ struct applied {
 
 struct origin {
     bool has_matched; /* the inode got its name while the pattern was set */
-    uint64_t creator; /* that of its struct pid_file when it lost the name */
+    bool is_shared;   /* a node that has not created it with O_EXCL has written to it */
 };
 
 static void read_text(const struct lock_table *table, uint64_t inode, char *ret_text)
@@ -99,7 +99,8 @@ static enum pid_promise promise_for(const struct applied *applied, const struct 
         return PROMISED_ORDINARY;
     if (script->missed_pattern)
         return PROMISED_NOTHING;
-    if (file->creator == script->node && pid_script_does(script, DO_CREATE))
+    if (file->creator == script->node && pid_script_does(script, DO_CREATE) &&
+        !origin_of(applied, file->inode)->is_shared)
         return text == TEXT_PID    ? PROMISED_LOCKFILE
                : text == TEXT_DATA ? PROMISED_NOTHING
                                    : by_new_rule;
@@ -116,6 +117,7 @@ static void note_written(const struct applied *applied, struct pid_file *file)
     struct sim_stats *stats = applied->sim->stats;
 
     script->promise = file->promise = promise_for(applied, file);
+    script->was_holder |= file->promise != PROMISED_ORDINARY;
     stats->pid_files_in_old_format += !is_upgraded(applied);
     if (file->promise == PROMISED_LOCKFILE) {
         stats->pid_files_renamed += pid_script_does(script, DO_RENAME);
@@ -141,7 +143,7 @@ static void note_write(const struct applied *applied)
         return;
     if (pid_script_does(script, DO_CREATE) && script->began_upgraded &&
         !may_have_been_locked(applied, removed.inode))
-        removed.creator = origin_of(applied, removed.inode)->creator;
+        removed.creator = script->node;
     read_text(applied->table, removed.inode, removed.text);
     note_written(applied, named->inode == removed.inode ? named : &removed);
 }
@@ -156,8 +158,10 @@ static void note_lock(const struct applied *applied, int error)
         return;
     *was_locked(applied, inode_of_lock_name(applied->command->name)) = true;
     script->has_locked |= error == 0;
-    if (file->writer == applied->script && file->creator == 0 && file->promise != PROMISED_ORDINARY)
-        script->promise = file->promise = error == 0 ? PROMISED_ORDINARY : PROMISED_NOTHING;
+    if (file->writer == applied->script && origin_of(applied, file->inode)->is_shared &&
+        file->promise != PROMISED_ORDINARY)
+        script->promise = file->promise =
+            error == 0 && !file->was_exclusive ? PROMISED_ORDINARY : PROMISED_NOTHING;
 }
 
 static void check_change(const struct applied *applied, unsigned name)
@@ -199,14 +203,15 @@ static void follow_name(const struct applied *applied, unsigned name, bool has_w
     check_change(applied, name);
     if (now.inode == file->inode) {
         memcpy(file->text, now.text, PID_TEXT_BYTES);
-        if (file->creator != command->node)
+        if (file->creator != command->node) {
             file->creator = 0;
+            origin_of(applied, now.inode)->is_shared = true;
+        }
         if (file->promise == PROMISED_LOCKFILE)
             file->promise = PROMISED_NOTHING;
         return;
     }
     now.was_exclusive = file->was_exclusive && command->type == COMMAND_FILE_RENAME;
-    origin_of(applied, file->inode)->creator = file->creator;
     *file = now;
     origin_of(applied, now.inode)->has_matched = applied->world->has_pattern;
     if (now.inode != 0 && command->type == COMMAND_FILE_RENAME) {
@@ -221,11 +226,16 @@ static void follow_name(const struct applied *applied, unsigned name, bool has_w
 static void check_refusal(const struct applied *applied)
 {
     const unsigned name = applied->world->scripts[applied->script].name;
+    const struct pid_file *file = &applied->world->files[name];
+    const struct pid_script *writer = &applied->world->scripts[file->writer];
 
-    if (applied->world->files[name].promise == PROMISED_ORDINARY)
+    /* Whoever has written its PID before other bytes gets a moment to cut them off. */
+    if (applied->command->file.holder.takes_lockfile && file->writer != 0 &&
+        strlen(file->text) > strlen(writer->text))
+        return;
+    if (file->promise == PROMISED_ORDINARY)
         sim_fail(applied->sim, SIM_LIVENESS,
-                 "lockfs protects name %u, an ordinary file of script %zu", name,
-                 applied->world->files[name].writer);
+                 "lockfs protects name %u, an ordinary file of script %zu", name, file->writer);
 }
 
 /* The expiry of a locked lockfile leaves its name in place, but is a cause to kill its holder. */

@@ -86,6 +86,7 @@ struct pid_script {
 
     /* The oracle derives the remaining members from the log. */
     enum pid_promise promise;
+    bool was_holder; /* its file may have been a lockfile after one of its writes */
     bool has_locked;
 };
 
@@ -93,6 +94,7 @@ struct pid_world {
     struct pid_script *scripts; /* index 0 means "none" */
     size_t scripts_count, scripts_capacity;
     uint32_t last_pids[SIM_SERVERS_MAX];
+    uint64_t unused_until_us[PID_NAMES]; /* until then no script begins on a name */
 
     /* The oracle derives the remaining members from the log. */
     struct pid_file {
