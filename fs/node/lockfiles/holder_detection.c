@@ -85,16 +85,14 @@ static struct span content_after(const struct requests *requests,
 }
 
 /* Returns the syntax in which the caller's own PID would take a lockfile. An append never does,
- * because the file may be a list of processes. Nor need a holder take what it has already. */
+ * because the file may be a list of processes. */
 static enum pid_syntax syntax_to_take(const struct requests *requests,
                                       const struct node_request *request,
                                       const struct change *change)
 {
     struct span name;
     const uint64_t directory = destination_of(requests, request, &name);
-    const bool completes = change->present.has_lockfile && !change->present.number &&
-                           request->process.pid == change->present.processes[0].pid;
-    if (request->op == NODE_OP_WRITE ? request->write.append || completes
+    if (request->op == NODE_OP_WRITE ? request->write.append
                                      : request->op != NODE_OP_RENAME || name.len > LIMIT_NAME_BYTES)
         return PID_NOWHERE;
     return lock_table_syntax_to_take(requests->table, change->file, directory, name);
@@ -146,7 +144,11 @@ void lockfiles_add_needs(const struct requests *requests, const struct node_requ
     needs->lineage = needs->pid_namespace = true;
     needs->number = change.pid.number;
     needs->host_names = change.pid.host.len;
-    needs->ancestors |= change.may_take && requests->handles_by_token.count;
+    /* The creator of a lockfile holds it even under a claim. */
+    const bool completes = request->op == NODE_OP_WRITE && change.present.has_lockfile &&
+                           !change.present.number &&
+                           request->process.pid == change.present.processes[0].pid;
+    needs->ancestors |= change.may_take && !completes && requests->handles_by_token.count;
 }
 
 static uint64_t writer_key(uint64_t file, const struct process *writer)

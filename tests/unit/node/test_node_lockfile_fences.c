@@ -423,6 +423,20 @@ static void test_pid_in_lapsed_session(bool renames)
     tap_ok(!put_pid(renames, true) && fence()->id, "a second %s gets the fence", call);
 }
 
+static void test_overtaken_creator(void)
+{
+    begin_with("fence on", 6 * NODES_TTL_MS);
+    create_in(directory, "j.lock");
+    nodes_run(nodes, 2 * (uint64_t)LIMIT_LOCKFILE_EMPTY_MS);
+    nodes_hold(nodes, A, N, NODES_ALL);
+    tap_equal(nodes_set(nodes, A, "l", "j.lock", "8"), 0,
+              "another node writes into a lockfile that has stayed empty");
+    write_text("7");
+    nodes_let_go_all(nodes);
+    settle();
+    tap_ok(fence()->id, "the creator takes it back, although its node had not seen that write");
+}
+
 static void test_old_lease(void)
 {
     begin_with("fence all", 60 * NODES_TTL_MS);
@@ -637,6 +651,7 @@ int main(void)
     test_removals();
     test_late_pid(false);
     test_late_pid(true);
+    test_overtaken_creator();
     test_pid_in_lapsed_session(false);
     test_pid_in_lapsed_session(true);
     test_old_lease();
