@@ -310,6 +310,23 @@ static uint64_t inode_changed_by(const struct requests *requests, const struct c
     }
 }
 
+/* Keeps a process from being fenced for a PID whose write or rename it believes to have failed. The
+ * command may still be applied, even unnoticed in a session that has lapsed. `file` is the inode
+ * that it writes or renames. */
+static void abandon_pid_write(struct requests *requests, const struct command *command,
+                              uint64_t file)
+{
+    const struct holder_verdict *verdict = &command->file.holder;
+    struct holder_view present = {.inode = file};
+    if (!verdict->number ||
+        (command->type != COMMAND_FILE_WRITE && command->type != COMMAND_FILE_RENAME))
+        return;
+    lock_table_get_holder_of(requests->table, command->inode, &present);
+    if (present.node != requests->step->config.id || present.number != verdict->number)
+        recent_put(&requests->lockfiles->given_up,
+                   write_key(present.inode, fenced_among(verdict->processes)));
+}
+
 void lockfiles_abandon_change(struct requests *requests, struct request *request)
 {
     struct own_lockfile lockfile;
@@ -317,7 +334,7 @@ void lockfiles_abandon_change(struct requests *requests, struct request *request
     if (!inflight__get_change(requests, request, &command))
         return;
     const uint64_t id = inode_changed_by(requests, &command);
-    lockfiles__abandon_pid_write(requests, &command, id);
+    abandon_pid_write(requests, &command, id);
     if (defer(requests, &command, command.seq))
         request->kind = KIND_UNLOCK;
     else if (lockfiles_get_own(requests, id, &lockfile))

@@ -9,12 +9,6 @@
  */
 #include "lockfiles_internal.h"
 
-/* The key in `given_up` of a failed PID write, whose fence has no key yet. */
-static uint64_t write_key(uint64_t inode, const struct process_id *fenced)
-{
-    return hash_number(hash_number(hash_number(inode) + fenced->pid) + fenced->start);
-}
-
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
 {
     return recent_has(&requests->lockfiles->given_up, holder->fence.key) ||
@@ -191,26 +185,6 @@ int64_t lockfiles_update_fences(struct requests *requests)
 }
 
 /* Local events that affect fences but are not in the lock table */
-
-/* If a lockfile with a PID has a second holder, that one is fenced. */
-static const struct process_id *fenced_among(const struct process_id *holders)
-{
-    return &holders[holders[1].pid != 0];
-}
-
-void lockfiles__abandon_pid_write(struct requests *requests, const struct command *command,
-                                  uint64_t file)
-{
-    const struct holder_verdict *verdict = &command->file.holder;
-    struct holder_view present = {.inode = file};
-    if (!verdict->number ||
-        (command->type != COMMAND_FILE_WRITE && command->type != COMMAND_FILE_RENAME))
-        return;
-    lock_table_get_holder_of(requests->table, command->inode, &present);
-    if (present.node != requests->step->config.id || present.number != verdict->number)
-        recent_put(&requests->lockfiles->given_up,
-                   write_key(present.inode, fenced_among(verdict->processes)));
-}
 
 void lockfiles_note_pid_write(struct requests *requests, const struct command *command)
 {

@@ -93,11 +93,6 @@ struct lockfiles {
 
 /* Whether the lock table has changes that the fences of lockfiles do not reflect yet. */
 bool lockfiles__are_fences_behind(const struct requests *requests);
-/* Keeps a process from being fenced for a PID whose write or rename it believes to have failed. The
- * command may still be applied, even unnoticed in a session that has lapsed. `file` is the inode
- * that it writes or renames. */
-void lockfiles__abandon_pid_write(struct requests *requests, const struct command *command,
-                                  uint64_t file);
 /* Whether this node has given up on a change to this inode of one of its lockfiles, and does not
  * know whether it took effect. */
 bool lockfiles__may_have_changed(const struct requests *requests, uint64_t id);
@@ -107,5 +102,17 @@ bool lockfiles__misses_in_new(const struct requests *requests, const struct node
 /* Whether a request that writes into the inode `id` of a new lockfile is waiting. */
 bool lockfiles__is_being_completed(const struct requests *requests,
                                    const struct own_lockfile *lockfile, uint64_t id);
+
+/* The key in `given_up` of a failed PID write, whose fence has no key yet. */
+static inline uint64_t write_key(uint64_t inode, const struct process_id *fenced)
+{
+    return hash_number(hash_number(hash_number(inode) + fenced->pid) + fenced->start);
+}
+
+/* If a lockfile with a PID has a second holder, that one is fenced. */
+static inline const struct process_id *fenced_among(const struct process_id *holders)
+{
+    return &holders[holders[1].pid != 0];
+}
 
 #endif
