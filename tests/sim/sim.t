@@ -147,6 +147,8 @@ def test_pid_files():
         ok(result.returncode == 0 and (has_reached(result, counters) or live_restarts),
            " ".join(["a PID file admits one script however it is written, and data are left alone", *live_restarts]),
            result.stdout)
+    result = run(SIM, "--kind", "node", "--profile", "pid-files", "--servers", "3", "--seed", "82")
+    ok(result.returncode == 0, "a stat is not stale when another node locks a file whose removal is deferred", result.stdout)
 
 
 def test_manual():

@@ -54,6 +54,11 @@ bool lockfiles_get_own(const struct requests *requests, uint64_t id,
                                        ret_lockfile);
 }
 
+bool lockfiles_has_removals(const struct requests *requests)
+{
+    return requests->lockfiles->removals.used;
+}
+
 bool lockfiles_is_inode_removed(const struct requests *requests, uint64_t id)
 {
     struct own_lockfile lockfile;

@@ -109,6 +109,7 @@ void lockfiles_abandon_change(struct requests *requests, struct request *request
 bool lockfiles_is_removed(const struct requests *requests, uint64_t name_id);
 /* Whether the inode `id` is part of a lockfile whose removal is deferred. */
 bool lockfiles_is_inode_removed(const struct requests *requests, uint64_t id);
+bool lockfiles_has_removals(const struct requests *requests);
 /* Proposes the deferred removals that have no command in flight. */
 void lockfiles_repeat_removals(struct requests *requests, bool is_new_session);
 /* Call this before proposing a command. It first proposes any deferred removal of the command's

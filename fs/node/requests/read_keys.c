@@ -70,6 +70,9 @@ static bool add_ordinary(const struct requests *requests, struct read_keys *keys
 {
     const uint64_t id = local__ordinary_inode(requests, request->inode);
     struct inode_view directory;
+    /* Whether a deferred removal hides an inode depends on its locks, which have no key. */
+    if (request->op == NODE_OP_GETATTR && lockfiles_has_removals(requests))
+        return false;
     if (request->op != NODE_OP_LOOKUP)
         return add_ordinary_file(requests, keys, id);
     const uint64_t found = lock_table_look_up(requests->table, id, request->name);
