@@ -149,6 +149,8 @@ def test_pid_files():
            result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "pid-files", "--servers", "3", "--seed", "82")
     ok(result.returncode == 0, "a stat is not stale when another node locks a file whose removal is deferred", result.stdout)
+    result = run(SIM, "--kind", "node", "--profile", "pid-files", "--seed", "5183")
+    ok(result.returncode == 0, "the fence of an earlier holder does not pass to a script whose write has failed", result.stdout)
 
 
 def test_manual():

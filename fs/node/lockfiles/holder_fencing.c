@@ -64,15 +64,17 @@ static void kill_holder(struct requests *requests, uint32_t row, const struct fe
 static void keep_fence(struct requests *requests, uint32_t row, const struct fenced_holder *holder)
 {
     const bool must_end = holder->fence.is_broken || requests->lockfiles->fences.ends_all;
-    if (!row &&
-        recent_has(&requests->lockfiles->given_up, write_key(holder->inode, holder->processes)))
+    const bool has_failed =
+        recent_has(&requests->lockfiles->given_up, write_key(holder->inode, holder->processes));
+    if (!row && has_failed)
         return;
     if (!row && !must_end && awaits_renewal(requests))
         return;
     const struct fence wanted = fence_of(requests, holder);
     if (!row && !(row = fencing_use(requests->fencing, &wanted)))
         return;
-    fencing_pass_on(requests->fencing, row, &wanted);
+    if (!has_failed)
+        fencing_pass_on(requests->fencing, row, &wanted);
     if (must_end)
         kill_holder(requests, row, holder, FENCE_DAEMON_STOPS);
 }
