@@ -45,6 +45,28 @@ SCENES = {
     "a lockfile is taken from its holder": [
         (0, "noclobber", "one\n", "a.lock"), (1, "unlink", "a.lock"), (1, "noclobber", "two\n", "a.lock"),
         (0, "unlink", "a.lock"), (0, "exit"), (0, "unlink", "a.lock")],
+    "a plain PID file is taken over": [
+        (0, "open", FD, "a.lock", t.PLAIN, 0o666), (1, "open", FD, "a.lock", t.PLAIN, 0o666), (0, "put", FD, "{own}\n"),
+        (1, "put", FD, "{own}\n"), (0, "kill"), (1, "put", FD, "{own}\n"), (0, "unlink", "a.lock"),
+        (1, "put", FD, "data\n"), (0, "unlink", "a.lock")],
+    "a longer PID is overwritten": [
+        (0, "open", FD, "a.lock", t.PLAIN, 0o666), (1, "open", FD, "a.lock", t.PLAIN, 0o666),
+        (2, "open", FD, "a.lock", t.PLAIN, 0o666), (2, "put", FD, "{remote:10}\n"), (0, "put", FD, "{own:6}\n"),
+        (1, "put", FD, "{own:6}\n"), (0, "ftruncate", FD, 7), (1, "unlink", "a.lock")],
+    "a labelled PID is taken over": [
+        (0, "noclobber", "two\npid: {own}\n", "lock"), (1, "truncate", "lock", 0), (0, "kill"),
+        (1, "open", FD, "lock", t.PLAIN | os.O_TRUNC, 0o666), (1, "put", FD, "{host} {own}\n"), (0, "unlink", "lock")],
+    "a PID file is renamed into place, and locked": [
+        (0, "noclobber", "{own}\n", "a"), (0, "rename", "a", "a.lock", 0), (1, "noclobber", "{own}\n", "b"),
+        (1, "rename", "b", "a.lock", 0), (0, "open", FD, "a.lock", t.PLAIN, 0o666), (0, "flock", FD, TRY),
+        (1, "rename", "b", "a.lock", 0), (0, "unlink", "a.lock")],
+    "a PID is only information": [
+        (0, "open", FD, "a.lock", t.PLAIN | os.O_APPEND, 0o666), (0, "put", FD, "{own}\n"), (1, "unlink", "a.lock"),
+        (0, "open", d.FDS[1], "a", t.PLAIN, 0o666), (0, "flock", d.FDS[1], TRY),
+        (0, "open", FD, "a.lock", t.PLAIN, 0o666), (0, "put", FD, "{own}\n"), (1, "unlink", "a.lock")],
+    "a PID file is removed while it is empty": [
+        (0, "open", FD, "a.lock", t.PLAIN, 0o666), (1, "unlink", "a.lock"), (0, "put", FD, "{own}\n"),
+        (0, "put", FD, "pid: {own}\n"), (0, "put", FD, "{neighbour}\n")],
     "a locked file is made again": [
         (0, "open", FD, "a", t.PLAIN, 0o666), (0, "put", FD, "old\n"), (0, "flock", FD, TRY),
         (2, "rename", "a", "b", 0), (0, "unlink", "a"),
@@ -64,6 +86,10 @@ def _put(fd, text):
     written = os.write(fd, text.encode())
     appends = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND
     return written, appends and os.lseek(fd, 0, os.SEEK_CUR) - os.lseek(fd, 0, os.SEEK_END)
+
+
+def _offset(fd):
+    return None if fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND else os.lseek(fd, 0, os.SEEK_CUR)
 
 
 def _create(text, path):
@@ -87,7 +113,7 @@ def _look():
     return seen
 
 
-d.CALL.update(put=_put, create=_create, look=_look, names=_names,
+d.CALL.update(put=_put, offset=_offset, create=_create, look=_look, names=_names, host=lambda: os.uname().nodename,
               noclobber=lambda *args: ast.literal_eval(d.CALL["fork"]("create", *args)))
 
 # ---- random calls
@@ -97,7 +123,8 @@ def draw(seed):
     """Each run has few names and its own mix of calls, so that long chains of events meet on one file."""
     rng = random.Random(seed)
     pick = rng.choice
-    names = pick([["a", "b"], ["a.lock", "a.lock", "b"], ["a.lock", "b.lock"], ["a", "a.lock", "b.lock"]])
+    names = pick([["a", "b"], ["a.lock", "a.lock", "b"], ["a.lock", "b.lock"], ["a", "a.lock", "b.lock"],
+                  ["a", m.BARE_NAME]])
     places = pick([[""], [""], [""], ["files/"], ["", "", "files/"]])
     processes = pick([[0, 1], [3, 4], [1, 2], [0, 1, 3, 4], [0, 1, 3, 4], range(6)])
     factors = collections.defaultdict(lambda: pick([0.1, 1, 1, 2]))
@@ -114,7 +141,8 @@ def draw(seed):
             flags |= flag if rng.randrange(100) < percent else 0
         mode = pick([0o666, 0o666, 0o666, 0o644, 0o600])
         text = pick(["{own}\n", "{own}\n", "{own:10}\n", "{own}\nhost\n", "{neighbour}\n", "{remote}\n", "1\n",
-                     "host:{own}", "one line\n", "two\nlines\n", "{own:<1024}", "{own:<1025}", "{own:x>5000}"])
+                     "host:{own}", "{host} {own}\n", "pid: {own}\n", "one line\n", "two\nlines\n",
+                     "{own:<1024}", "{own:<1025}", "{own:x>5000}"])
         size = pick([0, 0, 0, 2, 7, m.LOCKFILE_BYTES + 1, m.FILE_BYTES + 1])
         opens, put = ("open", fd, path(), flags, mode), ("put", fd, text)
         flock = ("flock", fd, pick([TRY, TRY, fcntl.LOCK_SH | fcntl.LOCK_NB, fcntl.LOCK_UN]))
@@ -124,6 +152,8 @@ def draw(seed):
             (2, ("ftruncate", fd, size)), (2, ("truncate", path(), size)), (18, ("unlink", path())),
             (5, ("link", path(), path())), (5, ("rename", path(), path(), pick([0, 0, 1]))),
             (3, ("symlink", pick([pick(names), "{own}", "host:{own}"]), path())),
+            (4, ("open", fd, path(), t.PLAIN | os.O_TRUNC, mode), ("put", fd, "{own}\n")),
+            (2, ("noclobber", text, (new := path())), ("rename", new, path(), 0)),
             (4, ("look",)), (1, ("exit",)), (1, ("kill",))]
         weights = [weight * factors[steps[-1][0]] for weight, *steps in choices]
         calls += [(who, *step) for step in rng.choices(choices, weights)[0][1:]]
@@ -161,7 +191,8 @@ class Comparison:
             agent.chdir(top)
             if UIDS[who]:
                 d.become_nobody(agent)
-        return Twins(m.Process(agents[0].pid, UIDS[who], MACHINES[who], MACHINES[who] == LEARNER), *agents)
+        host = agents[0].call("host", ())
+        return Twins(m.Process(agents[0].pid, UIDS[who], MACHINES[who], MACHINES[who] == LEARNER, host), *agents)
 
     def end(self, who, how):
         process, *agents = self.twins[who]
@@ -176,8 +207,9 @@ class Comparison:
         # The disk gets the same bytes, and so the numbers of the processes on lockfs.
         numbers = {word: self.twins[who - back].process.pid
                    for word, back in (("own", 0), ("remote", 1), ("neighbour", 3))}
-        call = m.Call(self.model, twins.process, name,
-                      [arg.format(**numbers) if isinstance(arg, str) else arg for arg in args])
+        args = [arg.format(host=twins.process.host, **numbers) if isinstance(arg, str) else arg for arg in args]
+        offset = twins.on_disk.call("offset", args[:1]) if name == "put" else None
+        call = m.Call(self.model, twins.process, name, args, offset)
         if name in ("exit", "kill"):
             self.end(who, name)
             self.twins[who] = self.start(who)
@@ -190,7 +222,9 @@ class Comparison:
             self.model.flocks.pop(call.descriptor, None)
         if name in ("exit", "kill", "open", "close"):
             d.await_releases(node)
-        if call.made or self.model.holders or name == "look":
+        if self.model.forget_ended():
+            self.await_reports(node)
+        if call.made or self.model.was_exclusive or name == "look":
             self.compare_lockfiles(node)
 
     def call_both(self, twins, call):
@@ -220,6 +254,13 @@ class Comparison:
                 answer, wanted = answer.items() - wanted.items(), wanted.items() - answer.items()
             raise Differs("ext4: %.300r\nlockfs: %.300r" % (wanted, answer))
         return answer
+
+    def await_reports(self, node):
+        """A process that opened a file before the end of its creator was reported would count as a holder too."""
+        def count():
+            return int(re.search(r'_used\{what="lockfile_holders"\} (\d+)', node.cat(".lockfs", "metrics"))[1])
+        if not t.comes_true(lambda: count() <= self.model.count_holders(), REPORT_S):
+            raise Differs("lockfs remembers %d holders instead of %d" % (count(), self.model.count_holders()))
 
     def compare_lockfiles(self, node):
         """These are the names that would go with their machine."""

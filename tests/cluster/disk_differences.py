@@ -18,6 +18,7 @@ import lockfs_test as t
 FILE_BYTES = 1 << 20
 LOCKFILE_BYTES = 1024
 EMPTY_S = 5
+BARE_NAME = "lock"
 
 # A predicate returns one of these, or something false if lockfs must do what the disk does.
 MUST = True
@@ -31,6 +32,7 @@ class Process:
     uid: int
     machine: int
     is_on_learner: bool
+    host: str
     lives: bool = True
 
 
@@ -43,6 +45,7 @@ class Holder:
     has_written_pid: bool = False
     has_lockfile: bool = True
     is_by_subshell: bool = False
+    is_plain: bool = False  # the file was not created exclusively, and so must contain only the PID
     awaits_pid: bool = False  # it has no lockfile until its PID is written
     earlier_locks: set = dataclasses.field(default_factory=set)  # of its machine, when the PID was written
 
@@ -53,6 +56,22 @@ class Lock:
     is_superseded: bool = False
 
 
+def _is_lockfile_name(path):
+    return path.endswith(".lock") or _is_bare(path)
+
+
+def _is_bare(path):
+    return os.path.basename(path) == BARE_NAME
+
+
+def _names(text, process, is_plain=False, host=None):
+    """Whether the text has the PID of the process in a form that counts. `host` is a regular expression."""
+    if is_plain:
+        return text.strip() == str(process.pid)
+    before = r"^\s*|(?<![a-z])pid[ :=]*|^\s*%s[\s:]+" % (host or re.escape(process.host))
+    return bool(re.search(r"(%s)0*%d(?![0-9a-z]|[.-][0-9])" % (before, process.pid), text))
+
+
 class File:
     """An inode of the disk. It is kept open, so that no other one gets its number."""
 
@@ -61,14 +80,11 @@ class File:
         found = os.fstat(self.fd)
         self.uid, self.mode, self.is_symlink = found.st_uid, found.st_mode, stat.S_ISLNK(found.st_mode)
         self.lock = Lock(self)
-        self.was_locked = self.is_flock_file = False
+        self.was_locked = self.is_flock_file = self.had_lockfile_name = False
         self.changed_by = set()  # machines
 
     def text(self):
         return os.readlink("", dir_fd=self.fd) if self.is_symlink else t.cat("/proc/self/fd/%d" % self.fd)
-
-    def begins_with(self, process):
-        return bool(re.match(r" *%d(?![0-9a-z]|[.-][0-9])" % process.pid, self.text()))
 
     def allows(self, process, right):
         return process.uid in (0, self.uid) or bool(self.mode & right)
@@ -77,13 +93,15 @@ class File:
 class Call:
     """A call that is about to be made, and what it would touch."""
 
-    def __init__(self, model, process, name, args):
+    def __init__(self, model, process, name, args, offset=None):
+        """`offset` is where a write begins, or None if it appends."""
         self.process, self.name, self.args = process, name, args
         self.began_s = time.monotonic()
         self.descriptor = (process, args[0]) if args else None
         self.file = model.descriptors.get(self.descriptor)
         self.made = None  # the name that it gives to a file
         self.removed = []  # the names that it takes from their files
+        self.replaced = model.file(args[1]) if name == "rename" else None
         self.size = None  # to which it truncates
         self.is_exclusive = name in ("link", "symlink", "noclobber") or name == "open" and args[2] & os.O_EXCL
         if name == "open":
@@ -108,6 +126,21 @@ class Call:
         self.changes_nothing = self.keeps_size and not self.size or name == "rename" and not self.made
         names = model.names_of(self.file) if self.writes else args[:2] if name == "rename" else self.removed
         self.holders = {path: model.holders[path] for path in names if path in model.holders}
+        self.text = self._text_after(offset) if self.file and name in ("put", "rename") else ""
+        self.may_take = (self.text and (name == "rename" or offset is not None) and
+                         not self.file.was_locked and not _must_stay(self.file))
+
+    def _text_after(self, offset):
+        """A number at the start counts as the whole text, since the writer may cut off the rest afterwards."""
+        old, data = self.file.text(), self.args[1]
+        if self.name == "rename":
+            return old
+        offset = len(old) if offset is None else offset
+        if offset + len(data) > LOCKFILE_BYTES:
+            return ""
+        if not offset and data.strip().isdigit():
+            return data
+        return old[:offset].ljust(offset, "\0") + data + old[offset + len(data):]
 
 
 class Model:
@@ -118,13 +151,15 @@ class Model:
         self.flocks = {}  # LOCK_SH or LOCK_EX of each (process, descriptor)
         self.former_names = {}  # the File that was removed from each name of the root
         self.holders = {}  # by path
+        # For each name for a lockfile, oldest first: whether it was created exclusively and has had a PID.
+        self.was_exclusive = {}
         self.losses = []  # (path, Holder)
 
     def clear(self):
         """Follows the removal of all files. The end of a loser may still be unreported then."""
         for file in self.files.values():
             os.close(file.fd)
-        for table in (self.files, self.descriptors, self.flocks, self.former_names, self.holders):
+        for table in (self.files, self.descriptors, self.flocks, self.former_names, self.holders, self.was_exclusive):
             table.clear()
 
     def follow(self, path):
@@ -148,13 +183,17 @@ class Model:
                       if holder.has_lockfile and not self._is_locked_by_holder(path, holder))
 
     def _is_locked_by_holder(self, path, holder):
-        return holder.file.was_locked and any(
+        return holder.file.was_locked and holder.file in map(self.descriptors.get, self.flocks) and any(
             one[0] is holder.process or self.has_pid(path) and one in holder.earlier_locks
             for one in self.claims(holder.file.lock))
 
+    def _contains_pid(self, path):
+        """The host name is checked only when a process becomes the holder."""
+        holder = self.holders[path]
+        return holder.has_written_pid and _names(self.file(path).text(), holder.process, holder.is_plain, r"[\w.-]+")
+
     def has_pid(self, path):
-        holder, file = self.holders[path], self.file(path)
-        return holder.has_written_pid and (not file.text() or file.begins_with(holder.process))
+        return self._contains_pid(path) or self.holders[path].has_written_pid and not self.file(path).text()
 
     def lives(self, holder):
         """Whoever has a lockfile without a PID open on its machine is a holder too."""
@@ -195,30 +234,53 @@ class Model:
             file.was_locked |= file.allows(process, stat.S_IWOTH)
             for path in self.names_of(file) if file.allows(process, stat.S_IWOTH) else ():
                 holder = self.holders[path]
-                if holder.has_lockfile and holder.process is process and not self.has_pid(path):
+                if holder.has_lockfile and holder.process is process and (holder.is_plain or not self.has_pid(path)):
                     holder.has_lockfile, holder.awaits_pid = False, True
         if call.made and call.name != "rename" or call.writes and not call.changes_nothing:
             file.is_flock_file = bool(call.made) and not call.is_exclusive
+        refreshed = self._refreshed_holder(call)
         for path in call.removed:
             self._remove(call, path)
         if call.made in self.former_names:
             self._inherit(call, self.former_names.pop(call.made), file)
-        if call.made and call.is_exclusive and call.made.endswith(".lock") and not (call.file and _must_stay(file)):
-            self._make_lockfile(call, file)
+        if call.made and _is_lockfile_name(call.made):
+            self.was_exclusive.setdefault(call.made, False)
+            if refreshed:
+                self.holders[call.made], refreshed.file = refreshed, file
+            elif self.takes(call, call.made):
+                self._take(call, call.made)
+            elif call.is_exclusive and not (call.file and _must_stay(file)):
+                self._make_lockfile(call, file)
         if call.name in ("open", "close"):
             self.close(call.descriptor)
         if call.name == "open":
             self.descriptors[call.descriptor] = file
         if call.writes and not call.keeps_size:
             self._write(call)
-        for path, holder in self.holders.items():
-            holder.has_lockfile &= not self._becomes_ordinary(path, holder)
+        for holder in self.holders.values():
+            if _must_stay(holder.file):
+                holder.has_lockfile = holder.awaits_pid = False
+
+    def count_holders(self):
+        return len(self.holders) + len(self.losses)
+
+    def forget_ended(self):
+        """Only a lockfile with a PID outlives its holder. Returns whether any holder was forgotten."""
+        count = self.count_holders()
+        self.holders = {path: holder for path, holder in self.holders.items()
+                        if self.lives(holder) or holder.has_lockfile and self.has_pid(path)}
+        self.losses = [(path, loser) for path, loser in self.losses if self.lives(loser)]
+        return self.count_holders() < count
 
     def _remove(self, call, path):
         holder = self.holders.pop(path, None)
         if holder and holder.has_lockfile and holder.process.machine != call.process.machine:
             self.losses.append((path, holder))
-        file = call.file
+        if path != call.made:
+            self.was_exclusive.pop(path, None)
+        file = call.replaced if path == call.made else call.file
+        if file:
+            file.had_lockfile_name |= _is_lockfile_name(path)
         if call.name == "unlink" and "/" not in path and not os.fstat(file.fd).st_nlink:
             self.former_names[path] = file
 
@@ -244,7 +306,8 @@ class Model:
     def _make_lockfile(self, call, file):
         process, path = call.process, call.made
         holder = self.holders[path] = Holder(process, file, time.monotonic(),
-                                             file.begins_with(process) and not _must_stay(file))
+                                             _names(file.text(), process) and not _must_stay(file))
+        self.was_exclusive[path] = holder.has_written_pid
         holder.is_by_subshell = call.name == "noclobber" and not holder.has_written_pid
         self._note_locks(holder)
         if call.file and file.was_locked and not holder.has_written_pid:
@@ -254,27 +317,74 @@ class Model:
         if file.is_symlink and not holder.has_written_pid:
             target = os.path.join(os.path.dirname(path), file.text())
             holder.has_lockfile &= not target.endswith(".lock") and not self.file(target)
+        self._review(path, holder)
+
+    def takes(self, call, path):
+        """Whether a write or rename puts the caller's PID under that name, and not only for information."""
+        return (call.may_take and _is_lockfile_name(path) and
+                _names(call.text, call.process, not self.was_exclusive.get(path)) and
+                not any(process is call.process for process, _ in self.flocks))
+
+    def _take(self, call, path):
+        holder = self.holders[path] = Holder(call.process, call.file, time.monotonic(), has_lockfile=False,
+                                             awaits_pid=True, is_plain=not self.was_exclusive[path])
+        self._set_holder(path, call.process)
+        self._review(path, holder)
+
+    def _set_holder(self, path, process):
+        holder = self.holders[path]
+        holder.process, holder.has_written_pid, holder.is_by_subshell = process, True, False
+        self.was_exclusive[path] = not holder.is_plain
+        self._note_locks(holder)
+        self._forget_losses(path, process)
+
+    def _refreshed_holder(self, call):
+        """A holder keeps its lockfile if it renames another file with its PID to that name."""
+        holder = call.may_take and call.holders.get(call.made)
+        return (holder and holder.has_lockfile and holder.has_written_pid and holder.process is call.process and
+                _names(call.text, call.process, holder.is_plain) and holder)
+
+    def _has_lockfile(self, path):
+        return path in self.holders and self.holders[path].has_lockfile
+
+    def name_to_take(self, file):
+        """A write takes only one of a file's names: that which is a lockfile, or else the oldest."""
+        names = [path for path in self.was_exclusive if self.file(path) is file]
+        return max(names, key=self._has_lockfile, default=None)
 
     def _write(self, call):
-        writer = call.process
-        call.file.changed_by.add(writer.machine)
+        writer, file = call.process, call.file
+        file.changed_by.add(writer.machine)
+        name = self.name_to_take(file)
+        takes = name and self.takes(call, name)
         for path, holder in call.holders.items():
-            stays = holder.process.machine == writer.machine and not _must_stay(call.file)
-            holder.has_lockfile &= stays
-            holder.awaits_pid &= stays and self.lives(holder)
-            may_get_pid = (holder.has_lockfile or holder.awaits_pid) and call.name == "put"
-            for pid_writer in (writer, holder.process) if may_get_pid else ():
-                if pid_writer.lives and call.file.begins_with(pid_writer) and writer.uid in (0, pid_writer.uid):
-                    if not holder.has_written_pid or pid_writer is not holder.process:
-                        self._note_locks(holder)
-                    holder.process, holder.has_written_pid, holder.is_by_subshell = pid_writer, True, False
-                    holder.has_lockfile, holder.awaits_pid = True, False
-                    self._forget_losses(path, pid_writer)
+            if holder.process.machine != writer.machine:
+                del self.holders[path]
+                continue
+            if _must_stay(file) or not holder.has_lockfile and not holder.awaits_pid:
+                continue
+            for process in (writer, holder.process) if takes or not holder.is_plain else ():
+                is_new = (not self._contains_pid(path) or not holder.process.lives or
+                          takes and process is not holder.process)
+                if (is_new and process.lives and writer.uid in (0, process.uid) and
+                        _names(call.text, process) and _names(file.text(), process, holder.is_plain)):
+                    self._set_holder(path, process)
+                    break
+            self._review(path, holder)
+        if takes and not self._has_lockfile(name := self.name_to_take(file)):
+            self._take(call, name)
 
-    def _becomes_ordinary(self, path, holder):
-        file = self.file(path)
+    def _review(self, path, holder):
+        """Decides from new content whether the name is a lockfile now, or only when it gets a PID."""
+        file = holder.file
         has_lines = re.search(r"\n.", file.text()) and "\0" not in file.text()
-        return _must_stay(file) or not self.has_pid(path) and (has_lines or not self.lives(holder))
+        if holder.awaits_pid:
+            holder.has_lockfile = self._contains_pid(path) and not (holder.is_plain and file.was_locked)
+        elif _is_bare(path) and file.was_locked and not holder.is_plain:
+            holder.has_lockfile &= self._contains_pid(path)
+        elif holder.is_plain or _is_bare(path) or has_lines:
+            holder.has_lockfile &= self.has_pid(path)
+        holder.awaits_pid = not holder.has_lockfile
 
 
 def _must_stay(file):
@@ -315,12 +425,26 @@ def empty_lockfile(model, call):
     return not call.changes_nothing and _is_young(model, call, call.holders)
 
 
+def unfinished_pid(model, call):
+    name = call.may_take and model.name_to_take(call.file)
+    holder = model.holders.get(name)
+    taken = call.made if call.name == "rename" else name
+    return (holder and holder.awaits_pid and holder.has_written_pid and
+            holder.process.machine != call.process.machine and
+            call.began_s - holder.made_s < EMPTY_S and taken and model.takes(call, taken) and MAY)
+
+
 def lost_lockfile(model, call):
     verdict = _while_all_live(model, [
         [loser, holder] for path, loser in model.losses
         if (holder := call.holders.get(path)) and loser.process.machine == call.process.machine and
         (holder.process.machine != loser.process.machine or call.process is loser.process is not holder.process)])
     return MAY if verdict is MUST and call.changes_nothing else verdict
+
+
+def removed_lockfile(_, call):
+    return bool(call.may_take and call.file.had_lockfile_name and not os.fstat(call.file.fd).st_nlink and
+                _names(call.text, call.process))
 
 
 def inherited_lock(model, call):
@@ -377,7 +501,9 @@ Refusal = collections.namedtuple("Refusal", "title errno applies")
 REFUSALS = [
     Refusal("Lockfile with a PID", "EBUSY", lockfile_with_pid),
     Refusal("Empty lockfile", "EBUSY", empty_lockfile),
+    Refusal("Unfinished PID", "EBUSY", unfinished_pid),
     Refusal("Lost lockfile", "ESTALE", lost_lockfile),
+    Refusal("Removed lockfile", "ESTALE", removed_lockfile),
     Refusal("Inherited lock", "EAGAIN", inherited_lock),
     Refusal("Superseded lock", "ESTALE", superseded_lock),
     Refusal("Locked name", "EEXIST", locked_name),
