@@ -17,6 +17,7 @@ FREE_S = 60
 
 # What a job may say when it exits with 75. A shell script cannot tell a refusal from an error by itself.
 REFUSAL = re.compile(r"^$|cannot overwrite existing file|File exists|held |: free$")
+PID_FILE_REFUSAL = re.compile(r"^$|Device or resource busy|write error: Stale file handle")
 READ_DATA = {"append": 'cat "$LOCK"', "increment": 'cat "$LOCK"',
              "insert": """sqlite3 -init /dev/null "$LOCK" 'select * from jobs' \
                           "select * from pragma_integrity_check where integrity_check != 'ok'" """}
@@ -115,9 +116,10 @@ class Judge:
                 yield "%s a job on %s is paused for %.1f s" % (clock(since), host, until - since)
 
     def needless_errors(self, record):
+        refusal = PID_FILE_REFUSAL if record.lock.scripts == "plain_pid_file" else REFUSAL
         for job in record.jobs.values():
             status, errors = job.result()
-            if status == 0 or (status == 75 and REFUSAL.search(errors)) or "cancels" in job.at:
+            if status == 0 or (status == 75 and refusal.search(errors)) or "cancels" in job.at:
                 continue
             self.counts["errors"] += 1
             if not self.is_disturbed(job.host, *job.lifetime()):
@@ -134,6 +136,8 @@ class Judge:
         is the last holder, or a later job that did not get as far as its work."""
         machine = record.machines[0]
         probe = 'stat "$LOCK" 2>&1 | grep -q "No such file"' if record.lock.is_lockfile() else 'flock -n "$LOCK" true'
+        if record.lock.scripts == "plain_pid_file":  # A refused job may leave a file, which the next one overwrites.
+            probe = 'echo $$ >"$LOCK" && rm "$LOCK"'
         is_free = lambda: record.shell(machine, probe)[0] == 0
         if is_free():
             return

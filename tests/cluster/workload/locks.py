@@ -36,6 +36,7 @@ LOCKS = [
     Lock("deploy", "manual"),
     Lock("burst.lock", "lockfile", rest_s=1, survives_s=LOCKFILE_S),
     Lock("job.lock", "lockfile python_lockfile", long_percent=50, survives_s=LOCKFILE_S),
+    Lock("plain.pid", "plain_pid_file", rest_s=2, long_percent=30, survives_s=LOCKFILE_S),
     Lock("locked.lock", "python_locked_lockfile", long_percent=10),
     Lock("container.lock", "lockfile_in_container"),
     Lock("files/directory.lock", "lockfile_by_mkdir", long_percent=10, survives_s=LOCKFILE_S),
