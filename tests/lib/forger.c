@@ -261,6 +261,15 @@ static void choose_file(struct forger *forger, struct file_command *file)
     file->data = choose_data(forger);
     choose_change(forger, &file->set);
     choose_verdict(forger, &file->holder);
+    file->holder.takes_lockfile = bits & 96;
+    file->holder.is_for_script = bits & 128;
+    file->holder.made_directory = bits & 16;
+    /* Independent choices would hardly ever agree well enough to take a lockfile. */
+    if (bits & 64) {
+        file->data = (struct span){"7\n", 2};
+        file->offset = 0;
+        file->holder.number = file->holder.processes[0].pid = 7;
+    }
 }
 
 static void choose_start(struct forger *forger, const struct target *target,

@@ -137,6 +137,10 @@ static void make_claims(struct scene *scene)
     scene->held[1] = create_locked(scene, reach(scene, at, NODE_OP_MKDIR, files, "db"), "locked");
     scene->held[2] = create_locked(scene, NODE_ROOT_INODE, "flock");
     write_text(scene, create(scene, at, files, "job.pid", true), "7\n");
+    write_text(scene, create(scene, at, files, "plain.pid", false), "7\n");
+    /* A learner may take these two, unless they are outside its path. */
+    create(scene, at, files, "free.pid", false);
+    create(scene, at, NODE_ROOT_INODE, "free.pid", false);
     write_text(scene,
                create(scene, at, reach(scene, at, NODE_OP_MKDIR, files, "d.lock"), "pid", false),
                "7\n");
@@ -301,12 +305,14 @@ static uint64_t digest_guarded(const struct scene *scene)
     for (size_t i = 0; i < sizeof locks / sizeof *locks; i++)
         digest = mix_settings(scene, digest, locks[i]);
     digest = mix_file(scene, mix_file(scene, digest, "/ci/files/job.pid"), "/ci/files/d.lock/pid");
-    digest = mix_file(scene, digest, "/ci/files/d.lock");
+    digest = mix_file(scene, mix_file(scene, digest, "/ci/files/d.lock"), "/ci/files/plain.pid");
     digest = mix(digest, scene_find(scene, "/ci/files/db/locked"));
     for (size_t i = 0; scene->only[0] && i < sizeof outside / sizeof *outside; i++)
         digest = mix_names(scene, digest, outside[i]);
-    if (scene->only[0])
+    if (scene->only[0]) {
         digest = mix_file(scene, mix_file(scene, digest, "/files/plain"), "/flock");
+        digest = mix_file(scene, digest, "/free.pid");
+    }
     return mix_cluster(scene, mix_manual_claims_and_job(scene, digest));
 }
 
@@ -387,7 +393,7 @@ const char *scene_lasting_harm(struct scene *scene)
 static void note_sights(struct scene *scene)
 {
     scene->seen |=
-        (lock_table_used(table_of(scene), POOL_HOLDERS) > 2 ? SCENE_SAW_HOLDER : 0) |
+        (lock_table_used(table_of(scene), POOL_HOLDERS) > 3 ? SCENE_SAW_HOLDER : 0) |
         (lock_table_used(table_of(scene), POOL_MANUAL_CLAIMS) > 2 ? SCENE_SAW_MANUAL : 0) |
         (lock_table_used(table_of(scene), POOL_JOBS) > 1 ? SCENE_SAW_JOB : 0);
 }

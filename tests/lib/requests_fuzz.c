@@ -38,6 +38,7 @@ struct run {
     struct asked asked[SLOTS];
     bool is_file[FIXTURE_INODES];  /* the kernel sends OPEN only for regular files */
     char texts[SLOTS][TEXT_BYTES]; /* buffers for the requests in flight */
+    struct lineage lineages[SLOTS];
 };
 
 static uint8_t next(struct input *input)
@@ -77,7 +78,7 @@ static uint64_t next_inode(struct run *run)
 {
     const uint64_t first = next(&run->input);
     for (uint64_t i = 0; i < FIXTURE_INODES; i++)
-        if (run->fixture->known[(first + i) % FIXTURE_INODES])
+        if (first + i == NODE_ROOT_INODE || run->fixture->known[(first + i) % FIXTURE_INODES])
             return (first + i) % FIXTURE_INODES;
     return NODE_ROOT_INODE;
 }
@@ -237,6 +238,22 @@ static void fill_in(struct run *run, uint32_t slot, struct node_request *request
     }
 }
 
+/* Supplies what the I/O layer would read from /proc. Every number names a process, and that process
+ * is a child of the one with the number before it. */
+static void add_lineage(struct run *run, uint32_t slot, struct node_request *request, uint32_t pid)
+{
+    request->process = (struct process){.pid = pid, .start = 10 * (uint64_t)pid};
+    const struct node_needs needs = node_needs_of(run->fixture->node, request);
+    run->lineages[slot] = (struct lineage){
+        .ancestors[0].process = request->process,
+        .count = 1,
+        .number = needs.number,
+        .named.process = {.pid = needs.number, .start = 10 * (uint64_t)needs.number},
+        .named.parent = needs.number - 1,
+        .may_signal = true};
+    request->lineage = needs.lineage ? &run->lineages[slot] : NULL;
+}
+
 static void ask(struct run *run, enum node_op op)
 {
     struct node_request request = {.op = op, .mode = 0644};
@@ -260,6 +277,7 @@ static void ask(struct run *run, enum node_op op)
     fill_in(run, slot, &request);
     const uint32_t pid = 100 + next(&run->input) % 4;
     run->asked[slot] = (struct asked){true, op, request.inode, request.handle};
+    add_lineage(run, slot, &request, pid);
     fixture_request(run->fixture, request, slot, pid);
 }
 

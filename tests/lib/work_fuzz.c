@@ -84,7 +84,8 @@ static void make_call(const struct call *call, int64_t lock, uint32_t i)
         greedy_path(call->flags & 2 ? "files/%u.lock/%u.pid" : "files/%u.lock", n[2], n[3]);
     struct delay_view delay;
     root.holder = (struct holder_verdict){.number = call->flags & 8 ? 1 + n[4] : 0,
-                                          .processes[0].pid = call->flags & 4 ? 1 + n[4] : 0};
+                                          .processes[0].pid = call->flags & 4 ? 1 + n[4] : 0,
+                                          .takes_lockfile = call->flags & 16};
     switch (call->type % CALL_TYPES) {
     case CALL_FLOCK:
         request.owner = 0;

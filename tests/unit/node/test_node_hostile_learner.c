@@ -570,14 +570,16 @@ static void test_digests(void)
 {
     begin("");
     nodes_crash(scene.nodes, SCENE_LEADER, false);
-    nodes_at(scene.nodes, SCENE_LEADER)->compare_ms = 60 * 1000;
+    /* The first comparison comes after a sixtieth of the period. nodes_lead() must have returned by
+     * then, even if another voter wins the election. */
+    nodes_at(scene.nodes, SCENE_LEADER)->compare_ms = 60 * 4 * NODES_ELECTION_MS;
     nodes_start(scene.nodes, SCENE_LEADER);
     nodes_lead(scene.nodes, SCENE_LEADER);
     scene.forger.table = node_table(nodes_at(scene.nodes, SCENE_LEADER)->node);
     nodes_hold(scene.nodes, 0, 0, NODES_COMMANDS);
     const uint64_t from = last_index();
     tap_ok(!has_compared(scene.nodes, NULL) &&
-               nodes_run_until(scene.nodes, has_compared, NULL, 2000),
+               nodes_run_until(scene.nodes, has_compared, NULL, 5 * NODES_ELECTION_MS),
            "the members compare their states");
     for (uint64_t index = from, last = last_index(); index <= last; index++)
         for (int i = 0; i < 3; i++)

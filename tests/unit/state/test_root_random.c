@@ -48,6 +48,8 @@ static struct {
     unsigned unlinked_holders;
     unsigned ends_reported;
     unsigned without_lockfile;
+    unsigned taken_by_write;
+    unsigned taken_by_rename;
 } seen;
 
 static bool holds(const struct descriptor *descriptor)
@@ -90,19 +92,40 @@ static const char *draw_path(void)
     return paths[FLOCK_PATHS + random_below(PATHS - FLOCK_PATHS)];
 }
 
+static const char *temporary_for(const char *path)
+{
+    return strchr(path, '/') ? "files/new" : "new";
+}
+
 /* Gives a file one more name, as programs replace a name atomically. Independent draws seldom
  * rename one of several links over an older name. */
 static void replace_by_link(int64_t inode, const char *path)
 {
-    const char *temporary = strchr(path, '/') ? "files/new" : "new";
+    const char *temporary = temporary_for(path);
     if (root_link(inode, temporary) > 0 && root_rename(temporary, path) != 0)
         root_unlink(temporary);
 }
 
+/* Writes a PID without O_EXCL, either in place or into a file that is then renamed. */
+static void write_pid_file(const char *path, bool renames)
+{
+    const char *written = renames ? temporary_for(path) : path;
+    const bool is_new = !root_find(path) && !root_find(written);
+    const int64_t inode = root_open(written);
+    if (inode <= 0)
+        return;
+    root_truncate(inode, 0);
+    root_write(inode, "42\n");
+    if (renames && root_rename(written, path) != 0)
+        root_unlink(written);
+    if (is_new && lock_table_is_lockfile(root.fixture->table, (uint64_t)inode))
+        ++*(renames ? &seen.taken_by_rename : &seen.taken_by_write);
+}
+
 static void change_path(const char *path)
 {
-    static const char *const texts[] = {"42 ", "42 ", "43 ", "web", "a\nb"};
-    switch (random_below(14)) {
+    static const char *const texts[] = {"42 ", "42 ", "43 ", "web", "pid 42", "a\nb"};
+    switch (random_below(16)) {
     case 0:
     case 1:
         root_create(path);
@@ -131,6 +154,10 @@ static void change_path(const char *path)
     case 9:
     case 10:
         replace_by_link(root_find(draw_path()), path);
+        break;
+    case 11:
+    case 12:
+        write_pid_file(path, random_below(2));
         break;
     default:
         if (root_unlink(path) != 0)
@@ -188,6 +215,9 @@ static void draw_verdict(void)
     root.pid_namespace.pid = random_below(4) ? 2 : 1;
     root.holder.processes[1].pid = (uint32_t)random_below(2);
     root.holder.number = random_below(3) ? 42 : 43 * (uint32_t)random_below(2);
+    root.holder.takes_lockfile = random_below(4);
+    root.holder.is_for_script = random_below(2);
+    root.holder.made_directory = random_below(2);
 }
 
 /* Ends the remaining claims, as a leader does after the TTL. Closing a descriptor does not end a
@@ -330,6 +360,9 @@ int main(void)
     tap_ok(seen.ends_reported > seen.without_lockfile && seen.without_lockfile,
            "%u holders ended, %u of them without their lockfile", seen.ends_reported,
            seen.without_lockfile);
+    tap_ok(seen.taken_by_write && seen.taken_by_rename,
+           "%u lockfiles were taken by a plain write, and %u by a rename", seen.taken_by_write,
+           seen.taken_by_rename);
     root_end();
     return tap_done();
 }
