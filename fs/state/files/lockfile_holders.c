@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "fs/state/lock_table_internal.h"
+#include "fs/wire/format.h"
 
 static const size_t in_order = offsetof(struct holder, in_order);
 
@@ -114,6 +115,27 @@ static void replace(struct lock_table *table, uint32_t slot, struct holder *chan
 static bool names_holder(const struct applying *applying)
 {
     return applying->session && applying->command->file.holder.processes[0].pid;
+}
+
+/* If a file has been locked, that lock keeps others out, and a PID in it is only information. */
+bool lock_table__may_be_taken(const struct lock_table *table, const struct inode *inode)
+{
+    return lock_table_has_format(table, FORMAT_PID_FILES) && inode->id &&
+           inode->type != FILE_DIRECTORY && !is_locked_or_large(inode);
+}
+
+bool lock_table__takes_lockfile(const struct applying *applying, const struct inode *inode)
+{
+    const struct holder_verdict *verdict = &applying->command->file.holder;
+    return applying->session && verdict->takes_lockfile && verdict->processes[0].pid &&
+           lock_table__may_be_taken(applying->table, inode);
+}
+
+bool lock_table__names_same_holder(const struct applying *applying, const struct holder *holder)
+{
+    const struct process_id *named = &applying->command->file.holder.processes[0];
+    return applying->command->file.holder.number && holder->processes[0].pid == named->pid &&
+           holder->processes[0].start == named->start;
 }
 
 static int check_room(struct applying *applying)

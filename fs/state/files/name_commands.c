@@ -464,6 +464,7 @@ static int rename_name(struct applying *applying, uint32_t directory)
         replace(applying, target, inode);
     else
         add_name(applying, directory, inode);
+    lock_table__take_lockfile(applying, lock_table__dentry(table, directory, command->name));
     return 0;
 }
 

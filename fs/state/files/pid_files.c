@@ -13,13 +13,6 @@
 #include "fs/state/lock_table_internal.h"
 #include "fs/wire/format.h"
 
-/* If a file has been locked, that lock keeps others out, and a PID in it is only information. */
-static bool may_be_taken(const struct lock_table *table, const struct inode *inode)
-{
-    return lock_table_has_format(table, FORMAT_PID_FILES) && inode->id &&
-           inode->type != FILE_DIRECTORY && !is_locked_or_large(inode);
-}
-
 /* A write does not say under which of its names the file was opened. */
 uint32_t lock_table__name_to_take(const struct lock_table *table, const struct inode *inode)
 {
@@ -40,7 +33,7 @@ enum pid_syntax lock_table_syntax_to_take(const struct lock_table *table, uint64
                                           uint64_t directory, struct span name)
 {
     const struct inode *inode = inode_at(table, lock_table__inode(table, id));
-    if (!may_be_taken(table, inode))
+    if (!lock_table__may_be_taken(table, inode))
         return PID_NOWHERE;
     const uint32_t slot = name.len
                               ? lock_table__dentry(table, lock_table__inode(table, directory), name)
@@ -58,20 +51,6 @@ void lock_table__note_name_removed(struct lock_table *table, uint32_t slot)
     if (lock_table_has_format(table, FORMAT_PID_FILES))
         inode_of_dentry(table, slot)->had_lockfile_name |=
             lock_table__has_lockfile_name(table, slot);
-}
-
-bool lock_table__takes_lockfile(const struct applying *applying, const struct inode *inode)
-{
-    const struct holder_verdict *verdict = &applying->command->file.holder;
-    return applying->session && verdict->takes_lockfile && verdict->processes[0].pid &&
-           may_be_taken(applying->table, inode);
-}
-
-bool lock_table__names_same_holder(const struct applying *applying, const struct holder *holder)
-{
-    const struct process_id *named = &applying->command->file.holder.processes[0];
-    return applying->command->file.holder.number && holder->processes[0].pid == named->pid &&
-           holder->processes[0].start == named->start;
 }
 
 static bool is_senders(const struct applying *applying, uint32_t slot)
@@ -97,7 +76,7 @@ int lock_table__check_taking(struct applying *applying, const struct inode *inod
     struct lock_table *table = applying->table;
     const struct member_view *member = lock_table__member(table, applying->command->node);
     /* A rival has removed the file while it was empty, so the PID would keep nobody out. */
-    if (applying->command->file.holder.number && may_be_taken(table, inode) &&
+    if (applying->command->file.holder.number && lock_table__may_be_taken(table, inode) &&
         is_removed_lockfile(inode))
         return -ESTALE;
     if (!lock_table__takes_lockfile(applying, inode))
@@ -149,8 +128,7 @@ void lock_table__take_lockfile(struct applying *applying, uint32_t slot)
     /* A late undo of the name's creation must not remove the new holder's lockfile. */
     lock_table__forget_creator(table, slot);
     dentry->lockfile = (struct lockfile){.is_plain = !dentry->was_exclusive};
-    /* A script that locks with mkdir takes a directory without its PID file for one that is held.
-     */
+    /* A script that locks with mkdir would wait for ever at a directory without a PID file. */
     const bool is_in_lock =
         above->was_exclusive || (applying->command->file.holder.made_directory &&
                                  !lock_table__has_full_lockfile_name(table, slot));
@@ -165,7 +143,8 @@ bool lock_table__refresh_lockfile(struct applying *applying, uint32_t slot,
     struct lock_table *table = applying->table;
     struct holder *holder = holder_at(table, dentry_at(table, slot)->holder);
     if (!is_senders(applying, slot) || holder->state != HOLDER_LIVES ||
-        !lock_table__names_same_holder(applying, holder) || !may_be_taken(table, inode) ||
+        !lock_table__names_same_holder(applying, holder) ||
+        !lock_table__may_be_taken(table, inode) ||
         !lock_table__contains_pid(table, slot, inode, holder->number))
         return false;
     lock_table__note_fence_change(table, dentry_at(table, slot)->holder);
