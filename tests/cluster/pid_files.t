@@ -12,6 +12,7 @@ HOLDERS = {
     "pid": "printf '%10d' $$ >$F",
     "subshell.lock": "(echo $$ >$F)",
     "nested.lock": "( (echo $$ >$F); :)",
+    "background.lock": "bash -c '(set -C; cat >$F <<<$$); $WORK; :' & wait; exit",
     "moved.lock": "echo $$ >$F.new; mv $F.new $F",
     "moved-in-subshell.lock": "(echo $$ >$F.new; mv $F.new $F; :)",
     "moved-from-disk.lock": "echo $$ >$N.new; mv $N.new $F",

@@ -1191,7 +1191,9 @@ def main(body, limit_s=240, old=0):
     _old = int(os.environ.get("OLD") or old)
     note("OLD=%d" % _old)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    signal.signal(signal.SIGQUIT, signal.SIG_DFL)  # It is ignored if a script has started the test with &.
+    # These are ignored if a script has started the test with &.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGQUIT, signal.SIG_DFL)
     _test_pid = os.fork() or os.getpid()
     if os.getpid() != _test_pid:
         sys.exit(_janitor(min(limit_s * SLOW, TIMEOUT_S - 60)))

@@ -253,6 +253,7 @@ static void test_lineage(void)
 {
     pid_t pids[2] = {0, 0};
 
+    signal(SIGQUIT, SIG_DFL); /* a subshell that ignores it costs further reads */
     struct child child = child_start(body_grandchild);
     tap_ok(child_hear(&child, pids, sizeof pids), "two nested subshells run");
     struct lineage lineage = lineage_of(NODE_OP_CREATE, getpid(), 0);
