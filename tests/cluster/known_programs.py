@@ -254,7 +254,7 @@ SEM = 'PARALLEL_HOME=$F exec sem --will-cite --fg --semaphore-timeout -2 --id on
 DEHYDRATED = r"""
 mkdir "$SAYS.bin" && printf '#!/bin/sh\n[ "$1" != -V ] || exec echo curl 7\n%s\nexit 1\n' "$HOLD" >"$SAYS.bin/curl" &&
 chmod +x "$SAYS.bin/curl" && echo "BASEDIR=$F CA=http://localhost" >"$SAYS.conf" &&
-PATH=$SAYS.bin:$PATH exec dehydrated --config "$SAYS.conf" --register
+TMPDIR=$SAYS.bin PATH=$SAYS.bin:$PATH exec dehydrated --config "$SAYS.conf" --register
 """
 
 LOCK_DIR = """
