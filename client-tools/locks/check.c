@@ -63,7 +63,7 @@ int check_main(int argc, char *argv[])
         lock_path.file[0] != '\0' && lock_path.unlimited ? find_claim(&lock_path, token) : 0;
     if (error == 0)
         error = lock_path.route == ROUTE_IN_PART ? -PART_ONLY_ERROR : write_file(path, number);
-    if (error == -ESTALE)
+    if (error == -ESTALE || error == -ENOENT) /* a free lock has no file `token` */
         return EXIT_NOT_HELD;
     if (error != 0)
         return print_errno(path, -error);

@@ -59,7 +59,8 @@ bool names_listed(enum names_place place, bool numbered, enum control control)
         /* Hide the lists of holders: unlike the other files, they cannot be read without a
          * quorum. */
         return !names_is_holders(control);
-    return numbered || control == CONTROL_LOCKFS || control == CONTROL_HOLDERS_LINK;
+    /* `.lockfs` is never listed, so that programs which copy or search the tree stay out of it. */
+    return numbered || control == CONTROL_HOLDERS_LINK;
 }
 
 int names_check(enum names_place place, bool refuse_hidden, struct span name)

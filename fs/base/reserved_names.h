@@ -75,6 +75,12 @@ static inline bool names_is_holders(enum control control)
     return control == CONTROL_HOLDERS || control == CONTROL_ALL_HOLDERS;
 }
 
+/* Whether `control` has a line for each holder or waiter, and so can be empty or very long. */
+static inline bool names_lists_claims(enum control control)
+{
+    return names_is_holders(control) || control == CONTROL_WAITERS || control == CONTROL_TOKEN;
+}
+
 /* The prefix of the extended attributes of lockfs. */
 #define NAMES_XATTR_PREFIX "user.lockfs."
 /* The extended attribute "user.lockfs.job.NAME" of a directory describes the job (the recorded runs

@@ -98,7 +98,7 @@ def _create(text, path):
 
 def _names():
     return sorted(prefix + name for prefix in ("", "files/") for name in os.listdir(prefix or ".")
-                  if name not in ("files", "lost+found", ".lockfs", "holders"))
+                  if name not in ("files", "lost+found", "holders"))
 
 
 def _look():

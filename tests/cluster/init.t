@@ -76,7 +76,7 @@ def excludes(one, other):
 
 def without_cluster(node):
     refuses(node.start(), "at the first start")
-    t.same(os.listdir(node.mount), ["NO-CLUSTER-YET", ".lockfs"], "ls shows that there is no cluster")
+    t.same(os.listdir(node.mount), ["NO-CLUSTER-YET"], "ls shows that there is no cluster")
     reason = node.path("NO-CLUSTER-YET")
     user = t.Agent(uid=65534)
     t.ok("'lockfs join JOIN_TOKEN'" in user.shell("cat " + reason).stdout, "any user can read what to do")

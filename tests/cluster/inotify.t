@@ -132,7 +132,7 @@ def ordinary(pair):
     for name, names in (("a directory", ("files", "b.lock")), ("a lock", ("job",))):
         other.mkdir(there.path(*names))
         watch = watcher.watch(here.path(*names))
-        t.outcome(watcher.stat, here.path(*names, "token"))
+        t.outcome(watcher.stat, here.path(*names, "last"))
         other.rmdir(there.path(*names))
         pair.hears(watch, ["DELETE_SELF"], "rmdir of " + name)
 

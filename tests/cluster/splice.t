@@ -98,7 +98,7 @@ def control_files(node):
     t.ok(agent.code_and_output(["busybox", "cat", node.path("free", "token")])[0] != 0,
          "busybox cat fails for the token of a free lock")
 
-    for count, what in ((40, "several pages"), (400, "more than is measured")):
+    for count, what in ((40, "several pages"), (400, "more than one step measures")):
         agent.mkdir(node.path(str(count)))
         agent.put(node.path(str(count), ".limit"), "unlimited")
         agent.shared_claims(node.path(str(count)), count)
@@ -170,12 +170,32 @@ def contents(one, two):
         t.same({reader.mapped(one.path(name)) for _ in range(20)}, {text}, "mmap reads " + what)
 
 
+def sizes_elsewhere(cluster):
+    """A distant node applies a change well after another node's caller has been answered."""
+    near, far = cluster.leader(), cluster.followers()[0]
+    holder, observer = near.agent(), far.agent()
+    holder.mkdir(near.path("tested"))
+    cluster.set_round_trip(40, far)
+    seen = set()
+    for test, path in (("-e", "tested/token"), ("-s", "tested/holders")) * 5:
+        fd = holder.flock_file(near.path("tested", "x"), t.EXCLUSIVE)
+        while_held = observer.code_and_output(["test", test, far.path(path)])[0]
+        holder.flock(fd, t.UNLOCK)
+        seen.add((while_held, observer.code_and_output(["test", test, far.path(path)])[0]))
+        holder.close(fd)
+    t.same(seen, {(0, 1)}, "test(1) on a distant node sees each grant and release at once")
+    cluster.isolate_from_reads(far)
+    t.same([t.outcome(observer.stat, far.path(path)) for path in ("tested/token", "tested/holders", "holders")],
+           ["ETIMEDOUT"] * 3, "without a quorum, stat does not show a lock as free")
+
+
 def test():
-    cluster = c.Cluster().start()
+    cluster = c.Cluster(slow=True).start()
     control_files(cluster.followers()[0])
     seeking_back(cluster.followers()[0])
     following(cluster.leader())
     contents(*cluster.followers())
+    sizes_elsewhere(cluster)
 
 
 t.main(test)

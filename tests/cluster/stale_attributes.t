@@ -50,8 +50,8 @@ def removed_lock():
                for name in names[what]}
         t.same(got, {wanted}, what)
     # The follower may learn of a commit before the leader does.
-    got = [_race(there + name, here + name, True, "stat", here + name + "/token") for name in owners]
-    t.same({error for error in got if isinstance(error, str)}, set(), "`token` of a lock that was made again is found")
+    got = [_race(there + name, here + name, True, "stat", here + name + "/last") for name in owners]
+    t.same({error for error in got if isinstance(error, str)}, set(), "`last` of a lock that was made again is found")
     os.close(claim)
 
 

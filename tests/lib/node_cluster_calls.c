@@ -252,18 +252,26 @@ int nodes_lease(struct nodes *nodes, const struct nodes_file *file, uint64_t *re
 }
 
 /* Opens a control file. On success, the caller owns one lookup of its inode. */
+/* Opens a control file for the caller of `use`, which is the READ or WRITE that will follow. */
 static int open_control(struct nodes *nodes, uint32_t at, const char *lock, const char *control,
-                        bool write, struct nodes_file *ret_file)
+                        const struct node_request *use, struct nodes_file *ret_file)
 {
     uint64_t parent = nodes_lock(nodes, at, lock);
-    uint64_t inode;
     if (!parent)
         return -ENOENT;
-    int error = look_up(nodes, at, parent, control, &inode);
+    const struct node_request lookup = {.op = NODE_OP_LOOKUP,
+                                        .inode = parent,
+                                        .name = span_of(control),
+                                        .ancestors = use->ancestors,
+                                        .ancestors_count = use->ancestors_count};
+    uint32_t slot = nodes_ask(nodes, at, lookup, 99);
+    int error = wait_for(nodes, at, slot);
     if (error)
         return error;
-    struct node_request open = {.op = NODE_OP_OPEN, .inode = inode, .open = {.write = write}};
-    uint32_t slot = nodes_ask(nodes, at, open, 99);
+    const uint64_t inode = nodes_reply(nodes, at, slot)->inode;
+    struct node_request open = {
+        .op = NODE_OP_OPEN, .inode = inode, .open.write = use->op == NODE_OP_WRITE};
+    slot = nodes_ask(nodes, at, open, 99);
     error = wait_for(nodes, at, slot);
     if (!error)
         *ret_file = (struct nodes_file){at, inode, nodes_reply(nodes, at, slot)->handle};
@@ -283,16 +291,16 @@ int nodes_read(struct nodes *nodes, uint32_t at, const char *lock, const char *c
 {
     struct nodes_file file;
     ret_text[0] = 0;
-    int error = open_control(nodes, at, lock, control, false, &file);
-    if (error)
-        return error;
     struct process ancestors[2] = {process_of(pid), process_of(parent_pid)};
     struct node_request read = {.op = NODE_OP_READ,
-                                .inode = file.inode,
-                                .handle = file.handle,
                                 .ancestors = ancestors,
                                 .ancestors_count = parent_pid ? 2 : 1,
-                                .read = {0, 16384}};
+                                .read.size = 16384};
+    int error = open_control(nodes, at, lock, control, &read, &file);
+    if (error)
+        return error;
+    read.inode = file.inode;
+    read.handle = file.handle;
     uint32_t slot = nodes_ask(nodes, at, read, pid);
     error = wait_for(nodes, at, slot);
     if (!error)
@@ -305,7 +313,8 @@ int nodes_set(struct nodes *nodes, uint32_t at, const char *lock, const char *co
               const char *value)
 {
     struct nodes_file file;
-    int error = open_control(nodes, at, lock, control, true, &file);
+    int error =
+        open_control(nodes, at, lock, control, &(struct node_request){.op = NODE_OP_WRITE}, &file);
     if (error)
         return error;
     struct node_request write = {.op = NODE_OP_WRITE,

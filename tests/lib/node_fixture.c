@@ -392,23 +392,29 @@ int fixture_write(struct fixture *fixture, uint64_t inode, uint64_t handle, cons
 int fixture_control(struct fixture *fixture, uint64_t lock, const char *name, uint32_t pid,
                     uint32_t parent_pid, char *ret_text, size_t size)
 {
-    uint64_t inode;
+    const struct process ancestors[2] = {process_of(pid), process_of(parent_pid)};
+    const struct node_request lookup = {.op = NODE_OP_LOOKUP,
+                                        .inode = lock,
+                                        .name = span_of(name),
+                                        .ancestors = ancestors,
+                                        .ancestors_count = parent_pid ? 2 : 1};
     ret_text[0] = 0;
-    int error = fixture_lookup(fixture, lock, name, &inode);
+    const struct node_reply *reply = fixture_request(fixture, lookup, 0, pid);
+    int error = error_of(reply);
     if (error)
         return error;
+    const uint64_t inode = reply->inode;
     struct node_request open = {.op = NODE_OP_OPEN, .inode = inode};
-    const struct node_reply *reply = fixture_request(fixture, open, 0, pid);
+    reply = fixture_request(fixture, open, 0, pid);
     error = error_of(reply);
     if (!error) {
         uint64_t handle = reply->handle;
-        struct process ancestors[2] = {process_of(pid), process_of(parent_pid)};
         struct node_request read = {.op = NODE_OP_READ,
                                     .inode = inode,
                                     .handle = handle,
                                     .ancestors = ancestors,
                                     .ancestors_count = parent_pid ? 2 : 1,
-                                    .read = {0, 4096}};
+                                    .read.size = 4096};
         error = error_of(fixture_request(fixture, read, 0, pid));
         if (!error)
             snprintf(ret_text, size, "%s", fixture->data[0]);

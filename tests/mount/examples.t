@@ -235,7 +235,7 @@ def three_nodes():
                                   for mount in mounts)), "three-nodes.sh: each node knows one leader and all members")
     # As it says itself.
     os.mkdir(mounts[0] + "/backup")
-    t.same([os.listdir(mount) for mount in mounts[1:]], [[".lockfs", "holders", "files", "backup"]] * 2,
+    t.same([os.listdir(mount) for mount in mounts[1:]], [["holders", "files", "backup"]] * 2,
            "three-nodes.sh: all nodes show one tree")
     locks = [mount + "/backup" for mount in mounts]
     holder = subprocess.Popen(["flock", locks[0] + "/web1", "sleep", "1000"],

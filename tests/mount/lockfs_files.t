@@ -338,7 +338,7 @@ def locks(node):
            "a loop of the shell reads all lines of .lockfs/locks")
     t.same(t.run(["tail", "-n", "1", path]).stdout.splitlines(), lines[-1:], "tail reads the end of .lockfs/locks")
     fd = os.open(path, os.O_RDONLY)
-    t.fails("ESPIPE", "lseek in .lockfs/locks", os.lseek, fd, 10, os.SEEK_SET)
+    t.fails("ESPIPE", "a seek to the end of .lockfs/locks", os.lseek, fd, 0, os.SEEK_END)
     os.close(fd)
     a.close(held)
     b.close(root)

@@ -50,7 +50,7 @@ def works(node, agent, who):
     agent.close(fd)
     t.ok("state serving" in agent.cat(node.path(".lockfs", "status")),
          "%s can read the status while a user is over quota" % who)
-    t.ok(".lockfs" in agent.listdir(node.mount), "%s can list the mount while a user is over quota" % who)
+    t.ok("holders" in agent.listdir(node.mount), "%s can list the mount while a user is over quota" % who)
 
 
 def files(node, root, other):

@@ -201,7 +201,7 @@ class World:
         lock = self.rng.choice(sorted(self.locks))
         wanted = "a number"
         if not any(handle.claims for handle in self.handles if handle.lock == lock):
-            wanted = "ENODATA"
+            wanted = "ENOENT"
         got = t.outcome(t.cat, self.path(lock, "token"))
         # The unlimited lock has a number for each name.
         self.expect("token", got if got.startswith("E") else "a number", wanted)

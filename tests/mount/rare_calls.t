@@ -13,8 +13,7 @@ LOOKS = (
     ('ls -laR "$M"', 0), ('stat "$M"/job/x "$M" "$M"/job', 0), ('df "$M"', 0), ('df -i "$M"', 0),
     ('du -a "$M"', 0), ('find "$M" -ls', 0), ('file=$(echo "$M"/*/*) && test -n "$file"', 0),
     ('compgen -f "$M"/job/', 0), ('getfattr -d "$M"/job/x', 0),
-    # Empty control files have the size of a page, as in /sys. These report that they are shorter.
-    ('rsync -a "$M"/ "$T"/rsync', 23), ('tar -cf "$T"/tar -C "$M" .', 1),
+    ('rsync -a "$M"/ "$T"/rsync', 0), ('tar -cf "$T"/tar -C "$M" .', 0),
     ('cat "$M"/job/{x,token,last,holders,waiters,.limit}', 0),
     ('cp -r "$M" "$T"/cp', 0), ('grep -r . "$HOME"', 0), ('grep -r . "$M"', 0),
     # What backs up a system, and is told to keep to one.
@@ -67,14 +66,8 @@ def reading(node):
     t.same(os.pread(fd, 10, 5), text.encode()[5:15], "pread reads the middle of `holders`")
     t.same(os.pread(fd, 10, 1 << 40), b"", "pread far behind the end of `holders` reads nothing")
     os.close(fd)
-    for i in range(300, 385):
-        a.acquire(node.unlimited("claim-%03d" % i))
-    fd = os.open(path, os.O_RDONLY)
-    t.same(t.outcome(os.pread, fd, 10, 5), "ESPIPE", "holders with 385 lines cannot be sought in")
-    os.close(fd)
-    t.same(t.run(["tail", "-n", "1", path]).stdout.split()[6], "claim-384", "tail finds the last of 385 holders")
     a.kill()
-    t.same(t.cat(path), "", "`holders` is empty after the process with 385 claims is killed")
+    t.same(t.cat(path), "", "`holders` is empty after the process with 300 claims is killed")
     a = t.Agent()
     fd = a.open(node.path("read", "x"), os.O_CREAT | os.O_EXCL | os.O_RDWR)
     a.write(fd, b"0123456789" * 100)

@@ -95,7 +95,7 @@ def without_ioctl():
         t.same([(words, result.returncode, result.stderr) for words, result in zip(tried, results)
                 if result.returncode != 71 or "ioctl(2) is refused" not in result.stderr], [],
                "the tool names ioctl, and does not retry, if that fails with " + errno.errorcode[error])
-    t.same(sorted(os.listdir(node.mount)), [".lockfs", "files", "holders", "job"],
+    t.same(sorted(os.listdir(node.mount)), ["files", "holders", "job"],
            "the tool without ioctl leaves nothing behind")
 
 

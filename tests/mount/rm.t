@@ -142,7 +142,7 @@ def files_and_locks(node):
     t.fails(("EPERM", "EBUSY"), "rename of a file into a lock", os.rename, node.path("bash"),
             node.path("made.lock", "x"))
     names = sorted(os.listdir(node.mount))
-    t.same(names, [".lockfs", "bash", "bash.lock", "dash", "dash.lock", "files", "holders", "made.lock"],
+    t.same(names, ["bash", "bash.lock", "dash", "dash.lock", "files", "holders", "made.lock"],
            "ls shows files and locks")
     node.kill()
     node.start()

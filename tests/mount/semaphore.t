@@ -88,7 +88,7 @@ def _second_of_a_name(agent, lock, held):
 def tokens(node):
     """What `token` tells, to the holders and to bystanders."""
     lock = Lock(node, "tokens", 3)
-    t.fails("ENODATA", "a read of `token` of a free semaphore", t.cat, lock.file("token"))
+    t.fails("ENOENT", "a read of `token` of a free semaphore", t.cat, lock.file("token"))
     a, b, c, bystander = agents = [t.Agent() for _ in range(4)]
     fa, fb = a.acquire(lock.file("a")), b.acquire(lock.file("b c"))
     fc = c.flock_file(lock.file("c"), t.SHARED)

@@ -125,7 +125,7 @@ def random_calls():
     for agent in agents:
         agent.kill()
     result = t.run(["sh", "-c", 'rm -rf "$1"/*', "sh", node.path()])
-    t.same((result.returncode, set(os.listdir(node.mount)) - {".lockfs", "holders"}), (1, {"files"}),
+    t.same((result.returncode, set(os.listdir(node.mount)) - {"holders"}), (1, {"files"}),
            "rm -rf removes all locks after the storm")
 
 

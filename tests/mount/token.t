@@ -32,9 +32,9 @@ def read_token(agent, lock):
 def who_reads(node):
     lock = Lock(node, "who")
     a, b, stranger = t.Agent(), t.Agent(), t.Agent()
-    t.same(read_token(stranger, lock), "ENODATA", "`token` of a free lock gives ENODATA")
+    t.same(read_token(stranger, lock), "ENOENT", "`token` of a free lock gives ENOENT")
     result = t.run(["cat", lock.token])
-    t.ok(result.returncode != 0 and "No data" in result.stderr, "cat of a free lock's `token` reports \"No data\"")
+    t.ok(result.returncode != 0 and "No such file" in result.stderr, "cat of a free lock's `token` reports \"No such file\"")
 
     for how in ("acquire", "flock_file"):
         fd = a.acquire(lock.file) if how == "acquire" else a.flock_file(lock.file, t.EXCLUSIVE)
@@ -48,8 +48,8 @@ def who_reads(node):
         t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` has the holder's token")
         child.kill()
         a.close(fd)
-        t.same([read_token(agent, lock) for agent in (a, stranger)], ["ENODATA"] * 2,
-               how + ": `token` gives ENODATA after the release")
+        t.same([read_token(agent, lock) for agent in (a, stranger)], ["ENOENT"] * 2,
+               how + ": `token` gives ENOENT after the release")
         os.close(t.acquire(node.unlimited("elsewhere")))
         t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` stays, whatever is "
                "granted elsewhere")
@@ -138,7 +138,7 @@ def largest(node):
     t.same((read_token(a, lock), a.token_of(fx)), (second, first),
            "a process keeps its largest token after closing the newer claim")
     a.close(fx)
-    t.same(read_token(a, lock), "ENODATA", "a process reads ENODATA when it holds nothing any more")
+    t.same(read_token(a, lock), "ENOENT", "a process reads ENOENT when it holds nothing any more")
     fx = a.plain(lock.file)
     a.lockf(fx, os.F_TLOCK, 0)
     t.same(read_token(a, lock), a.token_of(fx), "a process reads the new token when it locks again")
@@ -176,7 +176,7 @@ def after_loss(node, how):
     t.force(lock.file)
     t.same([read_token(agent, lock) for agent in (a, transferee, child)], ["ESTALE"] * 3,
            "the loser and its children read ESTALE")
-    t.same(read_token(stranger, lock), "ENODATA", "a bystander sees a free lock while the lost handle is open")
+    t.same(read_token(stranger, lock), "ENOENT", "a bystander sees a free lock while the lost handle is open")
     t.fails("ESTALE", "the ioctl for the token of a lost handle", a.token_of, fd)
 
     fb = b.acquire(lock.file) if how == "acquire" else b.flock_file(lock.file, t.EXCLUSIVE)
@@ -191,7 +191,7 @@ def after_loss(node, how):
     transferee.close(fd)
     t.same(read_token(stranger, lock), second, "a bystander reads the present token after the lost handle is closed")
     b.close(fb)
-    t.same(read_token(stranger, lock), "ENODATA", "a bystander reads ENODATA when the lock is free after a loss")
+    t.same(read_token(stranger, lock), "ENOENT", "a bystander reads ENOENT when the lock is free after a loss")
     for agent in (transferee, child, b, stranger):
         agent.kill()
 
@@ -242,7 +242,7 @@ def check_by_write(node):
         t.ok(result.returncode not in (0, None) and result.stderr.strip() != "",
              program + ": `echo N >| token` fails for an ended claim")
     b.close(fb)
-    t.same(check(second), "ESTALE", "writing a token after its release gives ESTALE")
+    t.same(check(second), "ENOENT", "writing a token after its release gives ENOENT")
     t.fails(("EACCES", "EPERM"), "a user's write to `holders`",
             t.Agent(uid=65534).put, lock.path + "/holders", "x\n")
     a.kill()
@@ -382,7 +382,7 @@ def outlive(node):
         node.start()
         t.fails("ENOTCONN", end + ": a write through a handle of the old daemon", a.write, fd, b"x")
         t.same(t.cat(lock.path + "/holders"), "", end + ": the claim has ended")
-        t.same(read_token(stranger, lock), "ENODATA", end + ": a bystander sees a free lock")
+        t.same(read_token(stranger, lock), "ENOENT", end + ": a bystander sees a free lock")
         t.outcome(a.close, fd)
         fd = a.acquire(lock.file)
         second = a.token_of(fd)
@@ -390,7 +390,7 @@ def outlive(node):
         t.same([read_token(agent, lock) for agent in (a, stranger)], [second] * 2,
                end + ": the holder and a bystander read the new token")
         a.close(fd)
-        t.same(read_token(stranger, lock), "ENODATA", end + ": a bystander reads ENODATA after the release")
+        t.same(read_token(stranger, lock), "ENOENT", end + ": a bystander reads ENOENT after the release")
         a.kill()
         stranger.kill()
 

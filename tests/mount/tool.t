@@ -83,7 +83,7 @@ def wrong_usage(node):
                  ("init", "a"), ("init", "--timeout", "1"), ("join",), ("join", "a", "b"),
                  ("wait", "a", "b"), ("wait", "--timeout", "x", node.path("x"))):
         t.same(code(*args), 64, "wrong usage exits with 64: lockfs " + " ".join(args).replace(node.mount, "MOUNT"))
-    t.same(os.listdir(node.mount), [".lockfs", "holders", "files"], "wrong usage makes no file")
+    t.same(os.listdir(node.mount), ["holders", "files"], "wrong usage makes no file")
     here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
     with here, there:
         lockfs("status", "/", stderr=there)

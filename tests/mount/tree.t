@@ -73,6 +73,7 @@ def reserved(node):
     t.same(sorted(os.listdir(node.path("names"))), sorted(LISTED),
            "control files are listed where the limit is a number")
     t.same(set(os.listdir(node.mount)) & set(RESERVED), {"holders"}, "the root lists only `holders` of its control files")
+    fd = t.acquire(node.path("names", "x"))  # only a held lock has a `token`
     modes = {name: stat.S_IMODE(os.stat(node.path("names", name)).st_mode) for name in RESERVED}
     t.same({name: mode & 0o7777 for name, mode in modes.items() if name in (".limit", ".ttl",
             ".release", ".delay")}, dict.fromkeys((".limit", ".ttl", ".release", ".delay"), 0o644),
@@ -82,6 +83,7 @@ def reserved(node):
     t.same(oct(modes["token"] & 0o222), "0o222", "`token` may be written by whoever may read it")
     t.same([t.outcome(os.unlink, node.path("names", name)) for name in RESERVED],
            [None] * len(RESERVED), "unlink of a control file does nothing")
+    os.close(fd)
     t.same(sorted(os.listdir(node.path("names"))), sorted(LISTED), "control files are still there after unlink")
     t.fails("EPERM", "O_EXCL of an editor's swap file in a lock", t.acquire, node.path("names", ".foo.swp"))
     fd = t.plain(node.path("names", ".foo.swp"))
@@ -293,7 +295,7 @@ def programs(node):
     t.same(t.run(["ls", node.path()]).stdout.split(),
            ["files", "holders", "other", "root-claim", "top", t.UNLIMITED], "ls of the root lists its locks and files")
     t.same(t.run(["ls", "-laR", node.path()]).returncode, 0, "ls -laR of the mount succeeds")
-    result = t.run(["find", node.path(), "-type", "d", "-not", "-name", ".lockfs"])
+    result = t.run(["find", node.path(), "-type", "d"])
     t.same(sorted(result.stdout.split()),
            sorted([node.path(), node.path("top"), node.path("top", "inner"), node.path("other"),
                    node.path("files"), node.unlimited()]),

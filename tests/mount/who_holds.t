@@ -120,8 +120,8 @@ def while_it_changes(node):
 def walkers():
     node = t.Node().start()
     t.Agent().flock_file(node.path("files", "x"), t.EXCLUSIVE)
-    for script in ('tar -cf "$T/tar" --exclude .lockfs -C "$M" .', 'rsync -a --exclude .lockfs "$M/" "$T/copy"',
-                   'rsync -a --delete --exclude .lockfs "$T/copy/" "$M"', '[ "$(find "$M" -maxdepth 1 -type f)" = "" ]',
+    for script in ('tar -cf "$T/tar" -C "$M" .', 'rsync -a "$M/" "$T/copy"',
+                   'rsync -a --delete "$T/copy/" "$M"', '[ "$(find "$M" -maxdepth 1 -type f)" = "" ]',
                    'find "$M" -maxdepth 1 ! -type d -delete', 'rm -rf "$M"/h*'):
         result = t.shell(script, M=node.mount, T=t.base())
         t.same((result.returncode, result.stderr, files(node.cat("holders"))), (0, "", ["files/x"]),

@@ -31,7 +31,7 @@ def claims(node):
     os.mkdir(node.path("l"))
     path = node.path("l", "x")
     for what in (node.path(), node.path("l"), node.path(".lockfs"), node.path(".lockfs", "status"),
-                 *(node.path("l", name) for name in ("token", "holders", ".limit"))):
+                 *(node.path("l", name) for name in ("last", "holders", ".limit"))):
         nothing(what, os.path.relpath(what, node.mount))
 
     a, b, plain = t.Agent(), t.Agent(), t.plain(path)

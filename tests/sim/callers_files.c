@@ -153,8 +153,9 @@ static void work_inside(struct server *server, struct program *program)
     static char data[LONG_WRITE_BYTES];
     const uint64_t what = callers_draw(server, 8);
     const size_t offset = what == 2 ? 0 : LIMIT_CONTENT_BYTES;
-    struct node_request request = {.op = NODE_OP_READ,
-                                   .read = {LIMIT_CONTENT_BYTES, sizeof program->marker}};
+    struct node_request request = {
+        .op = NODE_OP_READ,
+        .read = {.offset = LIMIT_CONTENT_BYTES, .size = sizeof program->marker}};
 
     if (what == 0) {
         program_end(server, program);

@@ -225,7 +225,9 @@ static void compare(struct inquiry *inquiry, const char *question,
 static void ask(struct inquiry *inquiry, const char *question, struct node_request request)
 {
     struct requests *requests = &inquiry->copy;
-    const bool is_of_attributes = request.op == NODE_OP_GETATTR && inquiry->subject->name.len == 0;
+    const bool is_of_attributes = request.op == NODE_OP_GETATTR &&
+                                  inquiry->subject->name.len == 0 &&
+                                  !tree_is_control(request.inode);
     struct target target;
 
     request.process = bystander;
@@ -314,8 +316,12 @@ static void ask_about_contents(struct inquiry *inquiry, uint32_t lock)
             continue;
         const uint64_t inode = tree_number(lock, control);
         const char *name = names_of_control(control).data;
-        if (control == CONTROL_HOLDERS) /* stat shows the length of this file's text */
-            ask(inquiry, "stat of holders",
+        if (control == CONTROL_TOKEN)
+            ask(inquiry, "lookup of token",
+                (struct node_request){
+                    .op = NODE_OP_LOOKUP, .inode = lock, .name = names_of_control(control)});
+        if (control <= CONTROL_LIMIT) /* the other settings behave like this one */
+            ask(inquiry, "stat of a control file",
                 (struct node_request){.op = NODE_OP_GETATTR, .inode = inode});
         ask_by_handle(
             inquiry, name, (struct node_request){.op = NODE_OP_READ, .inode = inode},

@@ -73,6 +73,16 @@ static void submit(fuse_req_t request, struct node_event *event)
     submit_with(request, event, &needs, 0);
 }
 
+/* Submits a request that only reads. Its process is identified only if the answer depends on it. */
+static void submit_query(fuse_req_t request, struct node_event *event, size_t size)
+{
+    const struct node_needs needs = needs_of(fuse_req_userdata(request), &event->request);
+
+    if (needs.ancestors)
+        identify(request, &event->request.process);
+    submit_with(request, event, &needs, size);
+}
+
 /* Passes a request that closes a file to the node, and replies to the kernel immediately. No
  * request slot is used, because slots can run out and a close must never be refused (rule C7). */
 static void give_up(fuse_req_t request, struct node_event *event)
@@ -111,7 +121,7 @@ static void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
     struct node_event event = request_event(request, NODE_OP_LOOKUP, parent);
 
     event.request.name = name_span(name);
-    submit(request, &event);
+    submit_query(request, &event, 0);
 }
 
 static void forget(struct fuse_io *io, fuse_ino_t inode, uint64_t count)
@@ -139,9 +149,9 @@ static void op_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
 {
     struct node_event event = request_event(request, NODE_OP_GETATTR, inode);
 
-    (void)file;
     event.request.getattr.may_be_stale = is_of_flock_blocker(request);
-    submit(request, &event);
+    event.request.getattr.seeks_end = file != NULL; /* fstat(2) does not pass its handle */
+    submit_query(request, &event, 0);
 }
 
 /* Converts a time to nanoseconds. The time is clamped to 250 years before or after 1970, because an
@@ -323,14 +333,10 @@ static void op_read(fuse_req_t request, fuse_ino_t inode, size_t size, off_t off
     event.request.handle = file->fh;
     event.request.read.offset = (uint64_t)offset;
     event.request.read.size = (uint32_t)size;
-    if (reads_into_cache(io)) {
+    if (reads_into_cache(io))
         fuse_io__submit_cached_read(io, request, &event);
-        return;
-    }
-    const struct node_needs needs = needs_of(io, &event.request);
-    if (needs.ancestors)
-        identify(request, &event.request.process);
-    submit_with(request, &event, &needs, size);
+    else
+        submit_query(request, &event, size);
 }
 
 static void op_write(fuse_req_t request, fuse_ino_t inode, const char *data, size_t size,

@@ -21,6 +21,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fs/node/local_state/tree.h"
+
 /* A reply without its header: a structure, followed by data. Both may be empty. */
 struct body {
     int error; /* a positive errno */
@@ -78,6 +80,7 @@ static bool is_allowed_errno(int error, const struct fuse_slot *slot)
     case ESTALE:
     case EDQUOT:
     case EMLINK:
+    case ESPIPE:
     case EINPROGRESS:
         return true;
     case EINTR:
@@ -164,8 +167,6 @@ static struct fuse_open_out open_of(const struct fuse_io *io, const struct fuse_
         file.open_flags |= FOPEN_DIRECT_IO;
     if (reply->no_flush)
         file.open_flags |= FOPEN_NOFLUSH;
-    if (reply->no_seek && slot->op != NODE_OP_CREATE)
-        file.open_flags |= FOPEN_NONSEEKABLE;
     return file;
 }
 
@@ -331,10 +332,27 @@ static void send_body(struct fuse_io *io, uint64_t unique, const struct body *bo
     fuse_io__write(io, parts, 3, slot);
 }
 
+/*
+ * Makes the kernel pass the next GETATTR reply for `inode` to the caller without storing it. The
+ * kernel does that if the attributes were invalidated while the request was under way.
+ *
+ * This keeps the stored size of a control file from becoming 0. With that size, sendfile(2) and
+ * splice(2) would send no READ, and so would miss errors and any text that the file gets later.
+ */
+static void keep_stored_size(struct fuse_io *io, uint64_t inode)
+{
+    struct fuse_notify_inval_inode_out notice = {.ino = inode, .off = -1};
+
+    fuse_io__notify(io, FUSE_NOTIFY_INVAL_INODE, &notice, sizeof notice);
+}
+
 void fuse_io__send(struct fuse_io *io, struct fuse_slot *slot, const struct node_reply *reply)
 {
     const struct body body = body_of(io, slot, reply);
 
+    if (reply->type == NODE_REPLY_ATTR && tree_is_control(slot->inode) &&
+        reply->attr.type == NODE_FILE && !reply->attr.size)
+        keep_stored_size(io, slot->inode);
     fuse_reply_none(slot->request);
     slot->request = NULL;
     send_body(io, slot->unique, &body, reply->slot);

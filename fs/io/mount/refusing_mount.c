@@ -103,7 +103,7 @@ static void op_opendir(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
 }
 
 /* Lists a directory, with one entry per reply. `offset` is the inode number of the previous
- * entry. */
+ * entry. `.lockfs` is left out, as it is in a working mount. */
 static void op_readdir(fuse_req_t request, fuse_ino_t parent, size_t size, off_t offset,
                        struct fuse_file_info *file)
 {
@@ -113,7 +113,7 @@ static void op_readdir(fuse_req_t request, fuse_ino_t parent, size_t size, off_t
     (void)file;
     for (fuse_ino_t inode = (fuse_ino_t)offset + 1; inode < INODES_END && !len; inode++) {
         const struct stat status = attributes(inode);
-        if (inodes[inode].parent == parent)
+        if (inodes[inode].parent == parent && inode != NODE)
             len = fuse_add_direntry(request, entry, sizeof entry, inodes[inode].name, &status,
                                     (off_t)inode);
     }

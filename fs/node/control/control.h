@@ -75,6 +75,9 @@ struct control_part {
     uint64_t command_events; /* the position in the event ring at which the current command began */
     bool serves_stale;       /* the current read is served without confirmation by a quorum */
     int64_t started_ms;      /* the wall-clock time at which the node started */
+    /* The wall-clock time at which this node last saw any setting change, or may have missed a
+     * change. It is the mtime of the files that show a lock's settings. */
+    int64_t settings_ms;
     /* Counts the reads of `.lockfs/backup`, to give each a unique struct node_backup_ticket. */
     uint64_t backup_tasks;
     /* A buffer of LIMIT_CONTROL_LINE_BYTES per reader, in the reader's slot. */
@@ -118,19 +121,18 @@ typedef int control_write(struct requests *requests, const struct node_request *
                           const struct handle *handle);
 
 /* control_files.c */
-/* control__read() serves a READ. If it reaches its limit of work before finding a line, it returns
- * -EINPROGRESS, because an empty reply would mean end of file. The caller must then pass the
- * request again later, with the offset CONTROL_READ_ON. */
-#define CONTROL_READ_ON UINT64_MAX
+/* These serve LOOKUP, GETATTR, READ and WRITE, and return 0 or a negative errno. A GETATTR or READ
+ * of a long list of claims may need more work than one step allows, and then returns -EINPROGRESS.
+ * The caller must save the result of control__rest_of() at once, and pass it in a later step. */
+int control__lookup(struct requests *requests, const struct node_request *request,
+                    enum control control);
+int control__getattr(struct requests *requests, const struct node_request *request);
 int control__read(struct requests *requests, const struct node_request *request,
                   struct handle *handle);
-/* Computes the current size of a request's control file. Returns false if the file is too long to
- * measure. The size is then a generous estimate, or 0 for a file whose content depends on the
- * reader. */
-bool control__measure(struct requests *requests, const struct node_request *request,
-                      uint64_t *ret_size);
 int control__write(struct requests *requests, const struct node_request *request,
                    struct handle *handle);
+struct node_request control__rest_of(const struct requests *requests,
+                                     const struct node_request *request);
 
 /* per_lock_files.c */
 control_next_line control__next_of_token;
@@ -139,10 +141,9 @@ control_next_line control__next_waiter;
 control_write control__check_token;
 control_write control__write_setting;
 control_write control__write_fence;
-/* Whether a read of `token` depends only on the caller's own claims, and so needs no linearizable
- * read. */
-bool control__is_own(const struct requests *requests, const struct node_request *request,
-                     const struct handle *handle);
+/* Whether the answer to a request about `token` depends only on the caller's own claims, and so
+ * needs no linearizable read. */
+bool control__is_own(const struct requests *requests, const struct node_request *request);
 bool control__parse_ttl(const struct requests *requests, struct span text, uint64_t *ret_ms);
 
 /* all_locks.c */

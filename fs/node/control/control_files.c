@@ -1,7 +1,7 @@
 /*
  * Dispatches reads and writes of control files to the functions listed in CONTROL_FILES
  * (fs/base/reserved_names.h). Most files are generated line by line as they are read, and this file
- * does the buffering and seeking for them.
+ * does the buffering and seeking for them. It finds the size of a file by generating it.
  */
 #include <assert.h>
 #include <errno.h>
@@ -87,14 +87,13 @@ static int write_start(struct requests *requests, const struct node_request *req
     if (!text_begins_with_word(request->write.data, word, &rest) ||
         !text_parse_number(rest, &start))
         return -EINVAL;
-    *reader = (struct reader){.start = start};
+    *reader =
+        (struct reader){.start = start, .offset = request->write.offset + request->write.data.len};
     return local__reply_written(requests, request->slot, request->write.data.len);
 }
 
 #define ROW(id, name, mode, ...) [CONTROL_##id] = {__VA_ARGS__},
 static const struct control_file files[CONTROL_COUNT] = {CONTROL_FILES(ROW)};
-
-/* Reading */
 
 /* Adds the next lines of a control file to `line`. Returns false at the end of the file. */
 static bool render(enum control control, const struct rendering *file, struct text *line)
@@ -106,51 +105,139 @@ static bool render(enum control control, const struct rendering *file, struct te
     return line->len || (files[control].next_line && files[control].next_line(file, line));
 }
 
-/* Whether a control file has too many lines for its exact size to be computed. Without this limit,
- * opening the file would get slower with each claim that any user acquires. */
-static bool has_many_lines(enum control control, const struct lock_view *lock)
-{
-    const uint32_t lines = control == CONTROL_WAITERS   ? lock->waiters_count
-                           : control == CONTROL_HOLDERS ? lock->claims_count + lock->delays_count
-                           : control == CONTROL_TOKEN && lock->limit != 1 ? lock->claims_count
-                                                                          : 0;
-    return lines > LIMIT_MEASURED_LINES;
-}
+/* Names and sizes */
 
-bool control__measure(struct requests *requests, const struct node_request *request,
-                      uint64_t *ret_size)
+/* How much of a file has been measured. `key` and `tree` are those of struct reader. */
+struct measurement {
+    uint64_t size;
+    uint64_t key;
+    struct tree_cursor tree;
+    bool may_be_shorter_for_others;
+};
+
+static_assert(sizeof(struct measurement) <= LIMIT_NAME_BYTES,
+              "a waiting GETATTR saves its progress in the space for a name");
+
+/* Continues to measure the text that the caller would read, as far as one step allows. Returns
+ * whether it has reached the end. */
+static bool measure(struct requests *requests, const struct node_request *request,
+                    enum control control, struct measurement *done)
 {
-    const enum control control = tree_control(request->inode);
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
-    struct reader reader = {.started = true, .steps = LIMIT_LOCKS_STEPS};
+    struct reader reader = {
+        .started = true, .steps = LIMIT_LOCKS_STEPS, .key = done->key, .tree = done->tree};
     struct lock_view lock;
-    uint64_t len = 0;
-    bool more = control != CONTROL_LOCKFS && control != CONTROL_EVENTS && inode &&
-                lock_table_get_lock(requests->table, inode->lock, &lock);
-    /* Report size 0 for the files whose length depends on the reader. An estimate would be so large
-     * that rsync(1) seeks in them, and then gives up its whole transfer. */
-    if (control == CONTROL_JOBS || control == CONTROL_HISTORY || control == CONTROL_LOCKS) {
-        *ret_size = 0;
-        return false;
-    }
-    const bool is_long = more && has_many_lines(control, &lock);
-    const struct rendering file = {
+    struct rendering file = {
         .requests = requests, .lock = &lock, .reader = &reader, .request = request};
+    /* The tool opens these files to ask for a small part of them, and must not have to wait until
+     * the rest has been generated. */
+    if (control == CONTROL_JOBS || control == CONTROL_HISTORY || control == CONTROL_LOCKS)
+        return false;
+    if (control == CONTROL_EVENTS)
+        done->size = requests->events.end;
+    bool more = lock_table_get_lock(requests->table, inode->lock, &lock) &&
+                (control != CONTROL_TOKEN ||
+                 local__own_token(requests, inode, request, &file.own_token) >= 0);
     const uint64_t before = local__work(requests);
-    while (more && !is_long && len <= NODE_DATA_BYTES && !reader.pauses &&
+    done->may_be_shorter_for_others =
+        control == CONTROL_ALL_HOLDERS ||
+        (more && control == CONTROL_TOKEN && lock.limit != 1 && !file.own_token);
+    const uint64_t size_max = done->size + NODE_DATA_BYTES;
+    uint32_t lines_left = names_lists_claims(control) ? LIMIT_MEASURED_LINES : UINT32_MAX;
+    while (more && lines_left-- && done->size <= size_max && !reader.pauses &&
            !local__must_pause(requests, before)) {
         struct text line = {.data = requests->control->line, .size = LIMIT_CONTROL_LINE_BYTES};
         more = render(control, &file, &line);
-        len += more ? line.len : 0;
+        done->size += more ? line.len : 0;
     }
-    /* Estimate the size of the rest. Except for `metrics`, the bound is the size of the lock
-     * table's snapshot, each byte of which takes up to four bytes as text. */
-    if (more)
-        len += control == CONTROL_METRICS ? NODE_METRICS_BYTES
-                                          : 4 * lock_table_snapshot_bytes(requests->table);
-    *ret_size = len;
+    done->key = reader.key;
+    done->tree = reader.tree;
     return !more;
 }
+
+/* Returns 0 if the lock has a file `token`. A free lock has none: the result is then -ESTALE for a
+ * caller that has lost its claim, and -ENOENT for others. */
+static int find_token_file(const struct requests *requests, const struct node_request *request)
+{
+    const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
+    uint64_t token;
+    const int own = local__own_token(requests, inode, request, &token);
+    if (own > 0 || local__may_be_held(requests, inode->lock))
+        return 0;
+    return own ? own : -ENOENT;
+}
+
+int control__lookup(struct requests *requests, const struct node_request *request,
+                    enum control control)
+{
+    const uint32_t lock = tree_slot(request->inode);
+    struct node_reply reply = {
+        .slot = request->slot, .type = NODE_REPLY_ENTRY, .inode = tree_number(lock, control)};
+    struct measurement done = {.size = 0};
+    int error = control == CONTROL_TOKEN ? find_token_file(requests, request) : 0;
+    if (!error)
+        error = local__attr(requests, reply.inode, &reply.attr);
+    if (error)
+        return error;
+    /* The kernel stores this size, and another process may be about to seek by it. */
+    if (measure(requests, request, control, &done) && done.size)
+        reply.attr.size = done.size;
+    /* The name of a list of claims is not cached. `token` disappears with the last claim, and the
+     * kernel learns the mode and owner of an empty file only from a LOOKUP. */
+    if (!names_lists_claims(control))
+        reply.entry_valid_ms = local__cache_lock_name(requests, lock);
+    tree_at(&requests->tree, lock)->lookups++;
+    return local__reply(requests, &reply);
+}
+
+/* Returns the size to show for a file in `.lockfs` that was not measured. That is 0, as in /proc.
+ * Only `backup` shows an upper bound, so that a program which trusts the size fails instead of
+ * saving an empty backup. Each byte of a snapshot takes up to four bytes as text. */
+static uint64_t unknown_size(const struct requests *requests, enum control control)
+{
+    return control == CONTROL_BACKUP
+               ? NODE_DATA_BYTES + 4 * lock_table_snapshot_bytes(requests->table)
+               : 0;
+}
+
+int control__getattr(struct requests *requests, const struct node_request *request)
+{
+    const enum control control = tree_control(request->inode);
+    struct node_reply reply = {.slot = request->slot, .type = NODE_REPLY_ATTR};
+    struct measurement done = {.size = 0};
+    const int error = local__attr(requests, request->inode, &reply.attr);
+    if (error || reply.attr.type != NODE_FILE)
+        return error ? error : local__reply(requests, &reply);
+    if (request->getattr.progress.len)
+        memcpy(&done, request->getattr.progress.data, sizeof done);
+    const bool is_measured = measure(requests, request, control, &done);
+    /* The kernel seeks by the size that it has stored last, which another caller's request may have
+     * set. After this error, tail(1) and similar programs read the file from its beginning. */
+    if (request->getattr.seeks_end && (!is_measured || done.may_be_shorter_for_others))
+        return -ESPIPE;
+    if (!is_measured && names_lists_claims(control)) {
+        memcpy(requests->data, &done, sizeof done);
+        return -EINPROGRESS;
+    }
+    reply.attr.size = is_measured ? done.size : unknown_size(requests, control);
+    if (!names_shows_claims(control))
+        reply.attr.mtime_ms = reply.attr.ctime_ms = requests->control->settings_ms;
+    return local__reply(requests, &reply);
+}
+
+struct node_request control__rest_of(const struct requests *requests,
+                                     const struct node_request *request)
+{
+    struct node_request rest = *request;
+    assert(request->op == NODE_OP_READ || request->op == NODE_OP_GETATTR);
+    if (request->op == NODE_OP_READ)
+        rest.read.is_resumed = true;
+    else
+        rest.getattr.progress = (struct span){requests->data, sizeof(struct measurement)};
+    return rest;
+}
+
+/* Reading */
 
 /* Appends a line to the reader's buffer, whose contents must all have been read. If the line does
  * not fit, the older part of the buffer is discarded first. */
@@ -226,14 +313,14 @@ static size_t take(enum control control, const struct rendering *file, char *buf
     return taken;
 }
 
-/* Skips text until a reader that was reset to the start of the file reaches `offset` or the end of
- * the file. Returns false if there is too much text to skip. Only files that were short at open(2)
- * are seekable, so this fails only if the file has grown since. */
+/* Skips text until the reader reaches `offset` or the end of the file. Returns false if that is
+ * more work than one step allows. */
 static bool skip_to(enum control control, const struct rendering *file, uint64_t offset)
 {
-    if (offset > file->reader->offset)
-        take(control, file, NULL,
-             offset < LIMIT_CONTROL_SEEK_BYTES ? offset : LIMIT_CONTROL_SEEK_BYTES);
+    const uint64_t distance = offset - file->reader->offset;
+    assert(offset >= file->reader->offset);
+    take(control, file, NULL,
+         distance < LIMIT_CONTROL_SEEK_BYTES ? distance : LIMIT_CONTROL_SEEK_BYTES);
     return offset == file->reader->offset || file->reader->ended;
 }
 
@@ -251,11 +338,8 @@ int control__read(struct requests *requests, const struct node_request *request,
     if (files[handle->control.file].read)
         return files[handle->control.file].read(requests, request, reader);
     uint32_t size = request->read.size < NODE_DATA_BYTES ? request->read.size : NODE_DATA_BYTES;
-    const bool begins = !reader->started || !request->read.offset;
-    const uint64_t offset =
-        request->read.offset == CONTROL_READ_ON && handle->control.file == CONTROL_ALL_HOLDERS
-            ? reader->offset
-            : request->read.offset;
+    const uint64_t offset = request->read.offset;
+    const bool begins = !reader->started || !offset;
     const bool is_at_end = !begins && reader->ended && offset == reader->offset &&
                            reader->line_used == reader->line_len;
     uint64_t own = 0;
@@ -264,21 +348,24 @@ int control__read(struct requests *requests, const struct node_request *request,
         if (found < 0)
             return found;
     }
-    /* In `history` and `locks`, let the text begin at the offset of the first read. A preceding
-     * write of the starting point (see write_start()) has advanced the file offset. */
-    const uint64_t first =
-        !reader->started && files[handle->control.file].write == write_start ? offset : 0;
-    if (begins || !seek_in_text(reader, offset))
+    /* After write_start(), the text begins at the file offset where that write has ended. */
+    const uint64_t first = !reader->started && offset == reader->offset ? offset : 0;
+    /* Another read of this descriptor has gone past the offset meanwhile. If this one started
+     * again, the two could undo each other's work forever. */
+    if (request->read.is_resumed && offset < reader->offset)
+        return -ESTALE;
+    if (!request->read.is_resumed && (begins || !seek_in_text(reader, offset)))
         *reader = (struct reader){.started = true, .offset = first, .start = reader->start};
     const struct rendering file = {requests, &lock, reader, own, request, NAMING_IN_LOCK};
     reader->steps = LIMIT_LOCKS_STEPS;
     const bool has_arrived = skip_to(handle->control.file, &file, offset);
     const size_t len = has_arrived ? take(handle->control.file, &file, requests->data, size) : 0;
+    /* An empty reply would mean the end of the file. */
+    if (!len && size && !reader->ended && names_lists_claims(handle->control.file))
+        return -EINPROGRESS;
     if (!has_arrived)
         return -ESTALE;
-    if (!len && size && !reader->ended && handle->control.file == CONTROL_ALL_HOLDERS)
-        return -EINPROGRESS;
-    if (!len && !request->read.offset && handle->control.file == CONTROL_TOKEN)
+    if (!len && !offset && handle->control.file == CONTROL_TOKEN)
         return -ENODATA;
     return local__reply_data(requests, request->slot, (struct span){requests->data, len});
 }

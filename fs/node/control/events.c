@@ -320,6 +320,7 @@ static void record_settings(struct requests *requests, const struct command *com
     event.node = command->node;
     event.actor = sender_of(requests, command);
     for (struct event_setting setting = {.place = 0}; event_next_setting(command, &setting);) {
+        requests->control->settings_ms = requests->step->wall_ms;
         event.setting = setting.name;
         event.value = setting.value;
         add(requests, &event);

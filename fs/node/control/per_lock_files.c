@@ -7,10 +7,9 @@
 #include "control.h"
 #include "fs/state/jobs/event_names.h"
 
-bool control__is_own(const struct requests *requests, const struct node_request *request,
-                     const struct handle *handle)
+bool control__is_own(const struct requests *requests, const struct node_request *request)
 {
-    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
     uint64_t own;
     if (request->op == NODE_OP_WRITE)
         return false;

@@ -77,6 +77,17 @@ static int64_t locked_ms(const struct requests *requests, uint64_t lock, struct 
     return 0;
 }
 
+/* The mtime of an O_EXCL claim is the current time, so that no program considers the lock stale
+ * (rule A3). It stands still for up to a second while a reader has the file open, because GNU tar
+ * 1.35 fails if the mtime changes while it copies a file. */
+static int64_t claim_mtime_ms(const struct requests *requests, const struct kernel_inode *file)
+{
+    const int64_t now_ms = requests->step->own_wall_ms;
+    const bool is_being_read =
+        file->opens > file->writers && (uint64_t)(now_ms - file->stamp_ms) < 1000;
+    return is_being_read ? file->stamp_ms : now_ms;
+}
+
 /* Gets the attributes of a file in a lock directory. `known` is the inode of a file or of a name.
  * For a name, the result describes the file that currently has that name. A file whose claim has
  * ended has a link count of 0. The exception is a file whose name is still locked by flock or
@@ -126,9 +137,7 @@ static int file_attr(const struct requests *requests, const struct kernel_inode 
     if (!file.create_token) {
         ret_attr->mtime_ms = ret_attr->ctime_ms = locked_ms(requests, lock.id, name);
     } else {
-        /* The mtime is always the current time, so that no program considers the lock stale (rule
-         * A3). */
-        ret_attr->mtime_ms = requests->step->own_wall_ms;
+        ret_attr->mtime_ms = claim_mtime_ms(requests, known);
         ret_attr->ctime_ms = file.stamp_ms;
         ret_attr->mode = file.mode;
         ret_attr->uid = file.uid;
@@ -153,10 +162,8 @@ static int lockfs_attr(const struct requests *requests, enum control control,
         .mtime_ms = requests->step->own_wall_ms,
         .ctime_ms = requests->step->own_wall_ms,
     };
-    if (control == CONTROL_EVENTS) {
-        ret_attr->size = requests->events.end;
+    if (control == CONTROL_EVENTS)
         ret_attr->mtime_ms = ret_attr->ctime_ms = requests->events.last_ms;
-    }
     return 0;
 }
 
@@ -226,15 +233,14 @@ static int top_attr(const struct requests *requests, const struct lock_view *loc
 {
     const int error = local__ordinary_attr(requests, lock->id, ret_attr);
     if (lock->id == LOCK_TABLE_ROOT)
-        ret_attr->nlink += lock->locks_count + 1; /* the 1 counts the directory .lockfs */
+        ret_attr->nlink += lock->locks_count;
     if (local__inode_may_change(requests, lock->id) &&
         (lock->id == LOCK_TABLE_ROOT || local__may_show_present(requests, lock->id)))
         show_present(requests, ret_attr);
     return error;
 }
 
-static struct node_attr control_attr(const struct requests *requests, const struct lock_view *lock,
-                                     enum control control)
+static struct node_attr control_attr(const struct lock_view *lock, enum control control)
 {
     return (struct node_attr){.ino = local__control_ino(lock->id, control),
                               .type = NODE_FILE,
@@ -243,16 +249,15 @@ static struct node_attr control_attr(const struct requests *requests, const stru
                               .gid = lock->gid,
                               .nlink = 1,
                               .size = NODE_CONTROL_PAGE_BYTES,
-                              .mtime_ms = requests->step->own_wall_ms,
-                              .ctime_ms = requests->step->own_wall_ms};
+                              .mtime_ms = lock->stamp_ms,
+                              .ctime_ms = lock->stamp_ms};
 }
 
 /* Returns the attributes of the symbolic link `holders`. The link has the same owner as the root
  * directory, because with fs.protected_symlinks the kernel would not follow it otherwise. */
-static struct node_attr holders_link_attr(const struct requests *requests,
-                                          const struct lock_view *root)
+static struct node_attr holders_link_attr(const struct lock_view *root)
 {
-    struct node_attr attr = control_attr(requests, root, CONTROL_HOLDERS_LINK);
+    struct node_attr attr = control_attr(root, CONTROL_HOLDERS_LINK);
     attr.type = NODE_SYMLINK;
     attr.mode = names_mode_of_control(CONTROL_HOLDERS_LINK);
     attr.size = sizeof NAMES_HOLDERS_TARGET - 1;
@@ -269,8 +274,6 @@ static struct node_attr lock_attr(const struct requests *requests, const struct 
                              .nlink = 2 + lock->locks_count,
                              .mtime_ms = lock->stamp_ms,
                              .ctime_ms = lock->stamp_ms};
-    if (lock->id == LOCK_TABLE_ROOT)
-        attr.nlink++; /* count the subdirectory .lockfs */
     if (lock->mtime_ns != LOCK_MTIME_IS_STAMP) {
         attr.mtime_ms = lock->mtime_ns / 1000000;
         attr.set_mtime_ns = lock->mtime_ns;
@@ -329,9 +332,9 @@ int local__attr(const struct requests *requests, uint64_t number, struct node_at
     if (!control && !(number & TREE_LINK))
         return directory_attr(requests, &lock, ret_attr);
     if (control == CONTROL_HOLDERS_LINK)
-        *ret_attr = holders_link_attr(requests, &lock);
+        *ret_attr = holders_link_attr(&lock);
     else
-        *ret_attr = control ? control_attr(requests, &lock, control) : link_attr(requests, &lock);
+        *ret_attr = control ? control_attr(&lock, control) : link_attr(requests, &lock);
     return 0;
 }
 

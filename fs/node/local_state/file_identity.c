@@ -272,6 +272,16 @@ bool local__is_control_name(const struct requests *requests, uint64_t directory,
     return known && !known->parent && names_control(local__place(directory), name);
 }
 
+enum control local__control_of(const struct requests *requests, const struct node_request *request)
+{
+    const struct kernel_inode *known = tree_inode(&requests->tree, request->inode);
+    if (!known || known->parent)
+        return CONTROL_NONE;
+    return request->op == NODE_OP_LOOKUP || request->op == NODE_OP_CREATE
+               ? names_control(local__place(request->inode), request->name)
+               : tree_control(request->inode);
+}
+
 int local__check_name(const struct requests *requests, const struct node_request *request,
                       bool refuse_hidden)
 {

@@ -251,6 +251,9 @@ uint64_t local__ordinary_inode(const struct requests *requests, uint64_t number)
 /* Returns which set of reserved names applies in the directory with this inode number. */
 enum names_place local__place(uint64_t number);
 bool local__is_control_name(const struct requests *requests, uint64_t directory, struct span name);
+/* Returns the control file that a request is about, or CONTROL_NONE. LOOKUP and CREATE select it by
+ * name, and other requests by inode. */
+enum control local__control_of(const struct requests *requests, const struct node_request *request);
 /* Validates the name that a request would create, using names_check(). Returns 0 or a negative
  * errno, which is EEXIST for the name of a control file. */
 int local__check_name(const struct requests *requests, const struct node_request *request,

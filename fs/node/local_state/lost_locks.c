@@ -208,7 +208,7 @@ int local__own_token(const struct requests *requests, const struct kernel_inode 
 void local__list_openers(const struct requests *requests, const struct node_request *request,
                          struct node_needs *needs)
 {
-    if (request->op == NODE_OP_READ) {
+    if (local__control_of(requests, request) == CONTROL_TOKEN) {
         const uint64_t lock = tree_inode(&requests->tree, request->inode)->lock;
         struct claim_view claim;
         may_have_inherited(requests, request, lock, needs);

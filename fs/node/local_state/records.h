@@ -548,9 +548,9 @@ enum node_right {
 
 enum { NODE_DATA_BYTES = 64 << 10 };
 
-/* The size that stat(2) shows for a control file that is empty or whose size was not computed. With
- * a size of 0, splice(2) and similar calls would send no READ, and so miss new contents and errors.
- * Files in /sys have the same size. */
+/* The size that the kernel stores for a control file that is empty or has not been measured.
+ * stat(2) does not show it. It must not be 0; see keep_stored_size() in
+ * fs/io/mount/fuse_reply.c. */
 enum { NODE_CONTROL_PAGE_BYTES = 4096 };
 
 /* For how long the kernel may cache the name of a lock, the attributes of a lock, and the
@@ -793,8 +793,7 @@ static inline bool local__reads_records(const struct node_request *request)
  * caller's permissions. */
 static inline bool local__reads_all_holders(const struct node_request *request)
 {
-    return (request->op == NODE_OP_READ || request->op == NODE_OP_GETATTR ||
-            request->op == NODE_OP_OPEN) &&
+    return (request->op == NODE_OP_READ || request->op == NODE_OP_GETATTR) &&
            tree_is_control(request->inode) && tree_control(request->inode) == CONTROL_ALL_HOLDERS;
 }
 

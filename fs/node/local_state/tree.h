@@ -80,7 +80,9 @@ struct kernel_inode {
     /* For a file: the token of the O_EXCL claim that created it, or 0 if there was none. */
     uint64_t claim;
     bool is_file;
-    int64_t stamp_ms; /* for a file: when it was first looked up or opened on this node */
+    /* For a file: when it was first looked up or opened on this node. If it has an O_EXCL claim,
+     * each open updates this time. */
+    int64_t stamp_ms;
     bool is_cached;   /* the kernel may have cached the name although nobody holds it */
     uint32_t opens;   /* for a file or a directory: handles that the kernel has not closed */
     uint32_t writers; /* for a file: how many of `opens` are open for writing */

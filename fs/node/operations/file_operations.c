@@ -36,6 +36,9 @@ static int check_create(const struct requests *requests, const struct node_reque
 {
     if (!parent || !lock_table_get_lock(requests->table, parent->lock, ret_lock))
         return local__error_of_removed(requests, parent);
+    /* This is `echo 42 >token` in a free lock. It gets the error for a token that is not valid. */
+    if (!request->open.exclusive && local__control_of(requests, request) == CONTROL_TOKEN)
+        return -ESTALE;
     int error =
         local__check_name(requests, request, ret_lock->limit != 0 && request->open.exclusive);
     if (error)
@@ -122,22 +125,9 @@ int operations__create(struct requests *requests, const struct node_request *req
     return error ? discard(requests, handle, error) : 0;
 }
 
-/* Whether a control file must be opened as non-seekable. That is the case if its size is only an
- * estimate, because programs such as tail(1) would seek based on that size. `history` and `locks`
- * are seekable if opened for writing, because a program that writes to them seeks back to read them
- * again. */
-static bool is_stream(struct requests *requests, const struct node_request *open)
-{
-    const enum control control = tree_control(open->inode);
-    uint64_t size;
-    if (control == CONTROL_HISTORY || control == CONTROL_LOCKS)
-        return !open->open.write;
-    return !control__measure(requests, open, &size);
-}
-
 int operations__open(struct requests *requests, const struct node_request *request)
 {
-    const struct kernel_inode *file = tree_inode(&requests->tree, request->inode);
+    struct kernel_inode *file = tree_inode(&requests->tree, request->inode);
     const struct kernel_inode *inode = local__name_inode(requests, request->inode);
     enum control control = tree_control(request->inode);
     bool directory = request->op == NODE_OP_OPENDIR;
@@ -163,6 +153,8 @@ int operations__open(struct requests *requests, const struct node_request *reque
     if (!handle)
         return -ENOLCK;
     local__note_cached_open(requests, file);
+    if (file->claim)
+        file->stamp_ms = requests->step->own_wall_ms;
     if (file->is_file) {
         handle->is_writable = request->open.write;
         local__handle_set_file(requests, handle, tree_slot(request->inode));
@@ -170,11 +162,9 @@ int operations__open(struct requests *requests, const struct node_request *reque
     local__publish_open_file(requests, handle);
     handle->control.file = control;
     handle->may_claim = type == HANDLE_FILE && local__may_claim(&lock, request);
-    return local__reply(requests,
-                        &(struct node_reply){.slot = request->slot,
-                                             .type = NODE_REPLY_OPENED,
-                                             .no_seek = control && is_stream(requests, request),
-                                             .handle = handle->number});
+    return local__reply(requests, &(struct node_reply){.slot = request->slot,
+                                                       .type = NODE_REPLY_OPENED,
+                                                       .handle = handle->number});
 }
 
 /* Whether the handle has locked bytes that its process already held through another handle, and

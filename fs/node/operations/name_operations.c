@@ -43,11 +43,8 @@ int operations__lookup(struct requests *requests, const struct node_request *req
         return error;
     enum names_place place = local__place(request->inode);
     enum control control = names_control(place, request->name);
-    if (control) {
-        uint64_t number = tree_number(tree_slot(request->inode), control);
-        return local__reply_entry(requests, request->slot, number,
-                                  local__cache_lock_name(requests, tree_slot(request->inode)));
-    }
+    if (control)
+        return control__lookup(requests, request, control);
     if (place == NAMES_LOCKFS)
         return -ENOENT;
     uint64_t child = lock_table_find(requests->table, lock.id, request->name);
@@ -69,14 +66,9 @@ int operations__lookup(struct requests *requests, const struct node_request *req
 
 int operations__getattr(struct requests *requests, const struct node_request *request)
 {
-    struct node_reply reply = {.slot = request->slot, .type = NODE_REPLY_ATTR};
-    uint64_t size;
-    if (!tree_is_control(request->inode) || local__attr(requests, request->inode, &reply.attr))
-        return local__reply_attr(requests, request->slot, request->inode);
-    control__measure(requests, request, &size);
-    if (size)
-        reply.attr.size = size;
-    return local__reply(requests, &reply);
+    return tree_is_control(request->inode)
+               ? control__getattr(requests, request)
+               : local__reply_attr(requests, request->slot, request->inode);
 }
 
 static struct attribute_change change_of(const struct node_request *request)
@@ -335,6 +327,8 @@ int operations__make_other(struct requests *requests, const struct node_request 
     const int error = get_parent(requests, request, &lock);
     if (error)
         return error;
+    if (local__is_control_name(requests, request->inode, request->name))
+        return -EEXIST;
     local__notice_refused_name(requests, request, request->inode, request->name);
     return -EOPNOTSUPP;
 }
@@ -401,8 +395,7 @@ static bool next_file_dirent(struct requests *requests, const struct lock_view *
     return false;
 }
 
-/* Whether a control file appears in the listing. `token` is omitted from a free lock, where reading
- * it fails and would make grep -r and cp -r report an error. */
+/* Whether a control file appears in the listing. A free lock has no `token`. */
 static bool is_listed(const struct requests *requests, enum names_place place,
                       const struct lock_view *lock, enum control control)
 {
@@ -436,9 +429,7 @@ static bool next_dirent(struct requests *requests, uint64_t number, const struct
                 continue;
             operations__add_dirent(requests, at, names_of_control(found),
                                    local__control_ino(lock->id, found),
-                                   found == CONTROL_LOCKFS         ? NODE_DIRECTORY
-                                   : found == CONTROL_HOLDERS_LINK ? NODE_SYMLINK
-                                                                   : NODE_FILE,
+                                   found == CONTROL_HOLDERS_LINK ? NODE_SYMLINK : NODE_FILE,
                                    position_of(DIRENT_FIXED, control + 2));
             return true;
         }

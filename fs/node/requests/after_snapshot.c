@@ -337,6 +337,7 @@ static void check_waits(struct requests *requests)
 bool requests_reconcile(struct requests *requests)
 {
     struct session_view session = {0};
+    requests->control->settings_ms = requests->step->wall_ms;
     lockfiles_watch_holders_again(requests);
     local__check_all_watchable(requests);
     lockfiles_sweep_fences(requests);

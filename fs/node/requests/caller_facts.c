@@ -100,9 +100,10 @@ static bool needs_ancestors(const struct requests *requests, const struct node_r
 {
     const bool has_losses = requests->lost_handles.count;
     switch (request->op) {
+    case NODE_OP_LOOKUP:
+    case NODE_OP_GETATTR:
     case NODE_OP_READ:
-        return tree_inode(&requests->tree, request->inode) &&
-               tree_control(request->inode) == CONTROL_TOKEN;
+        return local__control_of(requests, request) == CONTROL_TOKEN;
     case NODE_OP_IOC_NESTING:
         return requests->handles_by_token.count;
     case NODE_OP_FLOCK:

@@ -88,6 +88,8 @@ static size_t pack(const struct requests *requests, const struct node_request *r
     len = append(buffer, len, request->name.data, request->name.len);
     len = append(buffer, len, request->ancestors,
                  request->ancestors_count * sizeof *request->ancestors);
+    if (request->op == NODE_OP_GETATTR)
+        len = append(buffer, len, request->getattr.progress.data, request->getattr.progress.len);
     if (request->op == NODE_OP_WRITE)
         len = append(buffer, len, request->write.data.data, request->write.data.len);
     if (node_op_has_structure(request->op))
@@ -117,6 +119,8 @@ static struct node_request unpack(char *buffer)
     request.name.data = take(buffer, &at, request.name.len);
     request.ancestors = (const struct process *)(const void *)take(
         buffer, &at, request.ancestors_count * sizeof *request.ancestors);
+    if (request.op == NODE_OP_GETATTR)
+        request.getattr.progress.data = take(buffer, &at, request.getattr.progress.len);
     if (request.op == NODE_OP_WRITE)
         request.write.data.data = take(buffer, &at, request.write.data.len);
     if (node_op_has_structure(request.op))
@@ -262,8 +266,8 @@ static bool may_release_claim(const struct requests *requests, const struct node
  *
  * Two kinds of files must stay readable then: those in `.lockfs`, and `token` in a lock where a
  * claim was lost, which gives the former holder ESTALE (rule A4). The node therefore answers what
- * the kernel asks on the way to these files: about the root, that lock, the locks above it and
- * their control files. Those answers do not reveal who holds a lock.
+ * the kernel asks on the way to these files: about the root, that lock and the locks above it.
+ * Those answers do not reveal who holds a lock.
  *
  * A holder must also be able to find its O_EXCL claim in order to unlink it (rule C7).
  *
@@ -275,7 +279,7 @@ static bool is_shown_anyway(const struct requests *requests, const struct node_r
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
     if (local__reads_records(request) || may_release_claim(requests, request))
         return true;
-    if (!inode || inode->parent)
+    if (!inode || inode->parent || tree_is_control(request->inode))
         return false;
     if (request->op == NODE_OP_GETATTR)
         return request->inode == NODE_ROOT_INODE || is_way_to_loss(requests, inode->lock);
@@ -287,14 +291,13 @@ static bool is_shown_anyway(const struct requests *requests, const struct node_r
 
 static int enqueue(struct requests *requests, const struct node_request *request);
 
-/* Serves a request. A READ of a control file that has used up this step's work without producing a
- * line goes to the end of the queue (rule C28). */
+/* Serves a request. One for a control file that has used up this step's work without an
+ * answer goes to the end of the queue (rule C28). */
 static void serve_or_postpone(struct requests *requests, const struct target *target)
 {
     if (requests__serve(requests, target))
         return;
-    struct node_request rest = *target->request;
-    rest.read.offset = CONTROL_READ_ON;
+    const struct node_request rest = control__rest_of(requests, target->request);
     const int error = enqueue(requests, &rest);
     if (error)
         local__reply_error(requests, rest.slot, error);
@@ -526,7 +529,7 @@ static void serve_by_keys(struct requests *requests)
         if (!requests__is_unaffected(requests, &target))
             continue;
         requests__drop_read(requests, waiting);
-        requests__serve(requests, &target);
+        serve_or_postpone(requests, &target);
     }
 }
 

@@ -65,7 +65,9 @@ static bool is_ordinary_setattr(const struct requests *requests, const struct no
 
 static bool is_ordinary_link(const struct requests *requests, const struct node_request *request)
 {
-    return request->link.inode & TREE_ORDINARY || local__ordinary_inode(requests, request->inode);
+    return (request->link.inode & TREE_ORDINARY ||
+            local__ordinary_inode(requests, request->inode)) &&
+           !local__is_control_name(requests, request->inode, request->name);
 }
 
 /* Tests for whether a request needs a linearizable read (rule C12) */
@@ -111,7 +113,7 @@ static bool handle_needs_read(const struct requests *requests, const struct node
     if (handle->type != HANDLE_CONTROL || names_is_of_lockfs(handle->control.file))
         return false;
     if (handle->control.file == CONTROL_TOKEN)
-        return !control__is_own(requests, request, handle);
+        return !control__is_own(requests, request);
     return request->op == NODE_OP_READ;
 }
 
@@ -121,23 +123,27 @@ static bool handle_needs_read(const struct requests *requests, const struct node
  * trouble, so its readers wait only if they have written the query "below INODE" to it. */
 static bool lockfs_needs_read(const struct requests *requests, const struct node_request *request)
 {
-    if (request->op != NODE_OP_READ || !local__reads_many_locks(request))
+    if (local__reads_all_holders(request))
+        return true;
+    if (!local__reads_many_locks(request))
         return false;
     const struct handle *handle = local__handle(requests, request->handle);
     const struct reader *reader = slab_at(&requests->readers, handle ? handle->control.reader : 0);
     const bool begins = !request->read.offset || !reader->started;
-    return local__reads_all_holders(request) ||
-           (begins && (local__reads_records(request) || reader->start));
+    return begins && (local__reads_records(request) || reader->start);
 }
 
 static bool lookup_needs_read(const struct requests *requests, const struct node_request *request)
 {
     struct lock_view lock;
-    if (!local__is_control_name(requests, request->inode, request->name))
+    const enum control control = local__control_of(requests, request);
+    if (!control)
         return !is_own_name(requests, request);
-    /* A control file exists as long as its lock does. Its lookup therefore needs a linearizable
-     * read only if the lock is missing from this node's table, since the lock may have been
-     * recreated. */
+    if (control == CONTROL_TOKEN)
+        return !control__is_own(requests, request);
+    /* Any other control file exists as long as its lock does. Its lookup therefore needs a
+     * linearizable read only if the lock is missing from this node's table, since the lock may have
+     * been recreated. */
     return !lock_table_get_lock(requests->table, tree_inode(&requests->tree, request->inode)->lock,
                                 &lock);
 }
@@ -153,6 +159,9 @@ static bool getattr_needs_read(const struct requests *requests, const struct nod
 {
     if (request->getattr.may_be_stale)
         return false;
+    /* The size of a control file must be as fresh as its text. */
+    if (tree_is_control(request->inode))
+        return tree_control(request->inode) != CONTROL_TOKEN || !control__is_own(requests, request);
     return tree_inode(&requests->tree, request->inode)->parent
                ? !is_own_inode(requests, request->inode)
                : !local__lock_attr_valid_ms(requests);
@@ -376,7 +385,8 @@ bool requests__serve(struct requests *requests, const struct target *target)
     else if (!error)
         error = operation_of(request->op)->in_lock.serve(requests, &target->named);
     assert(error <= 0);
-    if (error == -EINPROGRESS && local__reads_all_holders(request))
+    if (error == -EINPROGRESS && (request->op == NODE_OP_READ || request->op == NODE_OP_GETATTR) &&
+        names_lists_claims(local__control_of(requests, request)))
         return false;
     if (error)
         local__reply_error(requests, request->slot, error);

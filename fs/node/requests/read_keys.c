@@ -85,7 +85,7 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
                         const struct node_request *request)
 {
     const struct kernel_inode *inode = local__name_inode(requests, request->inode);
-    const enum control control = tree_control(request->inode);
+    const enum control control = local__control_of(requests, request);
     struct lock_view lock;
     if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock))
         return false;
@@ -101,7 +101,7 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
         return add_entries(keys, &lock);
     /* Return false for the control files `holders` and `waiters`, because they show details of
      * claims that no key tracks. */
-    if (request->op != NODE_OP_LOOKUP)
+    if (request->op != NODE_OP_LOOKUP || control)
         return control == CONTROL_TOKEN ? add_all_claims(keys, &lock)
                                         : !names_shows_claims(control);
     const uint64_t child = lock_table_find(requests->table, lock.id, request->name);

@@ -11,6 +11,7 @@ void requests_start(struct requests *requests)
 {
     fencing_republish(requests->fencing);
     requests->control->started_ms = requests->events.last_ms = requests->step->wall_ms;
+    requests->control->settings_ms = requests->step->wall_ms;
     if (requests->step->catches_up)
         return;
     requests->tree.secret = requests->step->limits.table.secret;

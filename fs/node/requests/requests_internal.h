@@ -124,8 +124,8 @@ void requests__find_target(const struct requests *requests, const struct node_re
 /* Whether the request needs a linearizable read, so that its answer must wait until this node has
  * applied all committed entries. */
 bool requests__needs_read(const struct requests *requests, const struct target *target);
-/* Serves a request from the state that this node has applied. Returns false for a READ of a control
- * file that has used up this step's work without producing data, and must be served again. */
+/* Serves a request from the state that this node has applied. Returns false for a READ or GETATTR
+ * of a control file that has used up this step's work, and must go on with control__rest_of(). */
 bool requests__serve(struct requests *requests, const struct target *target);
 /* Returns the facts about the calling process that an operation may need, as bits of enum
  * caller_fact. */

@@ -85,6 +85,8 @@ static bool is_named_settled(const struct requests *requests, const struct node_
         return false;
     switch (request->op) {
     case NODE_OP_LOOKUP:
+        if (local__control_of(requests, request) == CONTROL_TOKEN)
+            return is_lock_settled(requests, &lock);
         return is_lookup_settled(requests, &lock, request->name);
     case NODE_OP_GETATTR:
     case NODE_OP_GETXATTR:

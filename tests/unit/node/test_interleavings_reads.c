@@ -124,7 +124,7 @@ static void row_22_close_then_read(void)
     tap_ok(!text[0], "`holders` is empty right after the close: %s", text);
     tap_equal(nodes_lookup(nodes, N, nodes_lock(nodes, N, "l"), "web"), -ENOENT,
               "the name is gone right after the close");
-    tap_equal(nodes_read(nodes, N, "l", "token", 7, 0, text, sizeof text), -ENODATA,
+    tap_equal(nodes_read(nodes, N, "l", "token", 7, 0, text, sizeof text), -ENOENT,
               "`token` has no number right after the close");
     tap_equal(nodes_lookup(nodes, C, nodes_lock(nodes, C, "l"), "web"), 0,
               "other nodes see the claim until the release commits");
@@ -284,6 +284,8 @@ static void long_write_to_token(void)
 {
     static char text[128 << 10];
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file;
+    nodes_claim(nodes, A, "l", "x", 7, &file);
     memset(text, '0', sizeof text - 1);
     tap_equal(nodes_set(nodes, N, "l", "token", text), -EINVAL,
               "an oversized write to `token` fails with EINVAL");

@@ -16,7 +16,7 @@ static void test_create(void)
     tap_equal(fixture_mkdir(fixture, NODE_ROOT_INODE, "backup", NULL), -EEXIST,
               "a second mkdir fails with EEXIST");
     tap_equal(fixture_lookup(fixture, lock, "web1", NULL), -ENOENT, "nobody has claimed web1");
-    tap_equal(fixture_control(fixture, lock, "token", 7, 0, text, sizeof text), -ENODATA,
+    tap_equal(fixture_control(fixture, lock, "token", 7, 0, text, sizeof text), -ENOENT,
               "a free lock has no token");
     tap_equal(fixture_create(fixture, lock, "web1", true, 7, &inode, &handle), 0,
               "O_EXCL acquires a free lock");
@@ -310,7 +310,7 @@ static void test_loss(void)
               "the former holder reads ESTALE");
     tap_equal(fixture_control(fixture, lock, "token", 70, 7, text, sizeof text), -ESTALE,
               "a child of the former holder reads ESTALE");
-    tap_equal(fixture_control(fixture, lock, "token", 9, 0, text, sizeof text), -ENODATA,
+    tap_equal(fixture_control(fixture, lock, "token", 9, 0, text, sizeof text), -ENOENT,
               "a stranger sees a free lock while the lost handle is open");
     uint64_t other, held;
     tap_equal(fixture_create(fixture, lock, "f", true, 9, &other, &held), 0,
@@ -328,7 +328,7 @@ static void test_loss(void)
               "a holder unlinks its own claim");
     tap_equal(fixture_token(fixture, other, held, &token), -ESTALE,
               "a handle is stale after its holder's own unlink");
-    tap_equal(fixture_control(fixture, lock, "token", 10, 0, text, sizeof text), -ENODATA,
+    tap_equal(fixture_control(fixture, lock, "token", 10, 0, text, sizeof text), -ENOENT,
               "a holder's own unlink is no loss");
     fixture_close(fixture);
 }
@@ -347,7 +347,7 @@ static void test_restart(void)
     tap_equal(fixture_lookup(fixture, NODE_ROOT_INODE, "l", &lock), 0,
               "the lock survives the restart");
     tap_equal(fixture_lookup(fixture, lock, "f", NULL), -ENOENT, "the claim ends with the restart");
-    tap_equal(fixture_control(fixture, lock, "token", 9, 0, text, sizeof text), -ENODATA,
+    tap_equal(fixture_control(fixture, lock, "token", 9, 0, text, sizeof text), -ENOENT,
               "`token` shows a free lock after the restart");
     fixture_create(fixture, lock, "f", true, 7, &inode, &handle);
     fixture_token(fixture, inode, handle, &token);
@@ -487,7 +487,7 @@ static void test_names(void)
         tap_equal(fixture_named(fixture, NODE_OP_UNLINK, lock, reserved[i], 7), 0,
                   "unlink of a reserved name does nothing");
         tap_equal(fixture_control(fixture, NODE_ROOT_INODE, reserved[i], 7, 0, text, sizeof text),
-                  i == 0 ? -ENODATA : 0, "a control file also opens in the root");
+                  i == 0 ? -ENOENT : 0, "a control file also opens in the root");
     }
     tap_equal(fixture_mkdir(fixture, NODE_ROOT_INODE, ".lockfs", NULL), -EEXIST,
               "mkdir of .lockfs: EEXIST");
@@ -514,8 +514,8 @@ static void test_names(void)
            "readdir of a lock lists its control files and children");
     readdir.inode = NODE_ROOT_INODE;
     fixture_request(fixture, readdir, 0, 7);
-    tap_ok(strcmp(fixture->data[0], ".\n..\n.lockfs\nholders\nl\n.x.swp\n") == 0,
-           "readdir of the root lists .lockfs, holders, locks and claims");
+    tap_ok(strcmp(fixture->data[0], ".\n..\nholders\nl\n.x.swp\n") == 0,
+           "readdir of the root lists holders, locks and claims");
     readdir.readdir.offset = fixture->replies[0].number;
     fixture_request(fixture, readdir, 0, 7);
     tap_equal(fixture->replies[0].dirents_count, 0, "readdir past the last entry returns nothing");

@@ -45,7 +45,7 @@ static void test_is_release(void)
     make(fixture, lock, "f", SHELL);
     tap_equal(error_of(fixture_request(fixture, request, 3, SHELL)), 0,
               "the holder removes its own claim");
-    tap_equal(fixture_control(fixture, lock, "token", STRANGER, 0, (char[32]){0}, 32), -ENODATA,
+    tap_equal(fixture_control(fixture, lock, "token", STRANGER, 0, (char[32]){0}, 32), -ENOENT,
               "the holder's own unlink frees the lock");
     tap_equal(fixture->node->requests->counts.lost_unlinked, 0,
               "no claim was taken from its holder");

@@ -32,7 +32,7 @@ static int read_token(struct fixture *fixture, uint64_t lock, uint32_t pid, uint
                                 .handle = handle,
                                 .ancestors = &reader,
                                 .ancestors_count = 1,
-                                .read = {0, 4096}};
+                                .read.size = 4096};
     const struct node_reply *reply = fixture_request(fixture, read, 0, pid);
     int got = reply->type == NODE_REPLY_ERROR ? reply->error : atoi(fixture->data[0]);
     fixture_release(fixture, inode, handle);

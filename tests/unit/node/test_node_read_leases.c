@@ -269,7 +269,7 @@ static struct node_request open_locks_below_root(struct nodes *nodes, const uint
     return (struct node_request){.op = NODE_OP_READ,
                                  .inode = inode,
                                  .handle = handle,
-                                 .read = {0, 16384},
+                                 .read.size = 16384,
                                  .uid = 1000,
                                  .gid = 1000,
                                  .groups = group,

@@ -221,7 +221,7 @@ static int read_control_at(struct fixture *fixture, uint64_t lock, const char *n
                                                 .handle = handle,
                                                 .ancestors = &reader,
                                                 .ancestors_count = 1,
-                                                .read = {offset, 4096}})
+                                                .read = {.offset = offset, .size = 4096}})
                           ->error;
     release(fixture, handle);
     return error;
@@ -884,7 +884,7 @@ static void test_far_seek(void)
             fixture, NODE_ROOT_INODE,
             (struct span){name, (size_t)snprintf(name, sizeof name, "%0*d", LIMIT_NAME_BYTES, i)},
             true, 1);
-    tap_equal(read_control_at(fixture, lockfs, "holders", 1, UINT32_MAX), -ESTALE,
+    tap_equal(read_control_at(fixture, lockfs, "locks", 1, UINT32_MAX), -ESTALE,
               "a seek renders no more than LIMIT_CONTROL_SEEK_BYTES");
     fixture_close(fixture);
 }

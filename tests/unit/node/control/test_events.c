@@ -440,8 +440,10 @@ static uint64_t open_control(struct fixture *fixture, const char *name, uint64_t
 static size_t read_control(struct fixture *fixture, uint64_t inode, uint64_t handle,
                            uint64_t offset, uint32_t size, char *buffer)
 {
-    struct node_request read = {
-        .op = NODE_OP_READ, .inode = inode, .handle = handle, .read = {offset, size}};
+    struct node_request read = {.op = NODE_OP_READ,
+                                .inode = inode,
+                                .handle = handle,
+                                .read = {.offset = offset, .size = size}};
     const struct node_reply *reply = fixture_request(fixture, read, 0, 1);
     memcpy(buffer, fixture->data[0], reply->data.len);
     return reply->data.len;
