@@ -48,8 +48,8 @@ void standby_end(struct standby *standby, const struct options *options, uint64_
 void standby_update(struct standby *standby, enum service_state state);
 
 /* Call this in the process that executes the command, with or without --standby. It updates
- * LISTEN_PID and WATCHDOG_PID, so that the command can use the sockets and the watchdog that were
- * set up for `run`. */
+ * the variables in which systemd names `run`, so that the command can use the sockets and the
+ * watchdog of the unit. */
 void standby_export(pid_t run);
 
 #endif

@@ -143,6 +143,16 @@ def notifications(node):
     unit.stop()
 
 
+def variables(node):
+    show = "echo $LISTEN_PID $SYSTEMD_EXEC_PID ${LISTEN_PIDFDID-unset} | sed s/$$/own/g >$NOTES"
+    for name, pid, expected, label in (
+            ("ours", "$$", ["own", "own", "unset"], "no variable of systemd names `run` in the place of its command"),
+            ("theirs", "1", ["1", "1", "1"], "variables of systemd that name another process stay as they are")):
+        unit = Unit(name, node.path("variables"), "-c", show,
+                    exports="LISTEN_PID=%s SYSTEMD_EXEC_PID=%s LISTEN_PIDFDID=1" % (pid, pid))
+        t.same((unit.wait(), unit.notes()), (0, expected), label)
+
+
 def ends(node):
     lock = node.path("ends")
     os.mkdir(lock)
@@ -245,7 +255,7 @@ def units():
     """
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job of a shell ignores it
     node = t.Node().start()
-    for part in (failover, notifications, ends, checks, killed_checker, usage, without_daemon):
+    for part in (failover, notifications, variables, ends, checks, killed_checker, usage, without_daemon):
         t.note(part.__name__)
         part(node)
 
