@@ -76,7 +76,7 @@ static void obey_signals(struct acquisition *acquisition)
     int number;
 
     while ((number = signals_take(acquisition->signals, NULL)) != 0) {
-        if (signal_ends(number) && !(acquisition->options.standby && signal_reloads(number))) {
+        if (signal_ends_wait(number, acquisition->options.standby)) {
             keeper_stop(&acquisition->keeper);
             if (acquisition->may_hold)
                 warn_of_doubt(acquisition);

@@ -122,6 +122,11 @@ void keeper_start_command(const struct keeper *keeper, const char *override)
         launcher_start(keeper->launcher, override);
 }
 
+void keeper_expect_signal(const struct keeper *keeper)
+{
+    order(keeper, (struct order){.type = ORDER_EXPECT_SIGNAL});
+}
+
 void keeper_signal(const struct keeper *keeper, struct keeper_signal signal)
 {
     order(keeper, (struct order){.type = ORDER_SIGNAL, .signal = signal});
@@ -151,6 +156,15 @@ static pid_t fork_launcher(const struct launch *launch, int socket, int launcher
     return pid;
 }
 
+/* Forgets the signals that `run` has ignored while it waited for the lock. */
+static void forget_ignored_signals(const struct options *options)
+{
+    for (int number = 1; number < SIGRTMIN; number++) {
+        if (!signal_ends_wait(number, options->standby))
+            signal_take_relayed(number);
+    }
+}
+
 static _Noreturn void keep(int socket, int launcher, pid_t parent,
                            const struct keeper_request *request)
 {
@@ -178,39 +192,21 @@ static _Noreturn void keep(int socket, int launcher, pid_t parent,
     grant.slot = keeper__slot_of_claim(&watch, request);
     keeper__begin_run(&watch);
     keeper__name_all();
+    forget_ignored_signals(request->options);
     keeper__grant(&watch, request, grant);
     keeper__hold(&watch);
     _exit(0);
-}
-
-/* The PID of `run`, to which the keeper relays signals. The `holders` file shows the keeper's PID,
- * so users send the keeper signals that are meant for the command. `run` decides how to deliver
- * them. */
-static volatile pid_t run_pid;
-
-static void pass_on(int number)
-{
-    if (getppid() == run_pid)
-        signal_relay(run_pid, number);
 }
 
 /* Detaches the keeper from the terminal and the descriptors of `run`, so that a reader of the
  * command's output sees end of file even if the keeper hangs. */
 static void detach(int socket, pid_t parent)
 {
-    const struct sigaction passing = {.sa_handler = pass_on, .sa_flags = SA_RESTART};
-    struct sigaction before;
-    const sigset_t blocked = signal_set_of(SIGCHLD);
-
     setsid();
     signal(SIGPIPE, SIG_IGN);
-    run_pid = parent;
-    for (int number = 1; number < SIGRTMIN; number++) {
-        if (signal_ends(number) && sigaction(number, NULL, &before) == 0 &&
-            before.sa_handler != SIG_IGN)
-            sigaction(number, &passing, NULL);
-    }
-    sigprocmask(SIG_SETMASK, &blocked, NULL);
+    /* The `holders` file shows the keeper's PID, so users send the keeper signals that are meant
+     * for the command. `run` decides how to deliver them. */
+    signals_relay_to(parent, signal_set_of(SIGCHLD));
 
     /* The socket becomes descriptor 0, and 1 and 2 are redirected to /dev/null. */
     int nowhere = open("/dev/null", O_RDWR | O_CLOEXEC);

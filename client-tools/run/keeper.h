@@ -52,12 +52,28 @@ enum progress {
     COMMAND_GONE,
 };
 
+/* Which processes are known to have received a signal from outside. */
+enum signal_reach {
+    REACHED_NOBODY, /* the signal comes from lockfs itself */
+    REACHED_KEEPER,
+    REACHED_RUN,
+    REACHED_GROUP, /* the process group of `run` */
+    REACHED_ALL,   /* that group and the keeper, and so presumably every process */
+};
+
+enum signal_target {
+    TARGET_ALL,
+    TARGET_MAIN, /* the main process of a service */
+    TARGET_REST, /* what that process has left behind, unless it has had SIGTERM already */
+};
+
 /* A signal for the processes of CMD. */
 struct keeper_signal {
-    int number;               /* the signal; SIGKILL is repeated until no process is left */
-    bool was_for_group;       /* processes in the group of `run` have already received it */
-    bool is_for_main_process; /* signal only the main process, not its descendants */
-    bool continues;           /* also send SIGCONT, so that stopped processes handle the signal */
+    int number; /* the signal; SIGKILL is repeated until no process is left */
+    enum signal_reach reach;
+    pid_t sender; /* who has sent it to `run` */
+    enum signal_target target;
+    bool continues; /* also send SIGCONT, so that stopped processes handle the signal */
 };
 
 /* What `lockfs lock` does if the lock is already held under the same holder name. */
@@ -101,6 +117,7 @@ enum keeper_event {
     KEEPER_LOST,          /* the lock is lost, and CMD gets SIGTERM (`failure`) */
     KEEPER_KILLED,        /* CMD has been killed */
     KEEPER_COMMAND_ENDED, /* CMD has exited (`status`, encoded as by wait(2)) */
+    KEEPER_DAEMON_ENDED,  /* the main process of a forking service has exited after a stop signal */
     KEEPER_COMMAND_GONE,  /* no process of CMD is left */
     KEEPER_UNRECORDED,    /* the cluster may not have recorded CMD's success */
     KEEPER_RENEWED,       /* the holder's existing manual claim was renewed (`token`) */
@@ -153,6 +170,8 @@ bool keeper_begin(const struct keeper *keeper);
 /* Starts CMD with our environment, plus the assignment `override` ("NAME=value") unless that is
  * empty. */
 void keeper_start_command(const struct keeper *keeper, const char *override);
+/* Tells the keeper that a signal has just arrived, for which keeper_signal() will follow. */
+void keeper_expect_signal(const struct keeper *keeper);
 void keeper_signal(const struct keeper *keeper, struct keeper_signal signal);
 /* Tells the keeper to record how the run ended, release the lock and exit. `end` is encoded as for
  * LOCKFS_IOC_END_RUN. */

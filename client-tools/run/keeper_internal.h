@@ -16,6 +16,7 @@
 enum order_type {
     ORDER_BEGIN = 1,
     ORDER_START,
+    ORDER_EXPECT_SIGNAL,
     ORDER_SIGNAL,
     ORDER_RELEASE,
 };
@@ -121,6 +122,7 @@ void keeper__declare(const struct watch *watch, const struct keeper_request *req
 void keeper__give_up(const struct watch *watch, struct held_locks *held_locks);
 
 /* keeper_command.c */
+void keeper__expect_signal(const struct watch *watch);
 void keeper__signal(struct watch *watch, struct keeper_signal signal);
 /* Reaps the processes of CMD, kills them if `is_killing` is set, and reports their exit to `run`.
  * Call this after each SIGCHLD. */

@@ -1,6 +1,6 @@
 /*
- * The signal probe: an idle child in the process group of `lockfs run`, which blocks all signals
- * and reports on request whether one is pending. If so, that signal was sent to the whole group.
+ * The signal probe: an idle child in the process group of `lockfs run`, which reports on
+ * request whether it has received a signal. If so, that signal was sent to the whole group.
  */
 #include "signal_probe.h"
 
@@ -17,13 +17,15 @@ static _Noreturn void answer_questions(int socket)
     int number;
 
     sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, NULL);
-    /* A signal that is sent to the job by name must not look like one for the whole group. */
+    /* Relaying makes `run` ask, so that a stray signal is not mistaken for part of a later one. */
+    signals_relay_to(getppid(), all);
+    /* A signal that is sent by name, to the job or to "lockfs", must not look like one for the
+     * whole group. */
     process_rename(PROBE_NAME);
     dup2(socket, 0);
     close_from(1);
     while (read(0, &number, sizeof number) == (ssize_t)sizeof number) {
-        const bool has_got = signal_take_pending(number);
+        const bool has_got = signal_take_relayed(number) >= 0;
         send(0, &has_got, sizeof has_got, MSG_NOSIGNAL);
     }
     _exit(0);

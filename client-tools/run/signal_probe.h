@@ -3,7 +3,7 @@
  *
  * The command is in that group, so it has already received a signal sent to the group, and `run`
  * must not forward it a second time. Linux does not report how a signal was addressed. `run`
- * therefore starts a "signal probe" (lockfs-probe in ps(1)): one more process in the group, which
+ * therefore starts a "signal probe" (signal-probe in ps(1)): one more process in the group, which
  * nobody signals by PID. If the probe has received the signal too, it was sent to the group.
  */
 #ifndef CLIENT_TOOLS_RUN_SIGNAL_PROBE_H
@@ -18,8 +18,7 @@ struct signal_probe {
 };
 
 struct signal_probe signal_probe_start(void);
-/* Returns whether the probe has received signal `number` too. Call this exactly once for each
- * signal that `run` receives. */
+/* Returns whether the probe has received signal `number` too. The probe then forgets it. */
 bool signal_probe_saw(const struct signal_probe *signal_probe, int number);
 void signal_probe_end(struct signal_probe *signal_probe);
 

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -17,9 +18,14 @@
 
 /* The signals that are forwarded to the command. If the command has not started yet, the first
  * ENDING_COUNT signals in this list terminate this process instead. */
-static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,
-                                SIGUSR1, SIGUSR2, SIGABRT, SIGWINCH};
-enum { PASSED_ON_COUNT = sizeof passed_on / sizeof *passed_on, ENDING_COUNT = 7 };
+static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT, SIGUSR1,
+                                SIGUSR2, SIGABRT, SIGALRM, SIGWINCH};
+enum { PASSED_ON_COUNT = sizeof passed_on / sizeof *passed_on, ENDING_COUNT = 8 };
+
+/* In a helper process: the PID of `run`, and for each signal that has been relayed to it, the PID
+ * of its sender plus 1. */
+static volatile pid_t relay_target;
+static atomic_uint relayed[NSIG];
 
 void signals_catch(struct signals *ret_signals)
 {
@@ -35,7 +41,7 @@ void signals_catch(struct signals *ret_signals)
             sigaddset(&caught, passed_on[i]);
     }
     sigaddset(&caught, SIGCHLD);
-    sigaddset(&caught, SIGRTMIN); /* carries the signals sent by signal_relay() */
+    sigaddset(&caught, SIGRTMIN); /* carries the signals that helpers relay */
     action = (struct sigaction){.sa_handler = SIG_DFL};
     sigaction(SIGCHLD, &action, &ret_signals->sigchld_before);
     ret_signals->fd = signalfd(-1, &caught, SFD_CLOEXEC | SFD_NONBLOCK);
@@ -68,9 +74,20 @@ bool signal_reloads(int number)
     return number == SIGHUP || number == SIGUSR1 || number == SIGUSR2;
 }
 
+bool signal_ends_wait(int number, bool is_standby)
+{
+    return signal_ends(number) && !(is_standby && signal_reloads(number));
+}
+
+bool signal_stops_service(int number)
+{
+    return number == SIGTERM || number == SIGINT;
+}
+
 bool signal_terminates(int number)
 {
-    return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
+    return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT ||
+           number == SIGALRM;
 }
 
 int timeout_until(int64_t end_ms)
@@ -82,21 +99,46 @@ int timeout_until(int64_t end_ms)
     return left_ms < 0 ? 0 : left_ms < INT_MAX ? (int)left_ms : INT_MAX;
 }
 
-int signals_take(const struct signals *signals, bool *ret_is_relayed)
+int signals_take(const struct signals *signals, struct signal_origin *ret_origin)
 {
     struct signalfd_siginfo info;
 
     if (read(signals->fd, &info, sizeof info) != (ssize_t)sizeof info)
         return 0;
-    const bool is_relayed = (int)info.ssi_signo == SIGRTMIN && signal_ends(info.ssi_int);
-    if (ret_is_relayed != NULL)
-        *ret_is_relayed = is_relayed;
+    const bool is_relayed =
+        (int)info.ssi_signo == SIGRTMIN && info.ssi_int > 0 && info.ssi_int < SIGRTMIN;
+    if (ret_origin != NULL)
+        *ret_origin =
+            (struct signal_origin){.sender = (pid_t)info.ssi_pid, .is_relayed = is_relayed};
     return is_relayed ? info.ssi_int : (int)info.ssi_signo;
 }
 
-void signal_relay(pid_t pid, int number)
+/* The signal travels as a real-time signal, so it is not merged with one that is pending. */
+static void relay(int number, siginfo_t *info, void *context)
 {
-    sigqueue(pid, SIGRTMIN, (union sigval){.sival_int = number});
+    (void)context;
+    relayed[number] = (unsigned)info->si_pid + 1;
+    if (getppid() == relay_target)
+        sigqueue(relay_target, SIGRTMIN, (union sigval){.sival_int = number});
+}
+
+void signals_relay_to(pid_t parent, sigset_t blocked)
+{
+    const struct sigaction relaying = {.sa_sigaction = relay, .sa_flags = SA_SIGINFO | SA_RESTART};
+    struct sigaction before;
+
+    relay_target = parent;
+    for (size_t i = 0; i < PASSED_ON_COUNT; i++) {
+        if (sigaction(passed_on[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN)
+            sigaction(passed_on[i], &relaying, NULL);
+        sigdelset(&blocked, passed_on[i]);
+    }
+    sigprocmask(SIG_SETMASK, &blocked, NULL);
+}
+
+pid_t signal_take_relayed(int number)
+{
+    return (pid_t)(atomic_exchange(&relayed[number], 0) - 1);
 }
 
 bool signal_take_pending(int number)

@@ -16,14 +16,21 @@ struct signals {
     struct sigaction sigchld_before;
 };
 
+struct signal_origin {
+    pid_t sender;
+    bool is_relayed; /* the signal was sent to `sender`, which has called signals_relay_to() */
+};
+
 /* Blocks the signals and opens the signalfd. Exits on failure. */
 void signals_catch(struct signals *ret_signals);
-/* Returns the next pending signal, or 0. `ret_is_relayed`, unless NULL, is set to whether it came
- * from signal_relay(). */
-int signals_take(const struct signals *signals, bool *ret_is_relayed);
-/* Sends a signal to a process that uses signals_take(). It travels as a real-time signal, so it is
- * not merged with one that is already pending. Safe to call from a signal handler. */
-void signal_relay(pid_t pid, int number);
+/* Returns the next pending signal, or 0. `ret_origin` may be NULL. */
+int signals_take(const struct signals *signals, struct signal_origin *ret_origin);
+/* Makes a helper process relay all signals that `run` forwards to its parent, which reads them with
+ * signals_take(). Of the other signals, those in `blocked` are blocked. */
+void signals_relay_to(pid_t parent, sigset_t blocked);
+/* Returns who has sent this helper the signal since the last call, or -1 if nobody has. A sender
+ * outside our PID namespace is 0. */
+pid_t signal_take_relayed(int number);
 /* Discards this blocked signal, and returns whether it was pending. */
 bool signal_take_pending(int number);
 /* Sleeps until a signal is pending, or until `end_ms`. */
@@ -40,6 +47,11 @@ bool signal_ends(int number);
 /* Whether services treat this signal as a request to reload their configuration or reopen their
  * logs. A waiting standby ignores such signals. */
 bool signal_reloads(int number);
+/* Like signal_ends(), but without the signals that a standby ignores. */
+bool signal_ends_wait(int number, bool is_standby);
+/* Whether this signal asks a --standby service to stop. What the others mean is up to the service.
+ */
+bool signal_stops_service(int number);
 /* Whether this signal asks a running command to terminate. SIGUSR1 and SIGUSR2, for example, do
  * not. */
 bool signal_terminates(int number);
