@@ -104,6 +104,7 @@ bool location_find(const char *path, struct location *ret_location)
         snprintf(ret_location->whole, PATH_MAX, "%s",
                  best != NULL && strcmp(best->root, "/") == 0 ? best->point : "");
         snprintf(ret_location->device, sizeof ret_location->device, "%s", mount->device);
+        ret_location->is_read_only = strncmp(mount->flags, "ro", 2) == 0;
     }
     mountinfo_free(&table);
     return is_found;

@@ -27,6 +27,7 @@ struct location {
     char whole[PATH_MAX]; /* where the whole tree is mounted (preferably `point`), or "" */
     char path[PATH_MAX];  /* the path from the root of the tree; "" for the root itself */
     char device[24];
+    bool is_read_only; /* the mount at `point` is read-only */
 };
 
 /* Locates `path`, which must be free of symbolic links, without contacting the daemon. Returns

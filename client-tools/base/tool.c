@@ -39,11 +39,35 @@ int fail(struct failure *ret_failure, int code, const char *format, ...)
     return code;
 }
 
-int fail_by_errno(struct failure *ret_failure, const char *path, int error)
+int fail_with_errno(struct failure *ret_failure, int error, const char *format, ...)
 {
-    fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(ret_failure->text, sizeof ret_failure->text, format, args);
+    va_end(args);
+    ret_failure->code = exit_code_of(error);
     ret_failure->error = error;
     return ret_failure->code;
+}
+
+int fail_by_errno(struct failure *ret_failure, const char *path, int error)
+{
+    return fail_with_errno(ret_failure, error, "%s: %s", path, explain(error));
+}
+
+bool failure_is_outage(const struct failure *failure)
+{
+    switch (failure->error) {
+    case PART_ONLY_ERROR:
+    case LOCAL_PATH_ERROR:
+    case EOPNOTSUPP: /* the daemon, the directory or this machine lacks what the request needs */
+    case EBADMSG:    /* the job's record cannot be parsed */
+    case EXDEV:      /* the job has another time zone, which this user cannot read */
+        return false;
+    default:
+        return failure->code == EXIT_UNAVAILABLE;
+    }
 }
 
 int print_errno(const char *path, int error)
@@ -129,8 +153,10 @@ const char *explain(int error)
     switch (error) {
     case ENOTCONN:
     case ECONNABORTED:
-    case EROFS:
         return "lockfsd is not running; start it, or run 'lockfs doctor' to find out why";
+    case EROFS:
+        return "the mount is read-only here, or lockfsd is not running; a systemd service may need "
+               "ReadWritePaths=";
     case NO_CLUSTER_ERROR:
         return "this machine belongs to no cluster, or waits to rejoin one, so it grants no locks. "
                "On a new machine, run 'lockfs init' or 'lockfs join JOIN_TOKEN' as root. Otherwise "

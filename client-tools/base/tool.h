@@ -25,6 +25,9 @@ struct failure {
 /* Fills in a failure, and returns `code`. */
 __attribute__((format(printf, 3, 4))) int fail(struct failure *ret_failure, int code,
                                                const char *format, ...);
+/* Like fail(), with the exit code for the errno `error`, which is recorded too. */
+__attribute__((format(printf, 3, 4))) int fail_with_errno(struct failure *ret_failure, int error,
+                                                          const char *format, ...);
 /* Fills in the failure for the errno of a call on `path`, and returns its exit code. */
 int fail_by_errno(struct failure *ret_failure, const char *path, int error);
 /* Prints what fail_by_errno() would fill in, and returns the exit code. */
@@ -38,6 +41,11 @@ __attribute__((format(printf, 2, 3))) int print_fatal(int code, const char *form
 /* The errno for a control file that is unreachable because only a subtree of its lockfs is mounted
  * here. */
 #define PART_ONLY_ERROR EREMOTE
+/* The errno for a path that is not on a lockfs, and will not be when lockfsd has started. */
+#define LOCAL_PATH_ERROR EMEDIUMTYPE
+
+/* Whether lockfs is unavailable for a reason that may pass, so that --retry-every applies. */
+bool failure_is_outage(const struct failure *failure);
 
 /* Translate the (positive) errno of an operation on a lock into an exit code and a message. */
 int exit_code_of(int error);

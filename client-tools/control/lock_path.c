@@ -4,6 +4,7 @@
  */
 #include "lock_path.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,6 +12,7 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/vfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -109,6 +111,27 @@ static int fail_as_elsewhere(const char *path, struct failure *ret_failure)
                 path);
 }
 
+/* Whether `path`, whose directory is not on a lockfs, stays local even if lockfsd starts. That is
+ * so if the directory has entries, because lockfsd mounts only on an empty one. */
+static bool stays_local(const char *path, const char *directory)
+{
+    struct statfs filesystem;
+    size_t count = 0;
+
+    /* The file itself may be bound from a lockfs that does not answer. */
+    if (statfs(path, &filesystem) == 0 ? filesystem.f_type == FUSE_SUPER_MAGIC : errno != ENOENT)
+        return false;
+    DIR *stream = opendir(directory);
+    if (stream == NULL)
+        return false;
+    /* Check the type again, since lockfsd may have mounted just now. */
+    if (fstatfs(dirfd(stream), &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC)
+        while (count <= 2 && readdir(stream) != NULL)
+            count++;
+    closedir(stream);
+    return count > 2; /* more than "." and ".." */
+}
+
 static int read_limit(const char *path, struct lock_path *lock_path, struct failure *ret_failure)
 {
     char limit_path[PATH_MAX];
@@ -120,9 +143,10 @@ static int read_limit(const char *path, struct lock_path *lock_path, struct fail
         return fail_by_errno(ret_failure, path, errno);
     if (filesystem.f_type != FUSE_SUPER_MAGIC) {
         fail_as_elsewhere(path, ret_failure);
-        ret_failure->error = ENOTTY;
+        ret_failure->error = stays_local(path, lock_path->directory) ? LOCAL_PATH_ERROR : ENOTTY;
         return NO_SETTINGS;
     }
+    lock_path->is_read_only = (filesystem.f_flags & ST_RDONLY) != 0;
     /* For a file in the root of the lockfs, skip reading `.limit`: it is always "unlimited" there,
      * and the read may cost a round trip. Do read it if the lookup of the path has failed, to find
      * out why. */
@@ -280,8 +304,8 @@ int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct fai
     } else if (!is_in_ordinary_part(lock_path.directory)) {
         /* Refuse a bind mount of a single file. Without access to its directory, we could not
          * verify that the file still has the name that others lock. */
-        return fail(
-            ret_failure, EXIT_UNAVAILABLE,
+        return fail_with_errno(
+            ret_failure, PART_ONLY_ERROR,
             "%s: only this one file of a lockfs is mounted here; mount its directory instead",
             path);
     }

@@ -25,6 +25,7 @@ struct lock_path {
     bool unlimited;           /* each file of `directory` is a lock of its own */
     bool was_looked_up;       /* looking up the path succeeded, or failed with ENOENT */
     bool is_in_root;          /* `directory` is known to be the root of a lockfs */
+    bool is_read_only;        /* `directory` is known to be on a read-only mount */
     enum lock_path_route route;
     uint64_t inode; /* the inode number of `directory` if the path named it, else 0 */
 };

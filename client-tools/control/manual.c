@@ -128,9 +128,12 @@ int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock
     if (claim->holder[0] != '\0')
         return 0;
     int error = read_machine(lock_path, &machine);
-    if (error != 0)
-        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: the name of this node cannot be read: %s",
-                    lock_path->directory, explain(error));
+    if (error != 0) {
+        fail(ret_failure, EXIT_UNAVAILABLE, "%s: the name of this node cannot be read: %s",
+             lock_path->directory, explain(error));
+        ret_failure->error = error;
+        return ret_failure->code;
+    }
     snprintf(name, sizeof name, "%s@%s", user_name(geteuid()), machine.name);
     if (!set_holder(claim, name, machine.tags))
         return fail(
@@ -249,10 +252,11 @@ int manual_fail_to_renew(const char *path, const struct lockfs_manual *claim,
              "%s: not renewed: only the user who took the lock (%s) or root can renew it", path,
              user_name((uid_t)row->uid));
     else
-        fail(ret_failure, EXIT_UNAVAILABLE,
-             "%s: still held, but not renewed: a token alone is enough only when all nodes have "
-             "been upgraded from lockfs 0.11; until then, add --holder '%s' and run this as %s",
-             path, row->holder, user_name((uid_t)row->uid));
+        fail_with_errno(
+            ret_failure, EOPNOTSUPP,
+            "%s: still held, but not renewed: a token alone is enough only when all nodes have "
+            "been upgraded from lockfs 0.11; until then, add --holder '%s' and run this as %s",
+            path, row->holder, user_name((uid_t)row->uid));
     rows_free(&holders);
     return ret_failure->code;
 }

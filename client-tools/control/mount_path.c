@@ -57,6 +57,16 @@ bool mount_path_follow(const char *name, struct location *ret_location)
     return location_find(path, ret_location);
 }
 
+int mount_path_fail_read_only(const char *path, struct failure *ret_failure)
+{
+    struct location location;
+
+    return fail(ret_failure, EXIT_NO_PERMISSION,
+                "%s: lockfs is mounted read-only here; bind it read-write, or for a systemd "
+                "service, set ReadWritePaths=%s",
+                path, mount_path_follow(path, &location) ? location.point : path);
+}
+
 int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure)
 {
     struct location location;

@@ -33,4 +33,7 @@ int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure);
 int mount_path_find(const char *mount, const char *name, struct mount_path *ret_found,
                     struct failure *ret_failure);
 
+/* Fills in the failure for a path on a read-only mount of a lockfs, and returns its exit code. */
+int mount_path_fail_read_only(const char *path, struct failure *ret_failure);
+
 #endif

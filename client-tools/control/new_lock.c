@@ -98,8 +98,9 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
                     : options->group != NULL ? 0700
                                              : 0777) != 0) {
         int error = errno;
-        return fail(ret_failure, exit_code_of(error), "%s: %s", path,
-                    error == EEXIST ? "the name already exists or is in use" : explain(error));
+        return fail_with_errno(ret_failure, error, "%s: %s", path,
+                               error == EEXIST ? "the name already exists or is in use"
+                                               : explain(error));
     }
     int code = set_all(options, group, ret_failure);
     if (code != 0)

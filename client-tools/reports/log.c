@@ -175,7 +175,11 @@ static int follow(const char *mount, struct log_reader *reader, struct log_readi
         const int64_t known_ms = geteuid() == 0 ? reader->time_ms : asked_ms;
         const int error = read_events(mount, reader, &last, &origin_ms, &next);
         code = finish_output();
-        if (error != 0) {
+        if (error == -EROFS) { /* asking for new events is a write; the guard has no such file */
+            struct failure failure;
+            mount_path_fail_read_only(mount, &failure);
+            code = failure_print(&failure);
+        } else if (error != 0) {
             if (state != GONE)
                 print_message("%s: %s; waiting", mount,
                               explain(error == -ENOENT ? ENOTCONN : -error));

@@ -642,7 +642,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
         /* --retry-every applies if the daemon is not running, there is no quorum, or a lockfile is
          * in the way. */
         const int64_t pause_ms =
-            code == EXIT_UNAVAILABLE || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
+            failure_is_outage(&failure) || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
         const int64_t next_ms = now_ms() + pause_ms;
         if (code < 0) {
             child_discard(&acquisition->reporter);

@@ -63,7 +63,7 @@ bool job_start_is_outage(const struct job_start *job, const struct options *opti
     switch (failure->error) {
     case ENOTCONN:
     case ECONNABORTED:
-    case EROFS:
+    case EROFS: /* from the guard; the keeper has refused a read-only lockfs before */
     case ETIMEDOUT:
     case ENOLCK:
     case ESTALE:
@@ -71,7 +71,7 @@ bool job_start_is_outage(const struct job_start *job, const struct options *opti
     case ENOTTY: /* not a lockfs, perhaps only because a daemon with --unguarded has stopped */
         return job->state.period.end != 0 || options->retry_ms != 0;
     default:
-        return failure->code == EXIT_UNAVAILABLE && options->retry_ms != 0;
+        return failure_is_outage(failure) && options->retry_ms != 0;
     }
 }
 

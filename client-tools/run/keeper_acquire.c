@@ -19,6 +19,7 @@
 
 #include "client-tools/base/processes.h"
 #include "client-tools/control/manual.h"
+#include "client-tools/control/mount_path.h"
 #include "fs/io/proc/proc.h"
 #include "keeper_internal.h"
 #include "trusted_owners.h"
@@ -44,8 +45,8 @@ static int refuse_early(const struct keeper_request *request, const struct lock_
         return 0;
     if (request->options->manual != NULL) {
         return setting_keeps_files(lock_path) && !lock_path_is_root(lock_path)
-                   ? fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path,
-                          manual_explain(EOPNOTSUPP))
+                   ? fail_with_errno(ret_failure, EOPNOTSUPP, "%s: %s", request->path,
+                                     manual_explain(EOPNOTSUPP))
                    : 0;
     }
     lock_path_read_status(lock_path, &status);
@@ -108,6 +109,9 @@ static int find_trusted(struct watch *watch, const struct keeper_request *reques
 {
     int code = lock_path_find(request->path, &watch->lock_path, ret_failure);
 
+    /* The path may have been translated to a mount that run_options_check_mounts() has not seen. */
+    if (code == 0 && watch->lock_path.is_read_only)
+        code = mount_path_fail_read_only(watch->lock_path.directory, ret_failure);
     if (code == 0)
         code = make_absolute(request->path, watch->path, sizeof watch->path, ret_failure);
     if (code != 0 || request->options->any_owner)
@@ -476,7 +480,7 @@ static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_even
     else if (error != 0)
         message.type = is_refused ? KEEPER_FAILED : KEEPER_UNSURE;
     if (error != 0)
-        fail(&message.failure, exit_code_of(error), "%s: %s", watch->path, manual_explain(error));
+        fail_with_errno(&message.failure, error, "%s: %s", watch->path, manual_explain(error));
     exit_with(watch, &message);
 }
 
@@ -622,7 +626,8 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
                                         .command = request->options->label.command,
                                         .lock_path = &watch->lock_path,
                                         .any_owner = request->options->any_owner};
-    if (find_lock(watch, request, &message.failure) != 0 ||
+    if ((watch->number == 0 && run_options_check_mounts(request->options, &message.failure) != 0) ||
+        find_lock(watch, request, &message.failure) != 0 ||
         lock_path_refuse_many(request->path, &watch->lock_path, &message.failure) != 0 ||
         refuse_early(request, &watch->lock_path, &message.failure) != 0 ||
         (request->options->manual != NULL && name_manual(watch, request, &message.failure) != 0) ||

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/time_zone.h"
+#include "client-tools/control/mount_path.h"
 #include "client-tools/subcommands.h"
 #include "fs/base/text.h"
 #include "fs/io/os/compat.h"
@@ -407,4 +408,16 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
         label_by_program(options.command[0], &options.label);
     *ret_options = options;
     return -1;
+}
+
+int run_options_check_mounts(const struct options *options, struct failure *ret_failure)
+{
+    struct location location;
+
+    for (size_t i = 0; i <= options->also.count; i++) {
+        const char *path = i == 0 ? options->lock : options->also.paths[i - 1];
+        if (mount_path_follow(path, &location) && location.is_read_only)
+            return mount_path_fail_read_only(path, ret_failure);
+    }
+    return 0;
 }

@@ -64,4 +64,8 @@ const char *run_options_clash(const struct options *options);
  * the code to exit with. */
 int run_options_parse(int argc, char *argv[], struct options *ret_options);
 
+/* Returns an exit code if any of the locks is on a read-only mount of a lockfs, else 0. The answer
+ * comes from the mount table, so it needs no quorum, and the read-only guard does not count. */
+int run_options_check_mounts(const struct options *options, struct failure *ret_failure);
+
 #endif

@@ -115,16 +115,18 @@ static int choose_time_zone(struct schedule *schedule, const struct record *reco
         snprintf(time_zone, sizeof record->time_zone, "%s",
                  is_remembered ? record->time_zone : request->time_zone);
     else if (!time_zone_of_machine("/etc", time_zone, sizeof record->time_zone))
-        return fail(ret_failure, EXIT_UNAVAILABLE,
-                    "%s: cannot find the time zone in TZ or /etc/localtime; give --time-zone",
-                    schedule->path);
+        return fail_with_errno(
+            ret_failure, EOPNOTSUPP,
+            "%s: cannot find the time zone in TZ or /etc/localtime; give --time-zone",
+            schedule->path);
     if (time_zone_use(time_zone) ||
         (is_remembered && period_ignores_time_zone(&schedule->period) && time_zone_use("UTC")))
         return 0;
-    return fail(ret_failure, EXIT_UNAVAILABLE,
-                "%s: the time zone of %s is '%s', which is not known here; install tzdata, or give "
-                "--time-zone on all nodes",
-                schedule->path, is_remembered ? "the job" : "this machine", time_zone);
+    return fail_with_errno(
+        ret_failure, EOPNOTSUPP,
+        "%s: the time zone of %s is '%s', which is not known here; install tzdata, or give "
+        "--time-zone on all nodes",
+        schedule->path, is_remembered ? "the job" : "this machine", time_zone);
 }
 
 static bool has_just_become_due(const struct schedule *schedule)
@@ -225,9 +227,7 @@ static bool same_job_waits(const struct schedule *schedule)
 static int fail_to(const struct schedule *schedule, const char *what, int error,
                    struct failure *ret_failure)
 {
-    fail(ret_failure, exit_code_of(error), "%s: %s: %s", schedule->path, what, explain(error));
-    ret_failure->error = error;
-    return ret_failure->code;
+    return fail_with_errno(ret_failure, error, "%s: %s: %s", schedule->path, what, explain(error));
 }
 
 /* Like read_record(), but returns 0 or an exit code. */
@@ -389,9 +389,9 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
             ret_failure->error = ETIMEDOUT;
         break;
     case EXDEV:
-        fail(ret_failure, EXIT_UNAVAILABLE,
-             "%s: the job's time zone is not %s, and cannot be read; give --time-zone", path,
-             schedule->run.zone);
+        fail_with_errno(ret_failure, EXDEV,
+                        "%s: the job's time zone is not %s, and cannot be read; give --time-zone",
+                        path, schedule->run.zone);
         break;
     case EPERM:
         fail(ret_failure, EXIT_NO_PERMISSION,

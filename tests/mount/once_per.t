@@ -469,7 +469,8 @@ def periods_end(node):
     t.same(machine.run(*job, "true"), (0, ""),
            "a success that ends in a later period does not count for the later period")
 
-    waiter = machine.start("--verbose", "--retry-every", "100ms", *DAY, t.base() + "/nowhere", "true")
+    os.mkdir(t.base() + "/unmounted")
+    waiter = machine.start("--verbose", "--retry-every", "100ms", *DAY, t.base() + "/unmounted/job", "true")
     waiter.stdout.readline()
     machine.set("2020-06-15 00:00:00")
     t.same(finish(waiter)[0], 69, "--retry-every ends with the period, too")
