@@ -25,7 +25,7 @@ const struct syntax doctor_syntax = {
     .usage = "Usage: lockfs doctor [--json] [PATH]\n"
              "Checks this machine and its cluster, and says how to fix each problem. It looks\n"
              "at the kernel, mount, clocks, disk, ports, votes, fencing and any layers above\n"
-             "the mount, and lists stale lockfiles of all nodes. It changes nothing.\n"
+             "the mount, and lists stale lockfiles and failing jobs. It changes nothing.\n"
              "PATH is where a program takes its locks; the default is the mount point.\n"
              "Any user may run it, but only root can check the data directory.\n",
     .options = options,
@@ -33,9 +33,9 @@ const struct syntax doctor_syntax = {
 };
 
 static const char *const areas[] = {
-    [AREA_KERNEL] = "kernel", [AREA_MOUNT] = "mount",  [AREA_CLOCKS] = "clocks",
-    [AREA_DISK] = "disk",     [AREA_PORTS] = "ports",  [AREA_VOTES] = "votes",
-    [AREA_FENCE] = "fence",   [AREA_LAYERS] = "layers"};
+    [AREA_KERNEL] = "kernel", [AREA_MOUNT] = "mount", [AREA_CLOCKS] = "clocks",
+    [AREA_DISK] = "disk",     [AREA_PORTS] = "ports", [AREA_VOTES] = "votes",
+    [AREA_FENCE] = "fence",   [AREA_JOBS] = "jobs",   [AREA_LAYERS] = "layers"};
 static const char *const severities[] = {[SEVERITY_OK] = "ok",
                                          [SEVERITY_UNCHECKED] = "unchecked",
                                          [SEVERITY_WARNING] = "warning",

@@ -111,6 +111,19 @@ struct ended_lockfiles {
     } first[ENDED_LOCKFILES_MAX];
 };
 
+/* This many failing jobs are listed, and the others are only counted. */
+enum { FAILING_JOBS_MAX = 5 };
+
+/* The jobs that are overdue or have failed, among those that this user may see. */
+struct failing_jobs {
+    bool is_incomplete; /* the records could not be read, or are out of date or damaged */
+    size_t count;
+    struct failing_job {
+        char name[256]; /* may be truncated */
+        bool is_overdue;
+    } first[FAILING_JOBS_MAX];
+};
+
 enum { FACT_TEXT_BYTES = 128 * 1024 };
 
 struct facts {
@@ -118,6 +131,7 @@ struct facts {
     struct mount_facts mount;
     struct disk_facts disk;
     struct ended_lockfiles ended;
+    struct failing_jobs jobs;
     bool path_was_given;
     struct path_facts path; /* the path on the command line, or else the mount point */
     struct path_facts working_directory;
@@ -149,6 +163,7 @@ enum area {
     AREA_PORTS,
     AREA_VOTES,
     AREA_FENCE,
+    AREA_JOBS,
     AREA_LAYERS
 };
 
@@ -159,7 +174,7 @@ enum severity {
     SEVERITY_FAULT,   /* locks fail or are unsafe, or a voter is missing */
 };
 
-enum { VERDICTS_MAX = 96, VERDICT_BYTES = 1024 };
+enum { VERDICTS_MAX = 108, VERDICT_BYTES = 1024 };
 
 struct verdict {
     enum area area;

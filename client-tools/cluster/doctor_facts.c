@@ -34,6 +34,7 @@
 #include "client-tools/base/mount_table.h"
 #include "client-tools/base/processes.h"
 #include "client-tools/control/control_file.h"
+#include "client-tools/control/job_records.h"
 #include "client-tools/control/lock_list.h"
 #include "client-tools/control/lock_path.h"
 #include "client-tools/control/mount_path.h"
@@ -463,6 +464,31 @@ static void find_ended_lockfiles(struct facts *facts, size_t row)
     lock_list_free(&list);
 }
 
+static void find_failing_jobs(struct facts *facts, size_t row)
+{
+    const int64_t now = clock_wall_ms() - facts->status.date_ahead_ms;
+    struct jobs jobs;
+    char *text;
+
+    (void)row;
+    if (control_file_read(facts->mount.point, "jobs", &text) != 0)
+        return;
+    const bool is_current = jobs_parse(text, "", "", &jobs) && !jobs.lines.is_stale;
+    for (size_t i = 0; is_current && i < jobs.count; i++) {
+        const struct job *job = &jobs.jobs[i];
+        if (!job_is_failing(job, now) || ++facts->jobs.count > FAILING_JOBS_MAX)
+            continue;
+        struct failing_job *failing = &facts->jobs.first[facts->jobs.count - 1];
+        /* Cut the name at a newline, after which its owner could add advice to the verdict. */
+        snprintf(failing->name, sizeof failing->name, "%.*s", (int)strcspn(job->path + 1, "\n"),
+                 job->path + 1);
+        failing->is_overdue = job_state_at(job, now) == JOB_OVERDUE;
+    }
+    facts->jobs.is_incomplete = !is_current || jobs.lines.damaged > 0;
+    jobs_free(&jobs);
+    free(text);
+}
+
 /* Whether the symbolic link points into the mount at `point`. The target need not exist, so only
  * its directory is resolved. */
 static bool leads_into(const char *link, const char *point)
@@ -726,9 +752,11 @@ static void ask_daemon(struct facts *facts)
 {
     if (facts->mount.state == MOUNT_STALLS)
         run_step(read_control_files, facts, CONTROL_FILES_MS);
+    facts->jobs.is_incomplete = true;
     if (metric_value(facts->metrics, "lockfs_serving", 0) != 0) {
         run_step(examine_blocker, facts, STEP_MS);
         run_step(find_ended_lockfiles, facts, STEP_MS);
+        run_step(find_failing_jobs, facts, STEP_MS);
         run_step(find_link, facts, STEP_MS);
     }
     member_list_parse(facts->members_text, &facts->members);

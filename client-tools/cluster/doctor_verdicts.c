@@ -1084,12 +1084,35 @@ static void judge_fence(struct judge *judge)
         sees_all ? "" : ", but only in this PID namespace; for others " SHARE_PIDS);
 }
 
+/* ---- Jobs */
+
+static void judge_jobs(struct judge *judge)
+{
+    const struct failing_jobs *jobs = &judge->facts->jobs;
+
+    if (!require_cluster(judge))
+        return;
+    /* Any user can choose the name of a job, so keep it out of commands that root may paste. */
+    for (size_t i = 0; i < MIN(jobs->count, FAILING_JOBS_MAX); i++)
+        add(judge, SEVERITY_WARNING,
+            "the job %s %s\n"
+            "lockfs jobs NAME shows its runs; add --forget if it is no longer wanted",
+            jobs->first[i].name, jobs->first[i].is_overdue ? "is overdue" : "has failed");
+    if (jobs->count > FAILING_JOBS_MAX)
+        add(judge, SEVERITY_WARNING,
+            "in total, %zu jobs are overdue or have failed\nlockfs jobs %s", jobs->count,
+            judge->facts->mount.point);
+    if (jobs->is_incomplete)
+        add(judge, SEVERITY_UNCHECKED, "needs a quorum, and records that lockfs jobs can read");
+    add(judge, SEVERITY_OK, "no job that you may see is overdue or has failed");
+}
+
 void doctor_judge(const struct facts *facts, struct verdicts *ret_verdicts)
 {
     static void (*const areas[])(struct judge *) = {
-        [AREA_KERNEL] = judge_kernel, [AREA_MOUNT] = judge_mount,  [AREA_CLOCKS] = judge_clocks,
-        [AREA_DISK] = judge_disk,     [AREA_PORTS] = judge_ports,  [AREA_VOTES] = judge_votes,
-        [AREA_FENCE] = judge_fence,   [AREA_LAYERS] = judge_layers};
+        [AREA_KERNEL] = judge_kernel, [AREA_MOUNT] = judge_mount, [AREA_CLOCKS] = judge_clocks,
+        [AREA_DISK] = judge_disk,     [AREA_PORTS] = judge_ports, [AREA_VOTES] = judge_votes,
+        [AREA_FENCE] = judge_fence,   [AREA_JOBS] = judge_jobs,   [AREA_LAYERS] = judge_layers};
 
     ret_verdicts->count = 0;
     ret_verdicts->worst = SEVERITY_OK;

@@ -127,6 +127,13 @@ enum job_state job_state_at(const struct job *job, int64_t now_ms)
                : JOB_OK;
 }
 
+bool job_is_failing(const struct job *job, int64_t now_ms)
+{
+    const enum job_state state = job_state_at(job, now_ms);
+
+    return state == JOB_OVERDUE || state == JOB_FAILED;
+}
+
 static enum mark mark_of_period(const struct job *job, int64_t begin)
 {
     enum mark mark = MARK_GAP;

@@ -35,10 +35,11 @@ enum job_state {
     JOB_PAUSED,  /* a manual lock (`lockfs lock`) keeps the job from running */
     JOB_OVERDUE, /* the deadline reported by the daemon has passed */
     JOB_FAILED,  /* the job has no period, and its last run failed */
-    JOB_STATES,
 };
 
 enum job_state job_state_at(const struct job *job, int64_t now_ms);
+/* Whether the job is overdue or has failed. */
+bool job_is_failing(const struct job *job, int64_t now_ms);
 
 /* The outcome of one period, or of one run. */
 enum mark {

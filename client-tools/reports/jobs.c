@@ -43,7 +43,7 @@ const struct syntax jobs_syntax = {
              "\n"
              "Example: lockfs jobs /locks/nightly.lock\n"
              "\n"
-             "Exit status: 0 shown, 1 NAME is overdue or has failed, 64 usage error,\n"
+             "Exit status: 0 shown, 1 a job is overdue or has failed, 64 usage error,\n"
              "65 damaged record, 66 no such job, 69 lockfs unavailable or no quorum (the\n"
              "output may be out of date), 75 cannot forget a running job, 77 permission\n"
              "denied.\n",
@@ -141,6 +141,26 @@ static void show_one(const struct job *job, int64_t now, bool as_json)
         job_print(stdout, job, &strip, now);
 }
 
+/* Returns the exit code for all jobs or, unless `shown` is NULL, for those with its path. Root and
+ * a user may each have a job there, and the one that is shown must not hide a failure of the other.
+ */
+static int verdict_of(const struct jobs *jobs, const struct job *shown, int64_t now)
+{
+    int verdict = 0;
+
+    for (size_t i = 0; i < jobs->count; i++) {
+        const struct job *job = &jobs->jobs[i];
+        if (!job_is_failing(job, now) || (shown != NULL && strcmp(job->path, shown->path) != 0))
+            continue;
+        verdict = EXIT_JOB_FAILED;
+        if (shown != NULL && job != shown)
+            print_message(
+                "%s also has a job of this name, which is overdue or has failed; see 'lockfs jobs'",
+                user_name((uid_t)record_number(&job->line, "uid", 0)));
+    }
+    return verdict;
+}
+
 static int show(const struct mount_path *where, const struct options *options)
 {
     const bool is_named = strcmp(where->path, "/") != 0;
@@ -160,12 +180,12 @@ static int show(const struct mount_path *where, const struct options *options)
         show_for_web(&jobs, now);
     } else if (!is_named) {
         show_all(&jobs, now, options->as_json);
+        verdict = verdict_of(&jobs, NULL, now);
     } else {
         const struct job *job = jobs_find(&jobs, where->path);
         if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL) {
             show_one(job, now, options->as_json);
-            const enum job_state state = job_state_at(job, now);
-            verdict = state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_JOB_FAILED : 0;
+            verdict = verdict_of(&jobs, job, now);
         } else {
             code = no_such_job(where);
         }

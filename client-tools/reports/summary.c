@@ -104,15 +104,14 @@ static void say_jobs(struct summary *summary, const char *mount, const struct no
 {
     struct jobs jobs;
     char *text;
-    size_t counts[JOB_STATES] = {0};
+    size_t failing = 0;
 
     say(summary, SUMMARY_JOBS, "unknown");
     if (status->state == NODE_STALLED || control_file_read(mount, "jobs", &text) != 0)
         return;
     const bool is_parsed = jobs_parse(text, "", "", &jobs);
     for (size_t i = 0; is_parsed && i < jobs.count; i++)
-        counts[job_state_at(&jobs.jobs[i], clock_wall_ms() - status->date_ahead_ms)]++;
-    const size_t failing = counts[JOB_OVERDUE] + counts[JOB_FAILED];
+        failing += job_is_failing(&jobs.jobs[i], clock_wall_ms() - status->date_ahead_ms);
     if (failing > 0)
         say(summary, SUMMARY_JOBS, "%zu of %zu failing or overdue (see lockfs jobs)", failing,
             jobs.count);

@@ -9,7 +9,7 @@ enum exit_code {
     EXIT_DONE = 0,
     EXIT_NOT_HELD = 1,       /* `lockfs check`: the given token no longer holds the lock */
     EXIT_WARNINGS = 1,       /* `lockfs doctor` found warnings, but no faults */
-    EXIT_JOB_FAILED = 1,     /* `lockfs jobs NAME`: the job is overdue, or has failed */
+    EXIT_JOB_FAILED = 1,     /* `lockfs jobs`: a job is overdue, or has failed */
     EXIT_CLUSTER_KEPT = 2,   /* `lockfsd --prepare`: the node continues with its present data */
     EXIT_RETIRED = 3,        /* from a worker to its daemon, which then waits for a new id */
     EXIT_USAGE = 64,         /* wrong command line */

@@ -11,7 +11,7 @@ import cluster_test as c
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
-AREAS = ["kernel", "mount", "clocks", "disk", "ports", "votes", "fence", "layers"]
+AREAS = ["kernel", "mount", "clocks", "disk", "ports", "votes", "fence", "jobs", "layers"]
 
 
 def clock_file(number):
@@ -55,7 +55,7 @@ def healthy(node):
         code, said = doctor_on(node)
         # The disk of the test may really be slow, or be that of a container.
         others = re.findall(r"^(?!disk)\w+ +(\w+)", said, re.M)
-        return others == ["ok"] * 7 and (code == 0 or re.search(r"^disk +(warning|FAULT)", said, re.M))
+        return others == ["ok"] * 8 and (code == 0 or re.search(r"^disk +(warning|FAULT)", said, re.M))
     t.ok(t.comes_true(is_quiet), "on %s of a healthy cluster all is ok, with status 0" % node.name)
     node.init.run("umount", "/sys/class")
 

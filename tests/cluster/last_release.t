@@ -181,7 +181,7 @@ def restart_all(cluster):
     for node in cluster:
         t.same(reader.cat(node.name + "-text"), "content",
                "a file that the release wrote on %s survives a restart" % node.name)
-        t.ok(node.name + "-job.lock" in tool(reader, NEW_TOOL, "jobs", "--mount", reader.mount),
+        t.ok(node.name + "-job.lock" in tool(reader, NEW_TOOL, "jobs", reader.path(node.name + "-job.lock")),
              "the record of a job that the release ran on %s survives a restart" % node.name)
         t.ok("freeze" in tool(reader, NEW_TOOL, "status", reader.path(node.name + "-by-hand")),
              "a lock that the release took by hand on %s survives a restart" % node.name)
@@ -331,7 +331,8 @@ def restore(old_tool, old_daemon):
     new = s.Lone().start("--restore", backup, "--others-stopped")
     t.ok(old.name + "-directory" in new.ls(), "this tree restores the locks of a backup that the release wrote")
     t.same(new.cat(old.name + "-text"), "content", "this tree restores the files of that backup")
-    t.ok(old.name + "-job.lock" in tool(new, NEW_TOOL, "jobs", "--mount", new.mount), "this tree restores its jobs")
+    job = old.name + "-job.lock"
+    t.ok(job in tool(new, NEW_TOOL, "jobs", new.path(job)), "this tree restores its jobs")
     t.ok(next_token(new, NEW_TOOL) > last_token, "tokens after that restore are larger than all before")
 
 

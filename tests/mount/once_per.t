@@ -480,7 +480,8 @@ def wrong_dates(node):
     says(Machine("2200-01-01 12:00:00").run(*DAY, node.path("ahead"), "true"), 76, "clock",
          "a period that has not come is refused")
     Machine("9999-12-31 23:59:60").run("--record", node.path("absurd"), "true")
-    t.same([t.run([LOCKFS, command, "--mount", node.mount]).returncode for command in ("jobs", "log")], [0, 0],
+    # The status of `jobs` is 1, because the jobs of 2020 are overdue.
+    t.same([t.run([LOCKFS, command, "--mount", node.mount]).returncode for command in ("jobs", "log")], [1, 0],
            "a run with an absurd date spoils no report")
 
     machine = Machine("2020-06-11 03:00:00")

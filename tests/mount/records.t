@@ -378,8 +378,29 @@ def by_tool():
         part(node)
 
 
+def monitoring():
+    """`lockfs jobs` and `lockfs doctor` watch all jobs at once."""
+    def check(code, messages, when):
+        t.same([jobs(node, *form).returncode for form in ((), ("--json",), (node.mount,), ("good",))], [code, code, code, 0],
+               "the list exits with %d, and a healthy job with 0, %s" % (code, when))
+        found = json.loads(lockfs("doctor", "--json", node.mount).stdout)
+        t.same([one["message"] for one in found if one["area"] == "jobs" and one["severity"] != "ok"], messages,
+               "the doctor names exactly the failing jobs " + when)
+
+    node = t.Node().start()
+    lockfs("run", *ONCE, node.path("good"), "true")
+    lockfs("run", *ONCE, "--attempts", "1", node.path("late"), "false")
+    check(1, ["the job late is overdue"], "while a job is overdue")
+    lockfs("lock", "--reason", "repair", node.path("late"))
+    check(0, [], "while that job is paused")
+    for number in range(6):
+        lockfs("run", "--record", node.path("%d\nadvice" % number), "false")
+    check(1, ["the job %d has failed" % number for number in range(5)] + ["in total, 6 jobs are overdue or have failed"],
+          "after six jobs have failed")
+
+
 def test():
-    t.separately(by_requests, by_tool)
+    t.separately(by_requests, by_tool, monitoring)
 
 
 t.main(test)

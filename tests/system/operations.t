@@ -185,7 +185,7 @@ def monitor(boxes):
     web1.soon("curl %s | grep -x '%s 1'" % (" ".join(box.node.address() + ":7102/metrics" for box in boxes),
                                            procedure.quote("lockfs_failures")), "one failure is tolerated")
     has_no_fault(procedure, web1)
-    procedure.type(web1, "lockfs jobs", {"NAME": "nightly"})
+    procedure.type(web1, "lockfs jobs")
 
 
 def routine():
