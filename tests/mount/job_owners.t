@@ -2,6 +2,7 @@
 """A trial run by root does not block a user's job, root can freeze any lock, and a group can share a lock."""
 
 import grp
+import json
 import os
 import pty
 import re
@@ -113,14 +114,31 @@ def reports(node):
     def labels():
         return re.findall(r'^lockfs_job_runs_total{path="(/short[^"]*)"}', node.cat(".lockfs", "metrics"), re.M)
     path = node.path("short")
-    for uid in (0, ALICE):
+    t.run(["flock", path, "true"])
+    for uid in (ALICE, 0):
         t.wait_until(lambda: lockfs(uid, "run", "--once-per", "1s", path, "true").returncode == 0)
     t.wait_until(lambda: "OVERDUE" in rows()[0])
     t.same((rows()[1].endswith(" tried by root"), labels()), (True, ["/short"]), "root's try raises no alarm")
     t.ok(t.user_name(ALICE) in lockfs(0, "jobs", path).stdout, "jobs NAME shows the user's job, and not root's try")
     t.wait_until(lambda: lockfs(0, "run", "--once-per", "1s", path, "true").returncode == 0)
-    t.same([re.sub(r"\d+", "ID", label) for label in labels()], ["/short", "/short#ID"],
+    t.same([re.sub(r"\d+", "ID", label) for label in sorted(labels())], ["/short", "/short#ID"],
            "from its second period on, root's job has metrics beside the user's")
+
+
+def alarms(node):
+    def seen(name):
+        page = json.loads(lockfs(0, "jobs", "--json", "--for-web", "--mount", node.mount).stdout)
+        return ([lockfs(uid, "jobs", node.path(name)).returncode for uid in (0, ALICE, MALLORY)],
+                [one["state"] for one in page if (one["path"], one["uid"]) == ("/" + name, 0)],
+                re.findall(r'^lockfs_job_.*{path="/%s"}.*' % name, node.cat(".lockfs", "metrics"), re.M))
+
+    for name, options, command in (("missed", ("--once-per", "1s"), "true"), ("used-up", (*ONCE, "--attempts", "1"), "false"),
+                                   ("failed", ("--record",), "false")):
+        t.wait_until(lambda: lockfs(0, "run", *options, node.path(name), command).returncode in (0, 1))
+        t.wait_until(lambda: lockfs(0, "jobs", node.path(name)).returncode == 1)
+        before = seen(name)
+        t.same((job(MALLORY, node.path(name)), seen(name)), (RAN, before),
+               "a user's run changes neither the exit status, nor the page, nor the metrics of root's %s job" % name)
 
 
 def freezes(node):
@@ -173,7 +191,7 @@ def groups(node):
 
 def test():
     node = t.Node().start()
-    for part in (tries, roots_job, by_hand, reports, freezes, groups):
+    for part in (tries, roots_job, by_hand, reports, alarms, freezes, groups):
         t.note(part.__name__)
         part(node)
 

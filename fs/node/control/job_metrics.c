@@ -95,6 +95,11 @@ static bool find_value(const struct requests *requests, const struct job *job, e
     }
 }
 
+static bool is_trial(const struct requests *requests, const struct job *job)
+{
+    return lock_table_job_is_trial(requests->table, job, requests->step->wall_ms / 1000);
+}
+
 /* Adds the label "path". Everybody can read the metrics, so it shows only paths that every user may
  * see. The job's id is added to distinguish jobs whose paths are hidden or truncated, and a user's
  * job from root's job with the same path. */
@@ -103,11 +108,12 @@ static void add_path(const struct requests *requests, const struct job *job, str
     static const struct node_request stranger = {.uid = UINT32_MAX, .gid = UINT32_MAX};
     const struct span path = {job->path, job->path_len};
     const bool is_public = control__may_see(requests, &stranger, job->uid, job->lock);
+    const struct job *roots = job->uid ? lock_table_job_namesake(requests->table, job) : NULL;
     text_string(labels, "path=\"");
     if (!is_public || !control__add_label_value(labels, path, LIMIT_METRICS_PATH_BYTES)) {
         text_string(labels, is_public ? "\\\\...#" : "#");
         text_number(labels, job->id);
-    } else if (lock_table_job_is_beside_roots(requests->table, job)) {
+    } else if (roots && !is_trial(requests, roots)) {
         text_string(labels, "#");
         text_number(labels, job->id);
     }
@@ -128,7 +134,7 @@ bool control__next_job_metric(const struct requests *requests, struct job_metric
         cursor->job = job->id;
         cursor->jobs++;
         uint64_t value;
-        if (lock_table_job_is_trial(requests->table, job) ||
+        if (is_trial(requests, job) ||
             !find_value(requests, job, (enum family)cursor->family, &value))
             continue;
         char buffer[NODE_METRICS_LINE_BYTES] = "";

@@ -43,7 +43,8 @@ static void add_job(const struct requests *requests, const struct job *job, stru
     }
     json_positive(json, "done_early", job_was_done_early(job, requests->step->wall_ms / 1000));
     json_positive(json, "by_others", job_is_by_others(job));
-    json_positive(json, "trial", lock_table_job_is_trial(requests->table, job));
+    json_positive(json, "trial",
+                  lock_table_job_is_trial(requests->table, job, requests->step->wall_ms / 1000));
     const struct job_health health =
         lock_table_job_health(requests->table, job, requests->step->wall_ms / 1000);
     json_positive(json, "paused", health.is_paused);

@@ -215,11 +215,21 @@ static int64_t deadline_of(const struct lock_table *table, const struct job *job
     return was_paused ? deadline_after_pause(table, job) : deadline_s;
 }
 
+bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job, int64_t now_s)
+{
+    if (!lock_table_job_may_be_trial(table, job))
+        return false;
+    if (last_done(job, now_s))
+        return lock_table_job_namesake(table, job)->first_ms / 1000 <
+               deadline_of(table, job, now_s);
+    return !job->failures && (!job->period_end_s || now_s < deadline_of(table, job, now_s));
+}
+
 struct job_health lock_table_job_health(const struct lock_table *table, const struct job *job,
                                         int64_t now_s)
 {
     if (table->manuals.used && is_frozen(table, job))
         return (struct job_health){.is_paused = true};
-    const bool is_expected = job->period_end_s && !lock_table_job_is_trial(table, job);
+    const bool is_expected = job->period_end_s && !lock_table_job_is_trial(table, job, now_s);
     return (struct job_health){.deadline_s = is_expected ? deadline_of(table, job, now_s) : 0};
 }

@@ -32,6 +32,11 @@ struct job_health {
 struct job_health lock_table_job_health(const struct lock_table *table, const struct job *job,
                                         int64_t now_s);
 
+/* Whether root has only tried out a user's job, so that no further run is expected. Any user can
+ * record a job beside root's, and that must not end an alarm. So root's job is no trial if it has
+ * failed or hangs, or if it was already overdue when the user's job first ran. */
+bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job, int64_t now_s);
+
 /* Returns the length of the job's longest period, ignoring daylight saving time. */
 int64_t job_longest_period_s(const struct job *job);
 

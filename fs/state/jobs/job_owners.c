@@ -37,22 +37,17 @@ uint32_t lock_table__job_of_run(const struct lock_table *table, const struct com
                                command->begin.flags & RUN_ANY_OWNER);
 }
 
-/* Returns the other job with the same path, or 0. A path can have two jobs, one owned by root and
- * one by an ordinary user. */
-static uint32_t namesake_of(const struct lock_table *table, const struct job *job)
+const struct job *lock_table_job_namesake(const struct lock_table *table, const struct job *job)
 {
-    return lock_table__job(table, (struct span){job->path, job->path_len}, job->uid != 0);
+    const uint32_t slot =
+        lock_table__job(table, (struct span){job->path, job->path_len}, job->uid != 0);
+    return slot ? job_at(table, slot) : NULL;
 }
 
-bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job)
+bool lock_table_job_may_be_trial(const struct lock_table *table, const struct job *job)
 {
-    return !job->uid && (job->tallies_count == 1 || job->runs == 1) && namesake_of(table, job);
-}
-
-bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct job *job)
-{
-    const uint32_t roots = job->uid ? namesake_of(table, job) : 0;
-    return roots && !lock_table_job_is_trial(table, job_at(table, roots));
+    return !job->uid && (job->tallies_count == 1 || job->runs == 1) &&
+           lock_table_job_namesake(table, job);
 }
 
 bool lock_table__is_for_group(const struct lock *lock)

@@ -416,7 +416,7 @@ int lock_table__forget_job(struct applying *applying)
         return -EPERM;
     /* If root's job has the same path as a user's job and has run in only one period, root was
      * presumably just testing that job. Delete both. */
-    const uint32_t tried = lock_table_job_is_trial(table, job_at(table, slot)) ? users : 0;
+    const uint32_t tried = lock_table_job_may_be_trial(table, job_at(table, slot)) ? users : 0;
     if (!is_idle(table, job_at(table, slot)) || !is_idle(table, job_at(table, tried)))
         return -EBUSY;
     forget(applying, slot);

@@ -122,15 +122,14 @@ const struct run *lock_table_next_run(const struct lock_table *table, const stru
 const struct run *lock_table_previous_run(const struct lock_table *table, const struct job *job,
                                           const struct run *run);
 
+/* Returns the other job with the same path, or NULL. A path can have two jobs, one owned by root
+ * and one by an ordinary user. */
+const struct job *lock_table_job_namesake(const struct lock_table *table, const struct job *job);
 /* Whether this is root's job, has run in only one period, and has the same path as a user's job.
- * Root has then presumably just tried out the user's command line, so no further run is
- * expected. */
-bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job);
+ * Root may then have just tried out the user's command line (see lock_table_job_is_trial()). */
+bool lock_table_job_may_be_trial(const struct lock_table *table, const struct job *job);
 /* Whether the job's latest run was under a lock that a group shares, and that lock still exists. */
 bool lock_table_job_is_of_group(const struct lock_table *table, const struct job *job);
-/* Whether this is an ordinary user's job, and root has a job of its own with the same path. A mere
- * trial run by root does not count (see lock_table_job_is_trial()). */
-bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct job *job);
 
 /* These return, for the period of the job's latest attempt, whether a run has succeeded, whether a
  * user other than root and the job's owner has made an attempt, and the number of attempts. */

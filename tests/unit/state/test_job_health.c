@@ -72,7 +72,9 @@ static void start(struct run_begin begin)
 /* A run takes a minute. */
 static void finish(uint8_t code)
 {
-    const struct run *run = lock_table_previous_run(root.fixture->table, the_job(), NULL);
+    const struct job *job =
+        lock_table_find_job(root.fixture->table, LOCK_TABLE_ROOT, span_of("job"), root.user, false);
+    const struct run *run = lock_table_previous_run(root.fixture->table, job, NULL);
     root.now_ms += (int64_t)MINUTE * 1000;
     root_submit((struct command){
         .type = COMMAND_END_RUN,
@@ -193,6 +195,40 @@ static void test_pauses(void)
               "a due time before a pause is not excused");
 }
 
+/* Returns the deadline of root's job, which ran on Monday, after a user's first run. */
+static int64_t deadline_beside_user(uint8_t roots_code, int users_day)
+{
+    begin_test();
+    root.user = 0;
+    run(on_weekday(MON), roots_code);
+    root.user = 1000;
+    run(daily(users_day, 12), 0);
+    set_clock(at(SUN, 0));
+    return health().deadline_s;
+}
+
+static void test_trials(void)
+{
+    tap_equal(deadline_beside_user(0, MON), 0, "root's trial is not expected to run again");
+    tap_equal(deadline_beside_user(0, TUE), at(TUE, 3) + LEEWAY,
+              "a user's run leaves root's job overdue");
+    tap_equal(deadline_beside_user(1, MON), at(MON, 3) + MINUTE + PAUSE + LEEWAY,
+              "a user's run does not excuse root's failure");
+
+    begin_test();
+    root.user = 0;
+    root_open("job");
+    root.user = 1000;
+    run(daily(MON, 2), 0);
+    root.user = 0;
+    start(daily(MON, 3));
+    const struct job *roots = lock_table_job_namesake(root.fixture->table, the_job());
+    tap_ok(lock_table_job_is_trial(root.fixture->table, roots, at(MON, 4)),
+           "root's run beside a user's job begins as a trial");
+    tap_ok(!lock_table_job_is_trial(root.fixture->table, roots, at(TUE, 4)),
+           "a run that hangs is no trial");
+}
+
 int main(void)
 {
     test_due_times();
@@ -201,6 +237,7 @@ int main(void)
     test_plain_periods();
     test_first_try();
     test_pauses();
+    test_trials();
     tap_equal(root_wrong_snapshots, 0, "each snapshot gives the same table, and has its size");
     root_end();
     return tap_done();

@@ -340,16 +340,17 @@ static void test_trials(void)
     begin_test();
     root.user = 0;
     run("a", TODAY - 1, 0);
-    tap_ok(!lock_table_job_is_trial(table(), job_for("a", 0)), "root's only job is no trial");
+    tap_ok(!lock_table_job_may_be_trial(table(), job_for("a", 0)), "root's only job is no trial");
     root.user = ALICE;
     tap_equal(run("a", TODAY - 1, 0) | run("a", TODAY, 0), 0, "root's try does not block a user");
     tap_equal(run("a", TODAY, 0), -EALREADY, "the user's job runs once in a period");
-    tap_ok(lock_table_job_is_trial(table(), job_for("a", 0)), "root's single period is a trial");
+    tap_ok(lock_table_job_may_be_trial(table(), job_for("a", 0)),
+           "root's single period may be a trial");
     tap_ok(table_fixture_restore(root.fixture), "a snapshot has both jobs of a path");
     root.user = 0;
     tap_equal(run("a", TODAY - 1, 0), -EALREADY, "the user's runs have not erased root's success");
     tap_equal(run("a", TODAY, 0), 0, "the user's success does not count for root");
-    tap_ok(lock_table_job_is_beside_roots(table(), job_for("a", ALICE)),
+    tap_ok(!lock_table_job_may_be_trial(table(), job_for("a", 0)),
            "root's job is no trial in its second period");
     root.user = ALICE;
     tap_ok(!forget("/a") && forget("/a") == -EPERM, "a user forgets only the user's job");
