@@ -55,7 +55,7 @@ static const struct subcommand commands[] = {
 
     {"create", create_main, &create_syntax, "create a lock directory with settings",
      .heading = "Manage locks:", .synonyms = "mkdir new"},
-    {"set", set_main, &set_syntax, "change the settings of a lock directory",
+    {"set", set_main, &set_syntax, "change the settings of a directory or of the cluster",
      .synonyms = "config settings"},
     {"break", break_main, &break_syntax, "take a lock away from its holders",
      .synonyms = "revoke steal"},

@@ -127,6 +127,9 @@ int syntax_print_help(const struct syntax *syntax)
     fputs(syntax->usage, stdout);
     print_rows(syntax->actions, false);
     print_rows(syntax->settings, false);
+    if (syntax->cluster_settings != NULL)
+        fputs("\nSettings of the cluster:", stdout);
+    print_rows(syntax->cluster_settings, false);
     print_rows(syntax->options, true);
     printf("\n%s", syntax->notes);
     return finish_output();

@@ -59,6 +59,8 @@ struct syntax {
     /* Arguments that --help lists and completion offers. The subcommand parses them itself. */
     const struct option_row *actions;  /* choices for the first argument; no file names follow */
     const struct option_row *settings; /* choices for later arguments, such as "ttl=" */
+    /* These take the place of `settings` after --cluster. */
+    const struct option_row *cluster_settings;
 };
 
 /* Applies the options to `target`, and leaves `optind` at the first argument. It answers -h and

@@ -240,7 +240,7 @@ static void judge_answering_mount(struct judge *judge)
         add(judge, SEVERITY_FAULT,
             "the cluster was restored, and grants no locks for another %.0f s\n"
             "wait, or if all old nodes and their programs are stopped: "
-            "echo quarantine 0 >| %s/.lockfs/settings",
+            "lockfs set --cluster --mount %s quarantine=0",
             (double)facts->status.quarantine_ms / 1000, point);
     if (facts->mount.is_read_only)
         add(judge, SEVERITY_FAULT,
@@ -1062,8 +1062,8 @@ static void judge_fence(struct judge *judge)
         return;
     if (facts->settings.fence == FENCE_SETTING_OFF) {
         add(judge, SEVERITY_OK,
-            "fencing is off, so a program that loses its lock keeps running; to turn it on: echo "
-            "fence on >%s/.lockfs/settings",
+            "fencing is off, so a program that loses its lock keeps running; to turn it on: "
+            "lockfs set --cluster --mount %s fence=on",
             facts->mount.point);
         return;
     }

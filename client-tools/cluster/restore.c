@@ -123,7 +123,7 @@ static int print_next_steps(const struct local_daemon *daemon, bool was_done)
     if (status.quarantine_ms)
         printf("It grants no locks for %d minutes, because an old node may still hold one.\n"
                "Once all old nodes have stopped or joined, you can end this quarantine:\n"
-               "    echo 'quarantine 0' >| %s/.lockfs/settings\n",
+               "    lockfs set --cluster --mount %s quarantine=0\n",
                (int)((status.quarantine_ms + 59999) / 60000), daemon->mount);
     else
         printf("It grants locks in %s.\n", daemon->mount);

@@ -20,6 +20,7 @@ struct completion {
     const char *current;  /* the word that is being typed */
     const char *previous; /* the word before `current` */
     bool is_first;        /* `current` directly follows the subcommand */
+    bool for_cluster;     /* an earlier word is --cluster */
     bool wants_files;
     bool has_offered;
 };
@@ -72,6 +73,9 @@ static void offer_syntax(struct completion *completion, const struct syntax *syn
         offer_rows(completion, syntax->options, "--");
         if (syntax_find(syntax, "--help") == NULL)
             offer(completion, "--help", strlen("--help"), "print the usage, and exit");
+    } else if (completion->for_cluster) {
+        completion->wants_files = false;
+        offer_rows(completion, syntax->cluster_settings, "");
     } else {
         offer_rows(completion, completion->is_first ? syntax->actions : syntax->settings, "");
     }
@@ -120,6 +124,8 @@ int complete_main(const struct subcommand *subcommands, int count, char *words[]
         }
     }
     struct completion completion = {words[count - 1], words[count - 2], .is_first = count == 3};
+    for (int i = 1; i < count - 1; i++)
+        completion.for_cluster |= strcmp(words[i], "--cluster") == 0;
     if (strcmp(base_name(words[0]), "lockfsd") == 0) {
         offer_daemon(&completion);
     } else if (count == 2 && completion.current[0] == '-') {

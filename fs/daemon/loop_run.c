@@ -30,7 +30,7 @@ static void check_fence(const struct daemon *daemon)
     const struct settings_view settings = lock_table_get_settings(node_table(daemon->node));
     if (daemon->config->names_fence && settings.ttl_ms && daemon->config->fence != settings.fence)
         report_info("--fence applies only to a new cluster, and this one has 'fence %s'. To change "
-                    "that, write 'fence %s' to .lockfs/settings",
+                    "that, run 'lockfs set --cluster fence=%s'",
                     fence_mode_name(settings.fence), fence_mode_name(daemon->config->fence));
 }
 

@@ -32,6 +32,9 @@ def honest(voter, learner):
     refused(learner, "lockfs break ci/held", 77, "lockfs break of a voter's claim")
     refused(learner, "lockfs set ci/held limit=2", 77, "a new limit of a voter's lock")
     refused(learner, "lockfs set ci/daily limit=2", 77, "a new limit of a voter's idle lock")
+    result = sh(learner, "lockfs set --cluster && lockfs set --cluster fence=off")
+    t.same((result.returncode, "ttl=60\n" in result.stdout, "root on a voter" in result.stderr), (77, True, True),
+           "a learner sees the settings of the cluster, and is told who may change them")
     t.same(sh(learner, "lockfs run --once-per day ci/daily -- true").returncode, 0, "a learner runs a daily job")
     result = sh(learner, "lockfs create --limit 3 --ttl 40s --delay 1s --mode 755 ci/own && lockfs set ci/own limit=2"
                 " && rmdir ci/own")

@@ -58,7 +58,7 @@ def one_liners(machine, flock, lockfile):
 
 
 def in_sentences(machine):
-    for command in re.findall(r"`((?:cat|echo|lockfs (?:ls|log|help))\b.*?)`", t.cat(t.REPOSITORY + "/README.md")):
+    for command in re.findall(r"`((?:cat|lockfs (?:ls|log|help|set))\b.*?)`", t.cat(t.REPOSITORY + "/README.md")):
         machine.run(command, command)
     t.ok("fence off" in machine.run("cat /locks/.lockfs/settings", "the settings"), "README's command turns fencing off")
 

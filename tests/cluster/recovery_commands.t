@@ -78,7 +78,7 @@ def lost_quorum():
            "lockfs recover keeps the daemon, and says what to do on the other nodes")
     t.same((held.wait(30), t.status(voter)["state"]), (-signal.SIGKILL, "quarantined"),
            "the old holder is killed, and the new cluster is in quarantine")
-    t.run(["sh", "-c", re.search(r"echo .*", said)[0]])
+    t.run([LOCKFS, *re.search(r"lockfs (set .*)", said)[1].split()])
     t.ok(token(voter) > before and os.path.isdir(voter.path("db")), "the recovered node has its locks, and larger tokens")
     worker = t.status(voter)["pid"]
     t.same((lockfs(voter, "recover", "--yes")[0], t.status(voter)["pid"]), (0, worker), "a repeated recovery changes nothing")

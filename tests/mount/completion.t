@@ -38,6 +38,8 @@ CASES = [
     ("lockfs join --ti", "meout "),
     ("lockfs set x tt", "l="),
     ("lockfs set x release=c", "lose "),
+    ("lockfs set --cl", "uster "),
+    ("lockfs set --cluster l", "ockfiles="),
     ("lockfsd --log-f", "ormat "),
     ("lockfsd --log-format j", "son "),
     ("lockfsd --config nigh", "tly.lock "),

@@ -321,6 +321,42 @@ def create(node):
     nobody.kill()
 
 
+def cluster_settings(_):
+    node = t.Node().start()
+    command = ("set", "--cluster", "--mount", node.mount)
+
+    def shown():
+        found = dict(line.split("=", 1) for line in lockfs(*command).stdout.splitlines())
+        return [found.get(name) for name in ("ttl", "fence", "away", "lockfiles")]
+
+    wanted = ["20", "all", "600", "*.NFSLock a=b"]
+    t.same((code(*command, "ttl=20s", "fence=all", "away=10m", "lockfiles=*.NFSLock a=b"), shown()), (0, wanted),
+           "set --cluster changes and shows all four settings")
+    for args, says in ((("ttl=4", "fence=off"), "5s to 1h"), (("ttl=",), "5s to 1h"), (("away=15d",), "5s to 14d"),
+                       (("fence=",), "on, off"), (("lockfiles=a/b",), "lockfs(5)"), (("lockfiles=" + "x" * 5000,), "lockfs(5)"),
+                       (("quarantine=",), "only 0"), (("fence=off", "limit=2"), "no setting 'limit'"),
+                       (("election_ms=500",), "that can be changed"), (("backup=saved",), "no setting"),
+                       (("lockfiles",), "NAME=VALUE"), ((node.path("files"), "fence=off"), "NAME=VALUE")):
+        result = lockfs(*command, *args)
+        t.same((result.returncode, says in result.stderr, shown()), (64, True, wanted),
+               "set --cluster explains why it refuses %.30s, and changes nothing" % " ".join(args).replace(node.mount, "MOUNT"))
+    result = lockfs("set", "fence=off", cwd=node.mount)
+    t.same((result.returncode, "--cluster" in result.stderr, shown()), (64, True, wanted),
+           "set without a lock leaves the cluster alone, and mentions --cluster")
+    t.same(code("set", "--mount", node.mount, node.path("files"), "ttl=20"), 64, "set refuses --mount beside a lock")
+    t.same((code(*command, "lockfiles="), shown()[3]), (0, None), "an empty value removes all patterns")
+    nobody = t.Agent(uid=65534)
+    result = nobody.shell("{0} && {0} fence=off".format(" ".join((t.for_all_users(LOCKFS), *command))))
+    t.same((result.returncode, "fence=all\n" in result.stdout, "only root" in result.stderr), (77, True, True),
+           "an ordinary user sees the settings of the cluster, but cannot change them")
+    nobody.kill()
+    node.stop()
+    for mount, says in ((node.mount, "is not running"), (t.base(), "not on a lockfs")):
+        results = [lockfs("set", "--cluster", "--mount", mount, *args) for args in ((), ("ttl=20",))]
+        t.same([(result.returncode, says in result.stderr or result.stderr) for result in results], [(69, True)] * 2,
+               "set --cluster exits with 69 and says: " + says)
+
+
 def set_settings(node):
     lock = node.path("changed")
     os.mkdir(lock)
@@ -328,6 +364,8 @@ def set_settings(node):
     t.same((t.cat(lock + "/.limit"), t.cat(lock + "/.delay")), ("2\n", "1\n"), "lockfs set changes the settings")
     t.same(code("set", lock, "limit=-2"), 64, "set exits with 64 for a bad value")
     t.same(code("set", node.path("file"), "limit=2"), 66, "set exits with 66 for a file")
+    t.ok("uses those of %s." % node.path("files") in lockfs("set", node.path("files", "x"), "fence=off").stderr,
+         "set names the directory whose settings apply to a file")
     t.same(code("set", lock, "delay=0", "colour=blue"), 64, "set exits with 64 for an unknown setting")
     t.same(t.cat(lock + "/.delay"), "1\n", "set with an unknown setting changes no other")
     result = lockfs("set", node.path(), "limit=3")
@@ -754,7 +792,7 @@ def test():
     for part in (helps, suggestions, wrong_usage, elsewhere, dead, hangs, status, reserved, token_and_check, create,
                  set_settings, release, break_lock, wait, ls, ended_holder, living_holder, lockfiles,
                  ended_lockfiles, many_ended_lockfiles, unfenced_lockfiles, broken_lockfile, ordinary_names,
-                 installs):
+                 cluster_settings, installs):
         t.note(part.__name__)
         part(node)
 

@@ -158,10 +158,10 @@ def upgrade(boxes):
 
 def change_settings(web1, web2):
     procedure = PAGE["Change the settings"]
-    procedure.type(web1, "echo")
-    t.ok(re.search(r"^ttl +20\b", procedure.type(web2, "cat"), re.M), "another node shows the new TTL")
+    procedure.type(web1, "lockfs set --cluster ttl")
+    t.ok(re.search(r"^ttl=20$", procedure.type(web2, "lockfs set --cluster"), re.M), "another node shows the new TTL")
     web1.check("mkdir /locks/backup")
-    procedure.type(web1, "lockfs set")
+    procedure.type(web1, "lockfs set /locks")
     web2.check("lockfs status /locks/backup | grep -iE 'ttl.*(60|1m)'", "the lock directory has its own TTL")
 
 
@@ -548,7 +548,7 @@ def all_nodes_lost():
     shutil.copy(backup, unsure.path(BACKUP))
     procedure.type(unsure, "lockfs restore", {"--others-stopped": ""}, answer="yes")
     grants_nothing(unsure, "a cluster that was restored without --others-stopped is quarantined")
-    PAGE["Recover from a lost quorum"].type(unsure, "echo 'quarantine")
+    PAGE["Recover from a lost quorum"].type(unsure, "lockfs set --cluster quarantine")
     site.grants(unsure)
 
 

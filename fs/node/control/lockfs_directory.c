@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "control.h"
+#include "fs/base/cluster_settings.h"
 #include "fs/state/jobs/event_names.h"
 
 /* The file .lockfs/events */
@@ -79,36 +80,45 @@ void control__show_settings(const struct rendering *file, struct text *text)
         add_word(text, "lockfiles", lock_table_lockfile_patterns(requests->table));
 }
 
-/* Parses a line written to `.lockfs/settings` into a command. The forms are `ttl TIME`, `away
- * TIME`, `fence MODE`, `quarantine 0` and `backup saved`. */
-static bool parse_cluster_setting(const struct requests *requests, struct span line,
-                                  struct command *ret_command)
+/* Each row of CLUSTER_SETTINGS has a function set_NAME(), which parses the value and proposes the
+ * change. */
+
+static int set_ttl(struct requests *requests, const struct node_request *request, struct span value)
 {
     uint64_t ttl_ms = 0;
-    struct span rest;
-    if (text_equals(line, "quarantine 0")) {
-        *ret_command = (struct command){.type = COMMAND_END_QUARANTINE};
-        return true;
-    }
-    if (text_equals(line, "backup saved")) {
-        *ret_command = (struct command){.type = COMMAND_BACKED_UP};
-        return true;
-    }
-    if (text_begins_with_word(line, "fence", &rest)) {
-        *ret_command = (struct command){.type = COMMAND_SET_FENCE};
-        return fence_mode_parse(text_trim(rest), &ret_command->cluster.fence);
-    }
-    if (text_begins_with_word(line, "away", &rest)) {
-        uint64_t away_ms = 0;
-        const bool is_time = text_parse_duration(rest, &away_ms);
-        *ret_command =
-            (struct command){.type = COMMAND_SET_AWAY, .cluster.away_ms = (uint32_t)away_ms};
-        return is_time && away_ms >= requests->step->config.ttl_min_ms && away_ms <= LIMIT_AWAY_MS;
-    }
-    if (!text_begins_with_word(line, "ttl", &rest) || !control__parse_ttl(requests, rest, &ttl_ms))
-        return false;
-    *ret_command = (struct command){.type = COMMAND_SET_TTL, .cluster.ttl_ms = (uint32_t)ttl_ms};
-    return true;
+    if (!control__parse_ttl(requests, value, &ttl_ms))
+        return -EINVAL;
+    struct command command = {.type = COMMAND_SET_TTL, .cluster.ttl_ms = (uint32_t)ttl_ms};
+    return inflight__submit(requests, request, &command, 0, false);
+}
+
+static int set_fence(struct requests *requests, const struct node_request *request,
+                     struct span value)
+{
+    struct command command = {.type = COMMAND_SET_FENCE};
+    if (!fence_mode_parse(value, &command.cluster.fence))
+        return -EINVAL;
+    return inflight__submit(requests, request, &command, 0, false);
+}
+
+static int set_away(struct requests *requests, const struct node_request *request,
+                    struct span value)
+{
+    uint64_t away_ms = 0;
+    if (!text_parse_duration(value, &away_ms) || away_ms < requests->step->config.ttl_min_ms ||
+        away_ms > LIMIT_AWAY_MS)
+        return -EINVAL;
+    struct command command = {.type = COMMAND_SET_AWAY, .cluster.away_ms = (uint32_t)away_ms};
+    return inflight__submit(requests, request, &command, 0, false);
+}
+
+static int set_quarantine(struct requests *requests, const struct node_request *request,
+                          struct span value)
+{
+    struct command command = {.type = COMMAND_END_QUARANTINE};
+    if (!text_equals(value, "0"))
+        return -EINVAL;
+    return inflight__submit(requests, request, &command, 0, false);
 }
 
 /* Changes the setting `lockfiles`. The writer gets only an errno, so the daemon's log explains a
@@ -132,11 +142,15 @@ int control__write_settings(struct requests *requests, const struct node_request
 {
     (void)handle;
     const struct span line = text_trim(request->write.data);
-    struct command command;
-    struct span patterns = {"", 0};
-    if (text_equals(line, "lockfiles") || text_begins_with_word(line, "lockfiles", &patterns))
-        return set_lockfiles(requests, request, text_trim(patterns));
-    if (!parse_cluster_setting(requests, line, &command))
+    struct span value = {"", 0};
+#define SET_IF_NAMED(name, ...)                                                                    \
+    if (text_equals(line, #name) || text_begins_with_word(line, #name, &value))                    \
+        return set_##name(requests, request, text_trim(value));
+    CLUSTER_SETTINGS(SET_IF_NAMED)
+#undef SET_IF_NAMED
+    /* `lockfs backup` reports its success through this file too. */
+    struct command command = {.type = COMMAND_BACKED_UP};
+    if (!text_equals(line, "backup saved"))
         return -EINVAL;
     return inflight__submit(requests, request, &command, 0, false);
 }

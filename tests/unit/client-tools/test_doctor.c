@@ -358,7 +358,7 @@ static void test_fence(void)
     facts.kernel.ptrace_scope = 2;
     expect(AREA_FENCE, SEVERITY_OK, "can pause and kill");
     prepend(settings, "fence off\n");
-    expect(AREA_FENCE, SEVERITY_OK, "echo fence on >/locks/.lockfs/settings");
+    expect(AREA_FENCE, SEVERITY_OK, "lockfs set --cluster --mount /locks fence=on");
     prepend(settings, "fence all\n");
     expect(AREA_FENCE, SEVERITY_OK, "also for lockfiles without a PID");
     prepend(status, "fencer none\n");
