@@ -25,13 +25,14 @@ enum {
 
 static const struct {
     const char *name;
+    const char *synonym; /* accepted but never stored, since 0.11.0 could not read it */
     int months;
     time_t seconds;
-} words[] = {{"minute", 0, 60},
-             {"hour", 0, HOUR_S},
-             {"day", 0, DAY_S},
-             {"week", 0, 7 * DAY_S},
-             {"month", 1, 0}};
+} words[] = {{"minute", NULL, 0, 60},
+             {"hour", "hourly", 0, HOUR_S},
+             {"day", "daily", 0, DAY_S},
+             {"week", "weekly", 0, 7 * DAY_S},
+             {"month", "monthly", 1, 0}};
 
 /* The placeholder for a crontab expression that is too long for the `period` field of a run. A job
  * restored from the backup of an earlier release may have only this word. */
@@ -60,7 +61,8 @@ static const char *parse(const char *text, struct period *ret_period)
 
     *ret_period = (struct period){.months = 0};
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        if (strcmp(text, words[i].name) == 0) {
+        if (strcmp(text, words[i].name) == 0 ||
+            (words[i].synonym != NULL && strcmp(text, words[i].synonym) == 0)) {
             *ret_period = (struct period){.months = words[i].months, .seconds = words[i].seconds};
             return NULL;
         }

@@ -523,11 +523,19 @@ def usage(node):
              "wrong usage exits with 64: " + " ".join(words))
 
 
+def synonyms(node):
+    for synonym, word in (("hourly", "hour"), ("daily", "day"), ("weekly", "week"), ("monthly", "month")):
+        lock = node.path("per-" + word)
+        t.same(Machine().run("--once-per", synonym, lock, "true"), (0, ""), "--once-per accepts " + synonym)
+        t.ok('"period": "%s"' % word in t.run([LOCKFS, "jobs", "--json", lock]).stdout, "%s is recorded as %s" % (synonym, word))
+        t.same(Machine().run("--once-per", word, lock, "true"), (75, ""), "%s and %s are the same job" % (synonym, word))
+
+
 def test():
     node = t.Node().start()
     for part in (once, expression, names, unreadable_record, early, attempts, pauses, catching_up, pool, no_repeat, operators,
                  other_holders, outages, outage_at_each_call, record, zones, zone_of_cron, periods_end, wrong_dates, idle,
-                 usage):
+                 usage, synonyms):
         t.note(part.__name__)
         part(node)
 
