@@ -453,10 +453,11 @@ struct presence lock_path_presence(const struct lock_path *lock_path)
     struct stat status;
 
     if (lock_path->file[0] == '\0')
-        return (struct presence){.type = "directory", .is_directory = true};
+        return (struct presence){.type = "directory", .is_directory = true, .is_lock = true};
     if (!lock_path_join(lock_path, lock_path->file, path, sizeof path) || lstat(path, &status) != 0)
         return presence;
     presence.is_directory = S_ISDIR(status.st_mode);
+    presence.is_lock = S_ISREG(status.st_mode) && file_has_role(path, -1, "idle");
     presence.type = presence.is_directory     ? "directory"
                     : S_ISLNK(status.st_mode) ? "symbolic link"
                                               : "file";

@@ -53,6 +53,7 @@ int lock_path_read_status(const struct lock_path *lock_path, struct node_status 
 struct presence {
     const char *type; /* "directory", "symbolic link", "file", or NULL if nothing exists */
     bool is_directory;
+    bool is_lock;     /* it is a lock directory, or an idle file that was only used for locking */
     char creator[80]; /* the node that created an ordinary file; empty if unknown */
 };
 

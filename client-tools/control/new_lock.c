@@ -91,7 +91,8 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
         return ret_failure->code;
     /* Remove an empty file left behind by flock(1) or `lockfs run`. If another process locks it
      * before the unlink, the name stays in use and mkdir fails (rule C22). */
-    if (lock_path.file[0] != '\0' && file_has_role(path, -1, "idle"))
+    if (lock_path.file[0] != '\0' && lock_path_is_root(&lock_path) &&
+        file_has_role(path, -1, "idle"))
         unlink(path);
     /* With --mode or --group, only the owner has access until all settings are written. */
     if (mkdir(path, options->has_mode        ? options->mode & 0700

@@ -389,9 +389,10 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
      * claims are. */
     for (size_t i = 1; i < holders->count && row->expired; i++)
         row = holders->rows[i].expired ? row : &holders->rows[i];
-    if (holders->count == 0) {
-        text_string(&text, presence->type != NULL ? "free, but exists as a " : "free");
-        text_string(&text, presence->type != NULL ? presence->type : "");
+    if (holders->count == 0 && (presence->type == NULL || presence->is_lock)) {
+        text_string(&text, "free");
+    } else if (holders->count == 0) {
+        add(&text, "free, but exists as a %s", presence->type);
         text_string(&text, presence->creator[0] != '\0' ? " created on node " : "");
         text_string(&text, presence->creator);
     } else if (row->kind == ROW_DELAY) {

@@ -155,7 +155,7 @@ void row_describe_times(const struct row *row, struct text *text);
 /* Appends "; reason: " and the row's reason, if it has one. */
 void row_describe_reason(const struct row *row, struct text *text);
 /* Describes the holders of a lock, with ages and reasons, and counts its waiters. For a free lock,
- * it describes the file that exists under its name, if any. */
+ * it describes any ordinary file that exists under its name. */
 void rows_describe(const struct rows *holders, const struct rows *waiters,
                    const struct presence *presence, char *ret_text, size_t size);
 

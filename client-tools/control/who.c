@@ -18,7 +18,10 @@ static const char *find_problem(const struct lock_path *lock_path)
     return explain_state(status.state);
 }
 
-static int find_holders(const struct lock_path *lock_path, char *ret_text, size_t size)
+/* Describes the lock, after the words `if_free` if it has no holder. Returns 0 or a negative errno.
+ */
+static int find_holders(const struct lock_path *lock_path, const char *if_free, char *ret_text,
+                        size_t size)
 {
     struct lock_path lock = *lock_path;
     struct rows holders;
@@ -31,7 +34,9 @@ static int find_holders(const struct lock_path *lock_path, char *ret_text, size_
         struct presence presence = {.type = NULL};
         if (holders.count == 0)
             presence = lock_path_presence(&lock);
-        rows_describe(&holders, &waiters, &presence, ret_text, size);
+        char state[ROWS_WORDS_BYTES];
+        rows_describe(&holders, &waiters, &presence, state, sizeof state);
+        snprintf(ret_text, size, "%s%s", holders.count == 0 ? if_free : "", state);
         /* If the holder has exited, refer the user to `lockfs status` instead of searching for the
          * processes that still have the file open. On a busy machine, that search takes longer than
          * `lockfs run` waits for this message. */
@@ -47,7 +52,7 @@ static int find_holders(const struct lock_path *lock_path, char *ret_text, size_
 void who_describe(const struct lock_path *lock_path, char *ret_text, size_t size)
 {
     const char *problem = find_problem(lock_path);
-    const int error = problem == NULL ? find_holders(lock_path, ret_text, size) : 0;
+    const int error = problem == NULL ? find_holders(lock_path, "", ret_text, size) : 0;
 
     if (problem != NULL || error != 0)
         snprintf(ret_text, size, "%s", problem != NULL ? problem : explain(-error));
@@ -83,7 +88,8 @@ int who_print(const char *words, const struct lock_path *lock_path, enum who_det
             sleep(REPORT_AGAIN_MS / 1000);
         return EXIT_NOT_ACQUIRED;
     }
-    int error = find_holders(lock_path, text, sizeof text);
+    /* The holder may have gone by now, and "free" alone would not explain the refusal. */
+    int error = find_holders(lock_path, "was held a moment ago, and is now ", text, sizeof text);
     if (error != 0)
         return print_errno(words, -error);
     return print_fatal(EXIT_NOT_ACQUIRED, "%s: %s", words, text);

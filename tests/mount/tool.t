@@ -500,7 +500,7 @@ def ls(_):
     t.same([line[0] for line in lines],
            ["/a.lock", "/b.lock", "/db", "/db/shard-1", "/files/made.lock", "/odd\\012name",
             "/private"], "ls prints a line for each lock")
-    t.same([line[0] for line in lines if line[1] == "free, but exists as a directory"],
+    t.same([line[0] for line in lines if line[1] == "free"],
            ["/db", "/odd\\012name", "/private"],
            "ls marks the free locks")
     t.ok("PID %d " % a.pid in lines[0][1] and lines[0][1].endswith(", 1 waiting"),
@@ -725,6 +725,7 @@ def ordinary_names(node):
     for name in ("idle.lock", "files/idle.lock"):
         path = node.path(name)
         t.same((code("run", path, "true"), code("break", "--token", "1", path)), (0, 66), "break --token leaves " + name)
+        t.same(lockfs("ls", path).stdout, path + ": free\n", "ls calls the file that run has left just free: " + name)
         result = lockfs("break", path)
         t.same((result.returncode, "removed" in result.stderr, os.path.exists(path)), (0, True, False),
                "break removes the empty file that run has left: " + name)

@@ -214,6 +214,17 @@ def pipelines(node):
            [0, 75, 0, 0, 0, 70], "a refused pipeline's clean-up frees nothing, and a job does not go on without the lock")
 
 
+def holder_has_gone(node):
+    """The holder can leave between a refusal and the tool's look at `holders`. An empty file stands in for that."""
+    path = node.path("brief")
+    os.mkdir(path)
+    lock(path, "--holder", "first")
+    result = t.run(["unshare", "--mount", "sh", "-ec", 'mount --bind /dev/null "$0/holders"; exec "$@"', path,
+                    *argv("lock", "--try", "--reason", WHY, path)])
+    says(result, 75, ["was held a moment ago, and is now free\n"], "lock --try explains a refusal whose holder has gone")
+    lockfs("unlock", path, "--holder", "first")
+
+
 def queue(node):
     path = node.path("queue")
     lock(path, "--holder", "first")
@@ -350,7 +361,7 @@ def refusals(node):
 def body():
     node = t.Node().start()
     t.wait_until(lambda: "unnamed" not in t.status(node))
-    for part in (lives, leftovers, bad_input, slots, pipelines, queue, halfway, readers, users, freeze, refusals):
+    for part in (lives, leftovers, bad_input, slots, pipelines, holder_has_gone, queue, halfway, readers, users, freeze, refusals):
         t.note(part.__name__)
         part(node)
 

@@ -114,7 +114,7 @@ static const char *asked_role(const struct requests *requests, const struct node
     const uint32_t role = role_of(requests, file.id);
     if (role == LOCKFS_ROLE_UNNAMED)
         return "unnamed";
-    if (lock_table_is_only_for_locking(requests->table, file.id))
+    if (role != LOCKFS_ROLE_LOCKFILE && lock_table_is_only_for_locking(requests->table, file.id))
         return described_claim(requests, request, &claim) == -ENODATA ? "idle" : NULL;
     return role == LOCKFS_ROLE_LOCKFILE ? "lockfile" : NULL;
 }

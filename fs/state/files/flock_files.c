@@ -15,7 +15,10 @@ static bool is_only_for_locking(const struct inode *inode)
 
 bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id)
 {
-    return is_only_for_locking(inode_at(table, lock_table__inode(table, id)));
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    if (inode->lock == LOCK_TABLE_ROOT)
+        return is_only_for_locking(inode);
+    return inode->was_locked && inode->links == 1 && !inode->content_len;
 }
 
 bool lock_table_is_flock_file(const struct lock_table *table, uint64_t id)

@@ -146,8 +146,8 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
 bool lock_table_get_lockfile_creator(const struct lock_table *table, uint64_t id, uint64_t node,
                                      struct pid_namespace *ret_namespace);
 bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
-/* Whether an inode appears to be used only for locking: it is an empty flock file that has one name
- * and has been locked at least once. */
+/* Whether an inode appears to be used only for locking: it is an empty file that has one name and
+ * has been locked at least once. In the root, it must also be a flock file. */
 bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id);
 /* An incremental scan that finds, for each session, how long after its last heartbeat the first of
  * its lockfiles expires. */
