@@ -78,8 +78,8 @@ static void read_line(FILE *lines, char ret_line[PATH_MAX])
 }
 
 /* Runs lockfsd with the NULL-terminated `options` to learn which mount point, data directory and
- * join token they select. */
-static void read_options(const char *const *options, struct configured *ret_configured)
+ * join token they select. Returns 0, or a negative errno if lockfsd cannot be run. */
+static int read_options(const char *const *options, struct configured *ret_configured)
 {
     const char *argv[2 + DAEMON_ARGUMENTS_MAX] = {daemon_program(), "--prepare=show"};
     char *const *arguments;
@@ -91,12 +91,12 @@ static void read_options(const char *const *options, struct configured *ret_conf
         argv[2 + i] = options[i];
     *ret_configured = (struct configured){.mount = DEFAULT_MOUNT};
     if (pipe2(ends, O_CLOEXEC) < 0)
-        return;
+        return -errno;
     memcpy(&arguments, &(const char *const *){argv}, sizeof arguments); /* drops const */
     posix_spawn_file_actions_init(&actions);
     posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
     posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
-    const bool runs = posix_spawnp(&child, argv[0], &actions, NULL, arguments, environ) == 0;
+    const int error = -posix_spawnp(&child, argv[0], &actions, NULL, arguments, environ);
     posix_spawn_file_actions_destroy(&actions);
     close(ends[1]);
     FILE *lines = fdopen(ends[0], "r");
@@ -106,8 +106,9 @@ static void read_options(const char *const *options, struct configured *ret_conf
         read_line(lines, ret_configured->join_token);
         fclose(lines);
     }
-    if (runs)
+    if (error == 0)
         waitpid(child, NULL, 0);
+    return error;
 }
 
 void local_daemon_configured(const char *config, struct configured *ret_configured)
@@ -122,7 +123,12 @@ bool local_daemon_check_data(struct local_daemon *daemon)
 
     if (daemon->state != DAEMON_SERVES || !daemon->mount[0])
         return true;
-    read_options(daemon->arguments, &configured);
+    const int error = read_options(daemon->arguments, &configured);
+    if (error != 0) {
+        print_message("cannot run %s: %s. This command needs lockfsd beside lockfs, or in PATH",
+                      daemon_program(), strerror(-error));
+        return false;
+    }
     strcpy(daemon->data, configured.data);
     if (node_status_read(daemon->mount, &status) == 0 && local_daemon_worker(daemon) == status.pid)
         return true;

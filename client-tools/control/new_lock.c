@@ -19,8 +19,9 @@ static int set_all(const struct new_lock *options, gid_t group, struct failure *
 
     if (code == 0 && lock_path.file[0] != '\0')
         code = fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: cannot create a lock directory inside a directory of ordinary files",
-                    options->lock);
+                    "%s: a directory inside %s is always an ordinary one, without settings of its "
+                    "own. Make it with mkdir, or choose a path in the top directory of the mount",
+                    options->lock, lock_path.directory);
     for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
         if (options->settings[i] != NULL)
             code = setting_write(&lock_path, settings_names[i], options->settings[i], true,

@@ -45,7 +45,8 @@ const struct syntax log_syntax = {
     .options = option_rows,
     .notes = "Times are local. Users other than root see only locks that they may read. A job\n"
              "ran only where the log says 'ran' or 'FAILED'; other nodes take its lock briefly\n"
-             "to see whether it is done.\n"
+             "to see whether it is done. 'REFUSED' names a program that was not allowed to\n"
+             "write, truncate or replace a lockfile; check that it did not go on regardless.\n"
              "\n"
              "Example: lockfs log --since yesterday /locks/nightly.lock\n"
              "\n"

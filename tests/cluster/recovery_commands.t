@@ -6,6 +6,7 @@ import glob
 import os
 import pathlib
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -131,6 +132,11 @@ def restore():
     os.rename(old.data, old.data + ".moved")
     is_refused(old, "cannot find the data", "data that are not where the options say are not replaced", "restore", "--yes", backup)
     os.rename(old.data + ".moved", old.data)
+    os.mkdir(old.data + ".bin")
+    result = t.run([shutil.copy(LOCKFS, old.data + ".bin"), "restore", "--yes", "--mount", old.mount, backup],
+                   env=dict(os.environ, PATH=old.data + ".bin"))
+    t.same((result.returncode, "cannot run lockfsd" in result.stderr, "relative" in result.stderr), (t.EXIT_REFUSED, True, False),
+           "lockfs restore says so if it cannot find the program lockfsd")
     old.stop()
 
     node = new_node("--wait-for-cluster")

@@ -733,6 +733,8 @@ def ordinary_names(node):
     result = lockfs("create", node.path("files", "new"))
     t.same((result.returncode, os.path.exists(node.path("files", "new"))), (66, False),
            "create makes no lock in a directory for files")
+    result = lockfs("create", "--files", node.path("files", "new"))
+    t.same((result.returncode, "with mkdir" in result.stderr), (66, True), "create --files advises mkdir in a directory for files")
     path = node.path(".lockfs")
     for args in (("status", path), ("check", path, "1"), ("run", path, "true"),
                  ("release", "--force", path)):
