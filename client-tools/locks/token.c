@@ -11,7 +11,7 @@
 const struct syntax token_syntax = {
     .usage = "Usage: lockfs token FD\n"
              "Print the fencing token of the lock that is held through file descriptor FD.\n",
-    .notes = "Example: command exec 9> /locks/backup/web1 && token=$(lockfs token 9)\n"
+    .notes = "Example: set -C; exec 9>/locks/backup/web1 || exit; token=$(lockfs token 9)\n"
              "\n"
              "Exit status: 0 printed, 64 usage error, 66 FD holds no lock, 69 FD is not on a\n"
              "lockfs, 70 the lock was lost (for example because lockfsd was stopped).\n",

@@ -253,7 +253,9 @@ const struct syntax run_syntax = {
              "       lockfs run [options] LOCK -c 'SHELL COMMAND'\n"
              "Wait for LOCK, and run COMMAND while holding it. Stop COMMAND if LOCK is lost.\n"
              "Example: to run a job once a day, put this line in the crontab of every node:\n"
-             "  0 3 * * *  lockfs run --once-per day /locks/nightly.lock -- ./nightly.sh\n",
+             "  0 3 * * *  lockfs run --once-per day /locks/nightly.lock -- ./nightly.sh\n"
+             "Put pipes and redirections inside -c, or they also run where COMMAND is skipped:\n"
+             "  SHELL=/bin/bash lockfs run ... LOCK -c 'set -o pipefail; dump | gzip >dump.gz'\n",
     .options = option_rows,
     .notes = "COMMAND gets LOCKFS_LOCK and the fencing token LOCKFS_TOKEN. In addition:\n"
              "  --slots     LOCKFS_SLOT, from 1 to N\n"

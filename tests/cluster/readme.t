@@ -49,6 +49,14 @@ def install(machines, block):
     t.ok("votes" in first.agent.run_script(first.root, doctor)[1], "lockfs doctor examines the cluster")
 
 
+def in_a_script(machine, script, is_held):
+    home = installed.folder_with("script-%s" % is_held, script=script, backup="#!/bin/sh\necho working\n")
+    for shell in ("bash", "dash", "mksh", "zsh", "busybox sh"):
+        status, said = machine.agent.run_script(machine.root, "cd %s; %s script.sh" % (home, shell))
+        t.same((status != 0, "working" not in said), (is_held, is_held),
+               "in %s, README's script %s" % (shell, "stops at a held lock" if is_held else "works under a free lock"))
+
+
 def one_liners(machine, flock, lockfile):
     holders = "#!/bin/sh\ncat /locks/holders\n"
     home = installed.folder_with("one-liners", report=holders, job=holders)
@@ -78,7 +86,7 @@ def without_systemd(machines):
 
 
 def test():
-    session, demo, flock, crontab, lockfile, package, check = (block.text for block in documents.blocks("README.md"))
+    session, script, demo, flock, crontab, lockfile, package, check = (block.text for block in documents.blocks("README.md"))
     t.ok(len(t.cat(t.REPOSITORY + "/README.md").split()) <= WORDS_MAX, "README is short enough to be read whole")
     t.same(check, "make check\n", "README's command for the tests is `make check`")
     t.same(crontab, documents.example("A cron job"), "README's crontab line is that of the recipe, which recipes.t runs")
@@ -87,7 +95,10 @@ def test():
     without_root(machines[0])
     install(machines, package)
     installed.Session("README.md", machines).play(session)
+    in_a_script(machines[0], script, is_held=True)
     machines[1].type("exec 9>&-", "alice")
+    machines[0].run("lockfs wait /locks/backup", "the lock of the session is released")
+    in_a_script(machines[0], script, is_held=False)
     # Not before the session, whose tokens begin at 1.
     t.ok(all(machine.serves() for machine in machines), "each node grants locks after lockfs init or lockfs join")
     one_liners(machines[0], flock, lockfile)

@@ -42,6 +42,49 @@ def care_of_a_job(machine):
     t.ok("caught up" in machine.run("cd %s; %s" % (home, by_hand), "--by-hand"), "the run is made up for")
 
 
+def pipeline(machines):
+    """The first machine's dump fails halfway, the second does the job, and the third skips it."""
+    line = documents.example("A job with a pipe or a redirection").split(None, 5)[5].replace(" run ", " run --pause 0 ")
+    home = installed.folder_with("pipeline", dump="#!/bin/sh\necho dump $STATUS; exit $STATUS\n",
+                                 upload='#!/bin/sh\necho "uploaded $(zcat "$@")"\n')
+    for name in ("dump", "upload"):
+        os.rename("%s/%s.sh" % (home, name), "%s/%s" % (home, name))
+    start = "cd %s; export TZ=%s SHELL=/bin/sh PATH=$PWD:$PATH" % (home, t.zone_at_noon())
+    t.same([machine.agent.run_script(machine.root, "%s STATUS=%d; %s" % (start, status, line))
+            for machine, status in zip(machines, (3, 0, 0))], [(3, ""), (0, "uploaded dump 0\n"), (75, "")],
+           "the pipeline uploads neither a failed dump nor a skipped one")
+
+
+def cron_daily(machines):
+    first, second, third = machines
+    home = installed.folder_with("daily", nightly="#!/bin/sh\necho ran; exit $STATUS\n")
+    script = documents.example("A job in cron.daily").replace("/usr/local/bin", home).replace("nightly.lock", "daily.lock")
+    t.put(home + "/zz-nightly", script.replace(" run ", " run --pause 0 "), t.PLAIN)
+    os.chmod(home + "/zz-nightly", 0o755)
+
+    def run(machine, command, status=0):
+        return machine.agent.run_script(machine.root, "cd %s; TZ=%s STATUS=%d %s" % (home, t.zone_at_noon(), status, command))
+
+    t.ok("return code 75" in run(first, "run-parts --report .", 75)[1], "run-parts reports a job that itself fails with 75")
+    t.same(run(second, "run-parts ."), (0, "ran\n"), "run-parts runs the job on the next machine")
+    for command in ("run-parts --report .", "cronic ./zz-nightly"):
+        t.same(run(third, command), (0, ""), "'%s' is silent about a skipped job" % command)
+
+
+def timer():
+    """tests/system/package.t runs the units of examples/ under systemd."""
+    for name, text in zip(("nightly.service", "nightly.timer"), documents.examples("A job with a systemd timer"), strict=True):
+        printed, tested = (re.findall(r"^(?!Description)\w+=.*", unit, re.M)
+                           for unit in (text, t.cat(t.REPOSITORY + "/examples/" + name)))
+        t.same(printed, tested, "the recipe has the settings of examples/" + name)
+
+
+def disk_free(machine):
+    command = re.search(r"`(df -x .*?)`", t.cat(t.REPOSITORY + "/docs/faq.md"))[1]
+    calls = machine.agent.run_script(machine.root, "strace -e trace=%file " + command)[1]
+    t.same(('statfs("/' in calls, '"/locks"' in calls), (True, False), "the FAQ's df does not touch the mount")
+
+
 def lockfile_script(machines):
     script = documents.example("A lockfile")
     first, second = machines[:2]
@@ -128,6 +171,10 @@ def test():
     installed.Session("docs/concepts.md", machines).play_page()
     crontab(machines)
     care_of_a_job(machines[0])
+    pipeline(machines)
+    cron_daily(machines)
+    timer()
+    disk_free(machines[0])
     existing_script(machines)
     lockfile_script(machines)
     python_program(machines)
