@@ -60,9 +60,13 @@ class Site:
         self.webs[0].soon("cut -d ' ' -f 2 /locks/.lockfs/members | sort | xargs | grep -x '%s'" % roles, label)
 
 
+def with_settings(text):
+    return "-e '{lockfs_settings: {%s}}'" % text
+
+
 def creation(site):
     web1, _, web3 = site.webs
-    site.play("check mode works on new hosts", "--check")
+    site.play("check mode works on new hosts", "--check " + with_settings("ttl: 20"))
     web1.check("test ! -e /usr/sbin/lockfsd", "check mode installs nothing")
     site.play("a first run with --limit is refused", "--limit web1", "none is created")
     site.set_ssh("stop", web3)
@@ -110,6 +114,27 @@ def growth(site):
     site.has_roles("learner spare voter voter voter", "the new host is a learner of the same cluster")
     site.webs[0].check("lockfs member remove app1")
     site.control.run("sed -i /^app1/d ansible/inventory")
+
+
+def settings(site):
+    """The first host of the inventory is a learner, which may not change the settings."""
+    def shown():
+        return site.webs[1].output("lockfs set --cluster | grep -v _").splitlines()
+
+    before = shown()
+    site.control.run("mkdir ansible/group_vars; cat >ansible/group_vars/lockfs.yml <<'END'\n%sEND" %
+                     s.example("Change the settings", "examples/ansible/README.md"))
+    t.same((site.play("check mode compares the settings", "--check"), shown()), (1, before),
+           "check mode reports a change of the settings, and does not make it")
+    t.same((site.play("a run that is limited to a learner succeeds", "--limit app2"), shown()),
+           (1, ["ttl=20", "away=600", "fence=on", "lockfiles=*.NFSLock 00LOCK*"]), "the role applies the settings")
+    t.same([site.play("a run with the same settings succeeds", options) for options in ("", "--check")], [0, 0],
+           "neither a second run nor check mode reports a change of the settings")
+    site.control.run("rm -r ansible/group_vars")
+    for text, error in (("ttl: 1", "5s to 1h"), ("quarantine: 0", "has no setting quarantine")):
+        site.play("the role refuses '%s'" % text, "--limit web1 " + with_settings(text), error)
+    site.play("the role accepts numbers and an empty list", "--limit web1 " + with_settings("ttl: 10, away: 300, lockfiles: []"))
+    t.same(shown(), before, "the role has restored the first settings")
 
 
 def upgrades(site):
@@ -161,7 +186,7 @@ def secrecy(site):
 
 def test():
     site = Site()
-    for part in (creation, growth, upgrades, reinstallation, secrecy):
+    for part in (creation, growth, settings, upgrades, reinstallation, secrecy):
         part(site)
 
 

@@ -6,3 +6,6 @@ lockfs_group: lockfs
 
 # Whether this host joins as a learner, which uses locks but never votes.
 lockfs_learner: false
+
+# Settings of the whole cluster, such as {ttl: 20s, fence: all}. Those that are not named stay as they are.
+lockfs_settings: {}

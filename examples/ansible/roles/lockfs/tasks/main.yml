@@ -10,7 +10,7 @@
     dest: "{{ lockfs_copy }}"
     mode: "0644"
 
-# Check mode ends here, because each further step depends on the effect of the one before it.
+# Check mode skips this block, because each step depends on the effect of the one before it.
 - name: Install, join and upgrade
   when: not ansible_check_mode
   block:
@@ -67,3 +67,8 @@
       loop_control:
         loop_var: lockfs_node
       when: hostvars[lockfs_node].lockfs_up_to_date.rc != 0
+
+# This comes after the upgrade, because a new setting may need the new version on all nodes.
+- name: Apply the settings of the cluster
+  ansible.builtin.include_tasks: settings.yml
+  when: lockfs_settings | length > 0 and inventory_hostname == ansible_play_batch[0]

@@ -8,6 +8,7 @@
   ignore_unreachable: true
   changed_when: false
   failed_when: false
+  check_mode: false
 
 - name: Share the answers
   ansible.builtin.set_fact:
@@ -19,3 +20,4 @@
     that: inventory_hostname in lockfs_answers | map(attribute='item')
     fail_msg: lockfsd does not answer at /locks. Run 'lockfs doctor' on this host.
     quiet: true
+  when: not ansible_check_mode
