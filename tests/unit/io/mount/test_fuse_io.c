@@ -20,6 +20,7 @@
 
 #include "fs/io/mount/fuse_internal.h"
 #include "fs/io/mount/process.h"
+#include "tests/lib/privileges.h"
 #include "tests/lib/tap.h"
 
 enum {
@@ -356,10 +357,8 @@ int main(void)
     };
     struct world world = {.mount = "/tmp/lockfs-edge.XXXXXX"};
     char message[256];
-    if (geteuid() != 0 || access("/dev/fuse", R_OK | W_OK) != 0) {
-        printf("1..0 # SKIP mounting needs root and /dev/fuse\n");
-        return 0;
-    }
+    if (skips_without_fuse("the FUSE I/O layer"))
+        return tap_done();
     world.shared =
         mmap(NULL, sizeof *world.shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (world.shared == MAP_FAILED || mkdtemp(world.mount) == NULL)

@@ -24,6 +24,7 @@
 
 #include "fs/io/mount/guard.h"
 #include "fs/io/os/mounts.h"
+#include "tests/lib/privileges.h"
 #include "tests/lib/tap.h"
 
 #define NOBODY 65534
@@ -613,7 +614,7 @@ static int run(void)
     char directory[PATH_MAX];
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (tap_skips_without_root("the guard"))
+    if (skips_without_fuse("the guard"))
         return tap_done();
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
         tap_ok(false, "the test gets a mount namespace of its own: %s", strerror(errno));

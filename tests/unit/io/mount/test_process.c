@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "fs/io/mount/process.h"
+#include "tests/lib/privileges.h"
 #include "tests/lib/tap.h"
 
 #define NOBODY 65534
@@ -697,7 +698,7 @@ int __wrap_sys_pidfd_open(pid_t pid, unsigned flags)
 
 static void test_cache_reuse(void)
 {
-    if (tap_skips_without_root("the reuse of process ids"))
+    if (skips_without_namespaces("the reuse of process ids"))
         return;
     tap_equal(in_pid_namespace(reuses_number), 0,
               "the cache notices a reused thread or process id");
@@ -785,7 +786,7 @@ static void test_namespaces(void)
     tap_equal(namespace_of(&cache, (uint32_t)getpid()), 1,
               "the test's own pid namespace is known by process 1");
     tap_equal(namespace_of(&cache, 0), 0, "the pid namespace of pid 0 is unknown");
-    if (tap_skips_without_root("other pid namespaces"))
+    if (skips_without_namespaces("other pid namespaces"))
         return;
     for (int round = 0; round < 6; round++) {
         kernel_is_old = round >= 3;

@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "fs/io/os/mounts.h"
+#include "tests/lib/privileges.h"
 #include "tests/lib/tap.h"
 
 static const char text[] =
@@ -312,6 +313,8 @@ static void test_dead(void)
     char options[100];
     struct stat status;
 
+    if (skips_without_fuse("a dead mount"))
+        return;
     mkdir(in_base("dead"), 0755);
     int device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
     if (!tap_ok(device >= 0, "/dev/fuse opens"))
@@ -340,7 +343,7 @@ static int run(void)
     test_parse();
     test_cut();
     test_long_names();
-    if (tap_skips_without_root("real mounts"))
+    if (skips_without_namespaces("real mounts"))
         return tap_done();
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
         tap_ok(false, "the test gets a mount namespace of its own: %s", strerror(errno));

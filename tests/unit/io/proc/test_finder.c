@@ -29,6 +29,7 @@
 #include "fs/io/os/clock.h"
 #include "fs/io/proc/ability.h"
 #include "fs/io/proc/finder.h"
+#include "tests/lib/privileges.h"
 #include "tests/lib/tap.h"
 
 enum { HOLDER, OTHER, ROWS, USER = 4001, STRANGER = 4002, TIMEOUT_MS = 30000 };
@@ -1151,10 +1152,13 @@ static void descend(void)
 
 int main(void)
 {
-    if (unshare(CLONE_NEWPID | CLONE_NEWNS) != 0) {
-        tap_ok(true, "# SKIP only root can make a pid namespace");
+    if (skips_without_namespaces("the search for holders"))
+        return tap_done();
+    if (!ability_sees_all() || !ability_has_call(SYS_kcmp)) {
+        tap_ok(true, "# SKIP testing the search for holders needs CAP_SYS_PTRACE and kcmp(2)");
         return tap_done();
     }
+    must(unshare(CLONE_NEWPID | CLONE_NEWNS) == 0);
     descend();
     must(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0 &&
          mount("proc", "/proc", "proc", 0, NULL) == 0 &&
