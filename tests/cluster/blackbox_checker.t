@@ -244,4 +244,4 @@ def test():
     test_giving_up()
 
 
-t.main(test)
+t.main_without_daemons(test)

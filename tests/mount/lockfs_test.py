@@ -1173,6 +1173,13 @@ def for_all_users(program):
     return copy
 
 
+def main_without_daemons(body):
+    """Like main(), for a test that only computes. `make check` runs such a test even where it cannot mount."""
+    body()
+    print("1..%d" % _count, flush=True)
+    sys.exit(1 if _failed else 0)
+
+
 def main(body, limit_s=240, old=0):
     """
     Runs the test `body`, which calls ok() and its like. The last call of a script. `old` is the
