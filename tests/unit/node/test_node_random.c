@@ -269,6 +269,20 @@ static void told(struct file *file, uint64_t floor)
         token_reported = token;
 }
 
+/* Nobody but `self` can hold what this file would compete for. */
+static bool nobody_can_hold(int dir, int name, int self)
+{
+    struct file wanted = {.dir = dir, .name = name};
+    for (int i = 0; i < FILES; i++)
+        if (i != self && files[i].used && files[i].asked && one_resource(&files[i], &wanted))
+            return false;
+    /* What was sent before and is still on its way. */
+    for (uint32_t slot = 1; slot < SLOTS; slot++)
+        if (slots[slot].used && slots[slot].op == NODE_OP_CREATE && slots[slot].dir == dir)
+            return false;
+    return true;
+}
+
 /* Answers */
 
 static void answered_create(struct asked *asked, const struct node_reply *reply, int error)
@@ -317,7 +331,9 @@ static void answered_flock(struct asked *asked, int error)
         seen[SEEN_EWOULDBLOCK]++;
         if (asked->wait)
             fail("EWOULDBLOCK for who waits");
-        if (asked->free)
+        /* If the handle's claim was unlinked meanwhile, a later caller may have taken the lock. */
+        if (asked->free &&
+            (!file->endangered || nobody_can_hold(file->dir, file->name, asked->file)))
             fail("EWOULDBLOCK where nobody can hold");
     }
     if (error)
@@ -451,20 +467,6 @@ static void ask(uint32_t slot, const struct asked *asked, struct node_request re
     fixture_request(run.fixture, request, slot, asked->pid);
     charge();
     collect();
-}
-
-/* Nobody but `self` can hold what this file would compete for. */
-static bool nobody_can_hold(int dir, int name, int self)
-{
-    struct file wanted = {.dir = dir, .name = name};
-    for (int i = 0; i < FILES; i++)
-        if (i != self && files[i].used && files[i].asked && one_resource(&files[i], &wanted))
-            return false;
-    /* What was sent before and is still on its way. */
-    for (uint32_t slot = 1; slot < SLOTS; slot++)
-        if (slots[slot].used && slots[slot].op == NODE_OP_CREATE && slots[slot].dir == dir)
-            return false;
-    return true;
 }
 
 static const char *const names[NAMES] = {"one", "two"};
