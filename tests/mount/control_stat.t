@@ -94,6 +94,7 @@ def times(node):
         with open(lock + "/x") as claim:
             before = os.fstat(claim.fileno()).st_mtime_ns
             time.sleep(0.01)
+            t.cat(lock + "/x")  # a second reader must not disturb the first
             return os.fstat(claim.fileno()).st_mtime_ns == before
 
     t.ok(t.comes_true(stands_still), "the mtime of a claim does not change while the file is copied")

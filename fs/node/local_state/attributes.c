@@ -80,7 +80,7 @@ static int64_t locked_ms(const struct requests *requests, uint64_t lock, struct 
 /* The mtime of an O_EXCL claim is the current time, so that no program considers the lock stale
  * (rule A3). It stands still for up to a second while a reader has the file open, because GNU tar
  * 1.35 fails if the mtime changes while it copies a file. */
-static int64_t claim_mtime_ms(const struct requests *requests, const struct kernel_inode *file)
+int64_t local__claim_mtime_ms(const struct requests *requests, const struct kernel_inode *file)
 {
     const int64_t now_ms = requests->step->own_wall_ms;
     const bool is_being_read =
@@ -137,7 +137,7 @@ static int file_attr(const struct requests *requests, const struct kernel_inode 
     if (!file.create_token) {
         ret_attr->mtime_ms = ret_attr->ctime_ms = locked_ms(requests, lock.id, name);
     } else {
-        ret_attr->mtime_ms = claim_mtime_ms(requests, known);
+        ret_attr->mtime_ms = local__claim_mtime_ms(requests, known);
         ret_attr->ctime_ms = file.stamp_ms;
         ret_attr->mode = file.mode;
         ret_attr->uid = file.uid;
@@ -277,7 +277,7 @@ static struct node_attr lock_attr(const struct requests *requests, const struct 
     if (lock->mtime_ns != LOCK_MTIME_IS_STAMP) {
         attr.mtime_ms = lock->mtime_ns / 1000000;
         attr.set_mtime_ns = lock->mtime_ns;
-    } else if (local__lock_may_change(requests, lock)) {
+    } else if (local__lock_is_addressed(requests, lock)) {
         show_present(requests, &attr);
     }
     return attr;

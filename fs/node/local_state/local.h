@@ -131,6 +131,8 @@ bool local__counts_as_busy(const struct requests *requests, const struct lock_vi
 bool local__may_show_present(const struct requests *requests, uint64_t id);
 /* For how much longer the attributes of a lock may be served without a linearizable read. */
 uint32_t local__lock_attr_valid_ms(const struct requests *requests);
+/* Returns the mtime that a file with an O_EXCL claim shows now. */
+int64_t local__claim_mtime_ms(const struct requests *requests, const struct kernel_inode *file);
 /* Whether the owner, group and mode of a lock give the caller this right to the files in it. */
 bool local__has_right(const struct lock_view *lock, const struct node_request *request,
                       enum node_right right);
@@ -345,6 +347,8 @@ bool local__mark_up_to(struct requests *requests, uint64_t index);
 bool local__lock_may_change(const struct requests *requests, const struct lock_view *lock);
 bool local__name_may_change(const struct requests *requests, uint64_t lock, struct span name);
 bool local__files_may_change(const struct requests *requests);
+/* Like local__lock_may_change(), but ignores what entries for other locks may do to its waiters. */
+bool local__lock_is_addressed(const struct requests *requests, const struct lock_view *lock);
 /* Whether an unapplied log entry may change the ordinary file or directory `id`, one of its names,
  * or, for a directory, one of its entries. Only the log entries that local__mark_up_to() has
  * examined are considered. */

@@ -81,7 +81,7 @@ struct kernel_inode {
     uint64_t claim;
     bool is_file;
     /* For a file: when it was first looked up or opened on this node. If it has an O_EXCL claim,
-     * each open updates this time. */
+     * this is the mtime that it showed when it was last opened. */
     int64_t stamp_ms;
     bool is_cached;   /* the kernel may have cached the name although nobody holds it */
     uint32_t opens;   /* for a file or a directory: handles that the kernel has not closed */

@@ -140,12 +140,17 @@ bool local__mark_up_to(struct requests *requests, uint64_t index)
 
 /* Queries */
 
+bool local__lock_is_addressed(const struct requests *requests, const struct lock_view *lock)
+{
+    return is_marked(requests, place_of_lock(lock->id));
+}
+
 bool local__lock_may_change(const struct requests *requests, const struct lock_view *lock)
 {
     /* If the lock has waiters, assume that any unapplied entry may change it. A request for a
      * different lock can make deadlock handling move one of those waiters to the front
      * (fs/state/locks/deadlock.c). */
-    return is_marked(requests, place_of_lock(lock->id)) ||
+    return local__lock_is_addressed(requests, lock) ||
            (lock->waiters_count && is_unapplied(requests, requests->in_flight.marked));
 }
 

@@ -154,7 +154,7 @@ int operations__open(struct requests *requests, const struct node_request *reque
         return -ENOLCK;
     local__note_cached_open(requests, file);
     if (file->claim)
-        file->stamp_ms = requests->step->own_wall_ms;
+        file->stamp_ms = local__claim_mtime_ms(requests, file);
     if (file->is_file) {
         handle->is_writable = request->open.write;
         local__handle_set_file(requests, handle, tree_slot(request->inode));

@@ -18,12 +18,14 @@ static bool is_top_settled(const struct requests *requests, uint64_t id)
 /* Whether no unapplied entry can change the attributes that a lock directory shows. Unapplied
  * claims usually do not matter: they affect only the mtime, for which local__attr() then shows the
  * current time. They do matter if mkdir or utimens has set the mtime, because a program that locks
- * with mkdir concludes from any other mtime that it has lost the lock. */
+ * with mkdir concludes from any other mtime that it has lost the lock. Nor may claims in other
+ * locks move the mtime, or tar(1) would fail on a lock that merely has a waiter. */
 static bool are_attributes_settled(const struct requests *requests, const struct lock_view *lock)
 {
     if (lock->release == RELEASE_NEVER)
         return lock->id == LOCK_TABLE_ROOT || is_top_settled(requests, lock->id);
-    return lock->mtime_ns == LOCK_MTIME_IS_STAMP || !local__lock_may_change(requests, lock);
+    return (lock->mtime_ns == LOCK_MTIME_IS_STAMP && local__lock_is_addressed(requests, lock)) ||
+           !local__lock_may_change(requests, lock);
 }
 
 static bool is_lock_settled(const struct requests *requests, const struct lock_view *lock)

@@ -342,6 +342,25 @@ static void test_grant_to_waiter_in_flight(void)
     end_scene(&scene, "free", 0);
 }
 
+/* tar(1) fails if the mtime of a directory changes while it is read. */
+static void test_steady_time_with_waiter(void)
+{
+    struct scene scene = begin_scene("1\n");
+    struct nodes *nodes = scene.nodes;
+    struct nodes_file unrelated;
+    nodes_mkdir(nodes, A, "unrelated");
+    nodes_ask_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, true, HOLDER + 10);
+    keep_commits_from_leaseholder(&scene);
+    const int64_t before_ms = nodes_reply(nodes, N, ask_stat(&scene, scene.lock))->attr.mtime_ms;
+    nodes_claim(nodes, A, "unrelated", "x", HOLDER + 11, &unrelated);
+    const uint32_t slot = nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "l");
+    nodes_let_go_all(nodes);
+    nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS);
+    tap_equal(nodes_reply(nodes, N, slot)->attr.mtime_ms, before_ms,
+              "a grant elsewhere does not change the mtime of a lock with a waiter");
+    nodes_close(nodes);
+}
+
 /* The table does not show yet which name the release is about. */
 static void test_both_in_flight(void)
 {
@@ -431,6 +450,7 @@ int main(void)
     test_set_mtime_in_flight();
     test_release_in_flight();
     test_grant_to_waiter_in_flight();
+    test_steady_time_with_waiter();
     test_both_in_flight();
     test_other_command_in_flight();
     test_settings_in_flight();
