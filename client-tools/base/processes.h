@@ -7,10 +7,9 @@
 #include <sys/types.h>
 
 /* The process names of the helpers of `lockfs run`. The keeper holds the lock, the signal probe
- * detects signals that were sent to the whole process group, and the checker runs --check. `pkill
- * lockfs` must miss the probe, or its signal would seem to have reached the command too. */
+ * detects signals that were sent to the whole process group, and the checker runs --check. */
 #define KEEPER_NAME  "lockfs-keeper"
-#define PROBE_NAME   "signal-probe"
+#define PROBE_NAME   "lockfs-probe"
 #define CHECKER_NAME "lockfs-check"
 
 /* Points the arguments of main() at copies, so that process_set_title() can overwrite the

@@ -58,7 +58,7 @@ enum signal_reach {
     REACHED_KEEPER,
     REACHED_RUN,
     REACHED_GROUP, /* the process group of `run` */
-    REACHED_ALL,   /* that group and the keeper, and so presumably every process */
+    REACHED_ALL,   /* that group, the sentinel and the keeper, and so presumably every process */
 };
 
 enum signal_target {
@@ -71,7 +71,8 @@ enum signal_target {
 struct keeper_signal {
     int number; /* the signal; SIGKILL is repeated until no process is left */
     enum signal_reach reach;
-    pid_t sender; /* who has sent it to `run` */
+    pid_t sender;          /* who has sent it to `run` */
+    bool reached_sentinel; /* see signal_probe.h */
     enum signal_target target;
     bool continues; /* also send SIGCONT, so that stopped processes handle the signal */
 };

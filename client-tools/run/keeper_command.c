@@ -131,9 +131,11 @@ void keeper__signal(struct watch *watch, struct keeper_signal signal)
     }
     if (signal.reach == REACHED_KEEPER && sender < 0)
         return; /* the previous order has covered this signal */
-    /* Different senders suggest `pkill -P $pid; kill $pid`, which misses CMD. */
+    /* Unless one sender has reached the sentinel too, it may have picked out the processes of
+     * lockfs. */
     if (signal.reach == REACHED_GROUP && sender >= 0)
-        signal.reach = sender == signal.sender ? REACHED_ALL : REACHED_RUN;
+        signal.reach =
+            signal.reached_sentinel && sender == signal.sender ? REACHED_ALL : REACHED_RUN;
     if (signal.target == TARGET_MAIN && signal_stops_service(signal.number) &&
         watch->progress == COMMAND_ENDED)
         replace(&daemons, descendants_find(is_not_child));

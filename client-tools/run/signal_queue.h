@@ -8,8 +8,8 @@
  *   `run`, the keeper, or both          It was sent to lockfs, and is forwarded.
  *   `run` and the signal probe          It was sent to the process group, and is forwarded only to
  *                                       processes outside that group.
- *   `run`, the probe and the keeper     If the sender is the same, it was sent to every
- *                                       process, and is not forwarded.
+ *   `run`, the probe and the keeper     If the sender is the same, and the probe's sentinel has it
+ *                                       too, it was sent to every process, and is not forwarded.
  *
  * The signals that the keeper sends when the lock is lost do not pass through here.
  */
@@ -22,7 +22,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* How long a supervisor may take to signal `run` and both of its helpers. */
+/* How long a supervisor may take to signal `run` and all of its helpers. */
 #define SIGNAL_DELAY_MS 100
 
 struct queued_signal {
@@ -30,6 +30,7 @@ struct queued_signal {
     int64_t due_ms;
     pid_t sender; /* who has sent it to `run` */
     bool is_from_outer_run;
+    bool is_for_command; /* it arrived before the command had exited */
     bool reached_run;
     bool reached_keeper;
     bool ends_rest; /* `run` itself wants it sent to what a service's main process has left */

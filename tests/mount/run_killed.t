@@ -153,7 +153,7 @@ def terminated_by_name(node):
     """If the signal probe got the signal too, `lockfs run` would assume that the child already has it."""
     for form in FORMS:
         job = Job(node, form, script=SCRIPT.replace('trap "" TERM; ', ""))
-        t.wait_until(lambda: len(pgrep("-s", str(job.run.pid), "signal-probe")) == 1 + (form == "a nested run"))
+        t.wait_until(lambda: len(pgrep("-s", str(job.run.pid), "lockfs-probe")) == 1 + (form == "a nested run"))
         for pid in reversed(pgrep("-f", job.name)):
             t.outcome(os.kill, pid, signal.SIGTERM)
         t.same(job.next_holders("--timeout", "20"), {1}, form + ": SIGTERM by the script's name ends the child, and frees the lock")

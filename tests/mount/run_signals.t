@@ -6,7 +6,7 @@ import os
 import subprocess
 import sys
 import time
-from signal import SIGALRM, SIGCONT, SIGRTMAX, SIGTERM, SIGUSR1, SIGWINCH
+from signal import SIGABRT, SIGALRM, SIGCONT, SIGKILL, SIGRTMAX, SIGTERM, SIGUSR1, SIGWINCH
 
 import lockfs_test as t
 
@@ -32,7 +32,8 @@ def children(pid):
 
 
 def send(*pids, number=SIGTERM):
-    """Returns whether the machine was fast enough for lockfs to take the signals as one."""
+    """Returns whether the machine was fast enough for lockfs to take the signals as one. A PID may be given by a function."""
+    pids = [pid() if callable(pid) else pid for pid in pids]
     began_s = time.monotonic()
     for pid in pids:
         os.kill(pid, number)
@@ -50,10 +51,14 @@ class Service:
         self.main, self.worker = (t.wait_until(lambda: self.notes(name))[0] for name in ("main", "worker"))
         self.run = self.process.pid
         self.keeper, self.probe = children(self.run)[:2]
-        self.all = self.run, self.keeper, self.probe, self.main, self.worker
+        self.all = self.run, self.keeper, self.probe, self.sentinel, self.main, self.worker
         if wrapper == FORKS:
             t.wait_until(lambda: self.main in children(self.keeper))
         self.forget()
+
+    def sentinel(self):
+        """The probe replaces its child after each signal."""
+        return t.wait_until(lambda: len(pids := children(self.probe)) == 1 and pids[0])
 
     def notes(self, name):
         return [int(word) for word in t.cat(self.path + name).split()] if os.path.exists(self.path + name) else []
@@ -81,11 +86,38 @@ class Service:
         return self.process.wait(60 * t.SLOW)
 
 
+def helpers_only(node):
+    s = Service(node)
+    each = [[SIGTERM], [SIGTERM]]
+    t.same(s.after(s.run, *children(s.run)), each, "a signal to `run` and its children arrives once")
+    family = [s.run, *children(s.run), *children(s.probe)]
+    by_file = [pid for pid in family if os.path.realpath("/proc/%d/exe" % pid) == os.path.realpath(LOCKFS)]
+    t.same(s.after(*by_file), each, "a signal to all that execute lockfs arrives once")
+    s.after(*s.all)
+    t.same(s.after(s.run, s.keeper, s.probe), each, "an earlier signal to every process does not hide one to lockfs")
+    os.kill(s.sentinel(), SIGKILL)
+    t.same(s.after(s.run, s.keeper, s.probe), each, "a signal to lockfs arrives if there is no sentinel")
+    s.end()
+
+
+def late(node):
+    def status(options, number):
+        with subprocess.Popen([LOCKFS, "run", *options, node.path("late%d" % next(serial)), "-c", "ulimit -c 0; sleep 1000 & echo; read x"],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as process:
+            process.stdout.readline()
+            send(process.pid, number=number)
+            t.outcome(process.stdin.write, b"\n")
+            return process.wait()
+    for options, number in (((), SIGUSR1), (("--wait-all",), SIGABRT), (("--once-per", "day"), SIGUSR1), (("--standby", "--wait-all"), SIGABRT)):
+        t.same(status(options, number), -number,
+               "`%s` fails if the command exits while %s is held back, and leaves a worker" % (" ".join(("run", *options)), number.name))
+
+
 def once(node):
     s = Service(node)
     each = [[SIGTERM], [SIGTERM]]
     for order in itertools.permutations(("run", "keeper", "probe")):
-        t.same(s.after(s.main, *(getattr(s, name) for name in order), s.worker), each,
+        t.same(s.after(s.main, *(getattr(s, name) for name in order), s.sentinel, s.worker), each,
                "a signal to every process arrives once, in the order " + ", ".join(order))
     for number in (SIGUSR1, SIGALRM):
         t.same(s.after(*s.all, number=number), [[number], [number]], number.name + " to every process arrives once")
@@ -152,7 +184,7 @@ def loss(node):
 
 def test():
     node = t.Node().start()
-    for part in (once, cleanup, services, loss):
+    for part in (late, helpers_only, once, cleanup, services, loss):
         part(node)
 
 
