@@ -17,7 +17,7 @@
 #include "client-tools/control/record_lines.h"
 #include "fs/base/reserved_names.h"
 #include "fs/io/os/compat.h"
-#include "fs/io/proc/finder.h"
+#include "fs/io/proc/pause_and_kill.h"
 
 static const struct {
     const char *why;

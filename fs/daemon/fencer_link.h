@@ -1,7 +1,7 @@
 /*
  * The worker's part of fencing, in which the fencer process pauses or kills lock holders whose
  * locks are in doubt. This module maintains the shared table with one "fence" per holder
- * (fs/daemon/fencer/fence_table.h), saves it to the file `holders` on a background thread, and
+ * (fs/daemon/fencer/shared_table.h), saves it to the file `holders` on a background thread, and
  * passes the fencer's reports to the node. Every function that takes a struct fencer_link accepts
  * NULL.
  *

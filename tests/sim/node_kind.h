@@ -36,7 +36,7 @@
 #include "fs/wire/peer_codec.h"
 #include "holders.h"
 #include "linear.h"
-#include "restarted_calls.h"
+#include "retried_calls.h"
 #include "root.h"
 #include "sim.h"
 

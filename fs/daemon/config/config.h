@@ -12,7 +12,7 @@
 #include "fs/base/exit_codes.h"
 #include "fs/base/version.h"
 #include "fs/io/net/join_token.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "fs/membership/cluster.h"
 #include "fs/wire/command.h"
 #include "user_data.h"

@@ -1,6 +1,6 @@
 /*
  * The file `holders` in the data directory is a copy of the shared-memory table that records this
- * node's lock holders (fence_table.h). A starting daemon reads it if all processes of the previous
+ * node's lock holders (shared_table.h). A starting daemon reads it if all processes of the previous
  * daemon have exited, and the table is therefore gone.
  *
  * The file is never synced, because nothing in it matters after a reboot. No process is left to
@@ -13,7 +13,7 @@
 #ifndef FS_DAEMON_FENCER_FENCE_FILE_H
 #define FS_DAEMON_FENCER_FENCE_FILE_H
 
-#include "fence_table.h"
+#include "shared_table.h"
 
 /* What the writer remembers, so that it writes only the rows that have changed. */
 struct fence_file {

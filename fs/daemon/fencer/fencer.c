@@ -1,8 +1,8 @@
 /*
  * The fencer process. In each round it reads the shared table of fences, one for each lock holder,
- * and computes a verdict for each: run, prepare, pause or kill. The finder (fs/io/proc/finder.h)
- * applies the verdicts to the holders' process trees, and the outcomes are written back to the
- * table.
+ * and computes a verdict for each: run, prepare, pause or kill. The finder
+ * (fs/io/proc/pause_and_kill.h) applies the verdicts to the holders' process trees, and the
+ * outcomes are written back to the table.
  */
 #include "fencer.h"
 
@@ -23,7 +23,7 @@
 #include "fs/io/os/compat.h"
 #include "fs/io/os/service.h"
 #include "fs/io/proc/ability.h"
-#include "fs/io/proc/finder.h"
+#include "fs/io/proc/pause_and_kill.h"
 
 /* Each round reads all rows, so the interval between rounds grows by 1 ms for every ROWS_PER_MS
  * rows, up to LIMIT_FINDER_WATCH_MS. A round is always due when a lease changes a verdict. */

@@ -14,7 +14,7 @@
 #include "fs/io/mount/process.h"
 #include "fs/io/os/child.h"
 #include "fs/io/os/clock.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 
 void fencer_watch_start(struct fencer_watch *watch)
 {

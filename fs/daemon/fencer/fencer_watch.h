@@ -8,7 +8,7 @@
 
 #include <sys/types.h>
 
-#include "fence_table.h"
+#include "shared_table.h"
 
 struct fencer_watch {
     struct fence_table *table; /* NULL if fencing is unavailable */

@@ -14,7 +14,7 @@
 
 #include "fs/base/limits.h"
 #include "fs/io/mount/process.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 
 /* The signal with which the daemon answers the reloader. Processes ignore SIGURG by default, so it
  * is harmless if the reloader's PID has been reused. */

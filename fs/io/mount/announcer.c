@@ -21,8 +21,8 @@
 #include "fs/io/os/child.h"
 #include "fs/io/os/clock.h"
 #include "fs/io/os/compat.h"
+#include "fs/io/os/logging.h"
 #include "fs/io/os/mounts.h"
-#include "fs/io/os/report.h"
 #include "fs/io/os/service.h"
 
 /* Code that runs in the worker */

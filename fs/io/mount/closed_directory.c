@@ -25,10 +25,10 @@
 
 #include "fs/base/defaults.h"
 #include "fs/io/os/compat.h"
+#include "fs/io/os/logging.h"
 #include "fs/io/os/machine.h"
 #include "fs/io/os/mounts.h"
 #include "fs/io/os/privilege.h"
-#include "fs/io/os/report.h"
 #include "fuse_internal.h"
 
 /* How long to wait for another lockfsd that is mounting in the same parent directory. The timeout

@@ -26,8 +26,8 @@
 
 #include "fs/io/os/child.h"
 #include "fs/io/os/compat.h"
+#include "fs/io/os/logging.h"
 #include "fs/io/os/privilege.h"
-#include "fs/io/os/report.h"
 #include "fuse_internal.h"
 
 enum { TICK_MS = 100 };

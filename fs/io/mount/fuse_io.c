@@ -21,8 +21,8 @@
 #include "closed_directory.h"
 #include "fs/io/os/compat.h"
 #include "fs/io/os/lazy_memory.h"
+#include "fs/io/os/logging.h"
 #include "fs/io/os/mounts.h"
-#include "fs/io/os/report.h"
 #include "fuse_internal.h"
 #include "guard.h"
 

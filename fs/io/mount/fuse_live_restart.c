@@ -20,7 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "fuse_internal.h"
 
 static_assert((int)SHARED_REQUEST_BYTES >= FUSE_IO_WRITE_BYTES + 4096, "the longest write fits");

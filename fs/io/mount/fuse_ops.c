@@ -17,7 +17,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "fs/lockfs.h"
 #include "program_names.h"
 

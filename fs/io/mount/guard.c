@@ -25,9 +25,9 @@
 #include "closed_directory.h"
 #include "dead_mount.h"
 #include "fs/io/os/compat.h"
+#include "fs/io/os/logging.h"
 #include "fs/io/os/mounts.h"
 #include "fs/io/os/privilege.h"
-#include "fs/io/os/report.h"
 
 /* If an existing lockfs mount does not answer in this time, its daemon is assumed to be alive but
  * stuck. */

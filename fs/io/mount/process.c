@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "fs/io/os/compat.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 
 /* NS_GET_TGID_FROM_PIDNS, which linux/nsfs.h defines only since Linux 6.11. */
 #define GET_TGID_FROM_PIDNS _IOR(NSIO, 0x7, int)

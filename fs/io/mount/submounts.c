@@ -22,9 +22,9 @@
 #include "fs/base/hash.h"
 #include "fs/io/os/background.h"
 #include "fs/io/os/compat.h"
+#include "fs/io/os/logging.h"
 #include "fs/io/os/mountinfo.h"
 #include "fs/io/os/privilege.h"
-#include "fs/io/os/report.h"
 #include "fs/io/proc/ability.h"
 #include "fs/io/proc/proc.h"
 

@@ -15,7 +15,7 @@
 
 #include "fs/base/limits.h"
 #include "fs/io/os/background.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "listener.h"
 
 /* The result of one lookup. The resolver thread sends it to the event loop over a socket, so that

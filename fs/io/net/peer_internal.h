@@ -13,7 +13,7 @@
 #include <net/if.h>
 #include <netinet/in.h>
 
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "fs/wire/format.h"
 #include "peer.h"
 

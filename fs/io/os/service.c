@@ -7,8 +7,8 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "logging.h"
 #include "notify.h"
-#include "report.h"
 
 /* The number of the first descriptor that systemd passes to a service; see sd_listen_fds(3). */
 enum { FIRST_PASSED = 3 };

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "disk_format.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 
 static const char magic[8] = {'l', 'o', 'c', 'k', 'f', 's', '\n', 'S'};
 

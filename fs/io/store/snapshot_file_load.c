@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "fs/io/os/array.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "snapshot_file_internal.h"
 
 /* The kinds of snapshot files, which differ in their suffix. */

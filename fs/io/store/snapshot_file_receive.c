@@ -14,7 +14,7 @@
 #include <sys/param.h>
 
 #include "fs/io/os/lazy_memory.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "snapshot_file_internal.h"
 
 struct snapshot_file__path snapshot_file__unfinished_path(const struct snapshot_writer *writer)

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "wal_internal.h"
 
 enum {

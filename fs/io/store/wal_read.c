@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "fs/base/sorted.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 
 /* An entry is still valid unless the log was later truncated at or below its index. It is enough to
  * check the first truncation in `cuts` that follows the record, because later truncations have

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "fs/io/os/array.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 
 struct recovery {
     struct wal *wal;

@@ -39,8 +39,8 @@ static bool has_unfinished_unlink(const struct requests *requests, uint64_t ino)
 }
 
 /* A directory also counts as busy while a restarted unlink(2) of a file in it has yet to return
- * (see restart_records.c). Otherwise another thread could create the name again, and inotify(7)
- * would report the creation before the removal. */
+ * (see retried_call_records.c). Otherwise another thread could create the name again, and
+ * inotify(7) would report the creation before the removal. */
 bool local__is_busy_directory(const struct requests *requests, uint64_t ino)
 {
     const struct directory_use *use = recent_get(&requests->restarts.directories, ino);

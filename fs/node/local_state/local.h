@@ -77,7 +77,7 @@ bool local__collect_if_queued(struct requests *requests, const struct node_reque
 /* Tells the session whether the commands that it has collected should go on waiting. */
 void local__collecting_tick(struct requests *requests);
 
-/* restart_records.c */
+/* retried_call_records.c */
 /* If the request creates or removes a lockfile in a contended directory, and its system call can be
  * restarted, saves the command for the second attempt and returns true. The request must then fail
  * with ESTALE, which makes the kernel restart the call. */

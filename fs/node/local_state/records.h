@@ -336,7 +336,7 @@ enum restart_state {
 
 /* An open(2) or unlink(2) of a lockfile that the node has made the kernel restart. The second
  * attempt can wait for the commit without holding the kernel's lock on the directory.
- * fs/node/operations/restarted_calls.c describes the steps. */
+ * fs/node/operations/retried_calls.c describes the steps. */
 struct restarted_call {
     struct recent recent; /* the key is the calling thread */
     enum restart_state state;

@@ -60,7 +60,7 @@ operation_on_ordinary operations__rename_ordinary;
 operation_on_ordinary operations__readdir_ordinary;
 bool operations__is_closed_or_lost(const struct requests *requests, uint64_t number);
 
-/* restarted_calls.c */
+/* retried_calls.c */
 /* If a request belongs to the second attempt of a restarted call, serves it and returns true. */
 bool operations__serve_restarted(struct requests *requests, const struct node_request *request);
 /* Whether a request is the second CREATE of a restarted call whose lockfile has already been

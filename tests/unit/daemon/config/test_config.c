@@ -1,6 +1,6 @@
 /*
  * Tests the daemon's command line and configuration files (fs/daemon/config/config.c), and its log
- * messages (fs/io/os/report.c).
+ * messages (fs/io/os/logging.c).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "fs/daemon/config/config.h"
-#include "fs/io/os/report.h"
+#include "fs/io/os/logging.h"
 #include "tests/lib/tap.h"
 
 #define NOBODY        65534

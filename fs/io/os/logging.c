@@ -2,7 +2,7 @@
  * Formats and escapes log messages, and writes them to stderr or syslog. Each destination is an
  * "outlet" with its own queue and thread, so that logging never blocks the caller.
  */
-#include "report.h"
+#include "logging.h"
 
 #include <assert.h>
 #include <errno.h>

@@ -2,8 +2,8 @@
  * Simulates how the kernel retries open(2) with O_EXCL, or unlink(2), after the filesystem has
  * answered ESTALE.
  */
-#ifndef TESTS_SIM_RESTARTED_CALLS_H
-#define TESTS_SIM_RESTARTED_CALLS_H
+#ifndef TESTS_SIM_RETRIED_CALLS_H
+#define TESTS_SIM_RETRIED_CALLS_H
 
 #include "fs/node/node.h"
 #include "sim.h"

@@ -28,7 +28,7 @@
 
 #include "fs/io/os/clock.h"
 #include "fs/io/proc/ability.h"
-#include "fs/io/proc/finder.h"
+#include "fs/io/proc/pause_and_kill.h"
 #include "tests/lib/privileges.h"
 #include "tests/lib/tap.h"
 

@@ -8,7 +8,7 @@
  * only when its members have been read again after they had stopped, and a decision on those facts
  * has added nobody.
  */
-#include "finder.h"
+#include "pause_and_kill.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -7,7 +7,8 @@
  * request that holds no lock:
  *
  * 1. CREATE or UNLINK. The node only prepares the command, and replies with ESTALE. The kernel
- *    unlocks the directory and restarts the system call (fs/node/local_state/restart_records.c).
+ *    unlocks the directory and restarts the system call
+ * (fs/node/local_state/retried_call_records.c).
  * 2. GETATTR, with which the kernel checks the caller's permission to search the directory. The
  *    node proposes the command, and replies when it is applied. If the command fails, so does the
  *    GETATTR, and the system call returns that error.

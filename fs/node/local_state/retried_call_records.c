@@ -3,7 +3,7 @@
  *
  * The kernel locks a directory while a CREATE or UNLINK in it is unanswered. In a busy directory
  * the node therefore replies with ESTALE, and waits for the commit during the second attempt's
- * GETATTR, which holds no lock. fs/node/operations/restarted_calls.c serves that second attempt.
+ * GETATTR, which holds no lock. fs/node/operations/retried_calls.c serves that second attempt.
  */
 #include <assert.h>
 #include <errno.h>

@@ -12,8 +12,8 @@
  * previous value stays valid. Processes of different lockfs versions share the table, so its layout
  * must never change. fence_file.h saves a copy to disk.
  */
-#ifndef FS_DAEMON_FENCER_FENCE_TABLE_H
-#define FS_DAEMON_FENCER_FENCE_TABLE_H
+#ifndef FS_DAEMON_FENCER_SHARED_TABLE_H
+#define FS_DAEMON_FENCER_SHARED_TABLE_H
 
 #include <limits.h>
 #include <stdatomic.h>

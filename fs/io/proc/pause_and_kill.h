@@ -10,8 +10,8 @@
  * All calls must come from the same thread. That thread becomes the ptrace(2) tracer of the paused
  * processes, and the kernel kills them if it exits.
  */
-#ifndef FS_IO_PROC_FINDER_H
-#define FS_IO_PROC_FINDER_H
+#ifndef FS_IO_PROC_PAUSE_AND_KILL_H
+#define FS_IO_PROC_PAUSE_AND_KILL_H
 
 #include "decide.h"
 #include "proc.h"

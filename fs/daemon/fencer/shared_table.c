@@ -2,7 +2,7 @@
  * Lock-free access to the shared-memory table of lock holders. Each value is double-buffered and
  * has a version counter, so that readers get a consistent copy even if a writer dies.
  */
-#include "fence_table.h"
+#include "shared_table.h"
 
 #include <assert.h>
 #include <string.h>

@@ -9,8 +9,8 @@
  * log line, control characters, invalid UTF-8, line breaks and characters that change the text
  * direction are escaped as \xNN, and a backslash as \\.
  */
-#ifndef FS_IO_OS_REPORT_H
-#define FS_IO_OS_REPORT_H
+#ifndef FS_IO_OS_LOGGING_H
+#define FS_IO_OS_LOGGING_H
 
 #include <stddef.h>
 
