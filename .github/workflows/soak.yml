@@ -16,5 +16,5 @@ jobs:
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
       - uses: actions/checkout@v4
-      - run: tests/install_packages build check
+      - run: packaging/install_packages build check
       - run: make -j"$(nproc)" soak

@@ -32,12 +32,12 @@ USER = "--reuid=65534 --regid=65534 --clear-groups "
 
 def make_tree():
     os.chdir(t.base())
-    for folder in ("tests", "bin", "fuse3", "tmp"):
+    for folder in ("tests", "packaging", "examples", "bin", "fuse3", "tmp"):
         os.mkdir(folder)
     os.chmod("tmp", 0o1777)
-    for name in ("Makefile", "tests/tests.mk", "tests/long_tests", "tests/can_mount", "tests/check"):
+    for name in ("Makefile", "tests/tests.mk", "tests/long_tests", "packaging/can_mount", "tests/check"):
         shutil.copy(t.REPOSITORY + "/" + name, name)
-    for name, text in (("tests/install_packages", STUB), ("tests/demo", STUB), ("bin/inner-make", INNER_MAKE), ("bin/modprobe", "")):
+    for name, text in (("packaging/install_packages", STUB), ("examples/demo", STUB), ("bin/inner-make", INNER_MAKE), ("bin/modprobe", "")):
         t.put(name, text, t.PLAIN)
         os.chmod(name, 0o755)
     for name in PROGRAMS.split():

@@ -131,7 +131,7 @@ def summary(body):
     """The exit code of .ci/run for one test, and the lines of its output after the last step."""
     tree = Tree(body)
     shutil.copytree(t.REPOSITORY + "/.ci", tree.top + "/.ci")
-    write_program(tree.top + "/tests/install_packages", "#!/bin/sh\n")
+    write_program(tree.top + "/packaging/install_packages", "#!/bin/sh\n")
     write_program(tree.top + "/make", "#!/bin/sh\nexec prove --exec '%s' '%s'\n" % tuple(tree.argv))
     code, _, _ = tree.start(tree.top + "/.ci/run", "long").finish()
     return code, tree.output.rpartition("left behind")[2].splitlines()
