@@ -221,7 +221,7 @@ uint64_t node_inspect_file_of(const struct node *node, uint64_t handle, char *bu
     return inode->lock;
 }
 
-unsigned node_inspect_lessees(const struct node *node)
+unsigned node_inspect_tracked_sessions(const struct node *node)
 {
-    return node->session->leader.lessees_count;
+    return node->session->leader.tracked_count;
 }

@@ -61,7 +61,7 @@ uint64_t node_inspect_kept_back(const struct node *node);
 /* Returns true if a batch of the node's commands is in flight. */
 bool node_inspect_has_batch(const struct node *node);
 /* How many sessions the node tracks as the leader. */
-unsigned node_inspect_lessees(const struct node *node);
+unsigned node_inspect_tracked_sessions(const struct node *node);
 /* Returns the lock id of an open file, and stores the file's name in `buffer`, which must hold
  * LIMIT_NAME_BYTES. */
 uint64_t node_inspect_file_of(const struct node *node, uint64_t handle, char *buffer,

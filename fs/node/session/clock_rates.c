@@ -14,17 +14,18 @@ enum { MINUTE_MS = 60 * 1000, RENEWALS_MIN = 5, PERMILLE_MAX = 999 };
 /* Clock readings above this value are ignored, so that the arithmetic cannot overflow. */
 #define CLOCK_MS_MAX (UINT64_C(1) << 50)
 
-static void report_if_wrong(struct session *session, const struct lessee *lessee)
+static void report_if_wrong(struct session *session, const struct tracked_session *tracked)
 {
-    if (session_clock_is_wrong(session, lessee->node))
+    if (session_clock_is_wrong(session, tracked->node))
         step_notice(session->step, (struct node_notice){.type = NODE_NOTICE_CLOCK,
-                                                        .node = lessee->node,
-                                                        .permille = lessee->clock.permille});
+                                                        .node = tracked->node,
+                                                        .permille = tracked->clock.permille});
 }
 
-void session__compare_clocks(struct session *session, struct lessee *lessee, uint64_t their_ms)
+void session__compare_clocks(struct session *session, struct tracked_session *tracked,
+                             uint64_t their_ms)
 {
-    struct clock_comparison *clock = &lessee->clock;
+    struct clock_comparison *clock = &tracked->clock;
     const uint64_t now_ms = session->step->now_ms;
     const struct clock_reading reading = {now_ms, (int64_t)(their_ms - now_ms)};
     if (their_ms > CLOCK_MS_MAX)
@@ -42,7 +43,7 @@ void session__compare_clocks(struct session *session, struct lessee *lessee, uin
         clock->permille = permille > PERMILLE_MAX    ? PERMILLE_MAX
                           : permille < -PERMILLE_MAX ? -PERMILLE_MAX
                                                      : (int32_t)permille;
-        report_if_wrong(session, lessee);
+        report_if_wrong(session, tracked);
     }
     clock->before = clock->best;
     clock->count = 0;
@@ -50,8 +51,9 @@ void session__compare_clocks(struct session *session, struct lessee *lessee, uin
 
 int32_t session_clock_permille(const struct session *session, uint64_t node)
 {
-    const struct lessee *lessee = session_leads(session) ? session__lessee_of(session, node) : NULL;
-    return lessee ? lessee->clock.permille : 0;
+    const struct tracked_session *tracked =
+        session_leads(session) ? session__find_tracked(session, node) : NULL;
+    return tracked ? tracked->clock.permille : 0;
 }
 
 bool session_clock_is_wrong(const struct session *session, uint64_t node)

@@ -34,14 +34,14 @@ bool session_ask_to_leave(struct session *session)
 
 /* Drops the leader's session records of members that have left, unless they still have claims or
  * lockfiles to expire. */
-static void forget_lessees(struct session *session)
+static void forget_tracked_sessions(struct session *session)
 {
     struct leader *leader = &session->leader;
-    for (uint32_t i = leader->lessees_count; i-- > 0;) {
-        const uint64_t id = leader->lessees[i].node;
+    for (uint32_t i = leader->tracked_count; i-- > 0;) {
+        const uint64_t id = leader->tracked[i].node;
         if (id != session->step->config.id && session_member_has_left(session, id) &&
             !lock_table_held_by(session->table, id).all)
-            leader->lessees[i] = leader->lessees[--leader->lessees_count];
+            leader->tracked[i] = leader->tracked[--leader->tracked_count];
     }
 }
 
@@ -56,7 +56,7 @@ void session__expire_members(struct session *session)
         return;
     leader->ephemeral_ms =
         session->step->now_ms + CHECK_ELECTIONS * (uint64_t)step_election_ms(session->step);
-    forget_lessees(session);
+    forget_tracked_sessions(session);
     while (lock_table_next_member(session->table, record.id, &record)) {
         if (!record.ephemeral || !session__is_away(session, record.id) ||
             !lock_table_member_can_expire(session->table, record.id))

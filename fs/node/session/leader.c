@@ -15,7 +15,7 @@ bool session_take_role_change(struct session *session)
         return false;
     if (leader)
         session->leader.noop = raft_get_last_index(replica_raft(session->replica));
-    session->leader.lessees_count = 0;
+    session->leader.tracked_count = 0;
     session->leader.shared_read_ms = 0;
     session->leader.state = leader ? LEADER_ELECTED : LEADER_NONE;
     return true;
@@ -79,16 +79,16 @@ static void begin_term(struct session *session)
     /* Asks every session to resend the commands that went to an earlier leader, or that arrived
      * before this one was ready. */
     while (lock_table_walk_sessions(session->table, &cursor, &view)) {
-        struct lessee *lessee = session__get_lessee(session, view.node, view.incarnation);
-        if (lessee)
-            session__inherit_age(session, lessee, view.silent_ms);
-        if (!lessee || !view.current || view.ended)
+        struct tracked_session *tracked = session__track(session, view.node, view.incarnation);
+        if (tracked)
+            session__inherit_age(session, tracked, view.silent_ms);
+        if (!tracked || !view.current || view.ended)
             continue;
-        lessee->next_seq = view.seq + 1;
-        lessee->suspect = view.suspect;
+        tracked->next_seq = view.seq + 1;
+        tracked->suspect = view.suspect;
         session->leader.expiry.has_suspects |= view.suspect && view.claims_count;
         if (view.node != session->step->config.id)
-            session__answer(session, lessee, SESSION_WANT, lessee->next_seq, 0);
+            session__answer(session, tracked, SESSION_WANT, tracked->next_seq, 0);
     }
 }
 
@@ -167,9 +167,9 @@ static void note_leave(struct session *session, uint64_t id, bool is_repeated)
     if (!lock_table_member(session->table, id)->learner) {
         session__suspend_member_changes(session);
     } else if (!is_repeated && lock_table_get_session(session->table, id, &view)) {
-        struct lessee *lessee = session__get_lessee(session, id, view.incarnation);
-        if (lessee)
-            lessee->leaves_ms = session->step->now_ms + step_election_ms(session->step);
+        struct tracked_session *tracked = session__track(session, id, view.incarnation);
+        if (tracked)
+            tracked->leaves_ms = session->step->now_ms + step_election_ms(session->step);
     }
 }
 
@@ -267,10 +267,10 @@ static void end_wait_for_room(struct session *session)
         return;
     }
     session->leader.awaits_room = false;
-    for (uint32_t i = 0; i < session->leader.lessees_count; i++) {
-        const struct lessee *lessee = &session->leader.lessees[i];
-        if (lessee->next_seq && session__is_current(session, lessee, &view))
-            session__answer(session, lessee, SESSION_WANT, lessee->next_seq, 0);
+    for (uint32_t i = 0; i < session->leader.tracked_count; i++) {
+        const struct tracked_session *tracked = &session->leader.tracked[i];
+        if (tracked->next_seq && session__is_current(session, tracked, &view))
+            session__answer(session, tracked, SESSION_WANT, tracked->next_seq, 0);
     }
     session__outbox_send(session);
 }

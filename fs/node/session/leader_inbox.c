@@ -12,27 +12,27 @@
 /* Records that a message has arrived from a session. If the session was suspected of being down, a
  * SOUND command clears that before anything else from it is logged (rule C9). Returns false if the
  * log has no room. */
-static bool note_received(struct session *session, struct lessee *lessee)
+static bool note_received(struct session *session, struct tracked_session *tracked)
 {
-    lessee->received_ms = session->step->now_ms;
-    if (!session__reset_age(session, lessee))
+    tracked->received_ms = session->step->now_ms;
+    if (!session__reset_age(session, tracked))
         return false;
-    if (!lessee->suspect)
+    if (!tracked->suspect)
         return true;
-    if (!session__log_about(session, COMMAND_SOUND, lessee, 0))
+    if (!session__log_about(session, COMMAND_SOUND, tracked, 0))
         return false;
-    lessee->suspect = false;
+    tracked->suspect = false;
     return true;
 }
 
-static void request_resend(struct session *session, struct lessee *lessee)
+static void request_resend(struct session *session, struct tracked_session *tracked)
 {
     /* Limit the rate of requests to resend. Every command that arrives after a missing one leads
      * here, but a single request covers them all. */
-    if (lessee->wanted_ms + step_election_ms(session->step) / 4 > session->step->now_ms)
+    if (tracked->wanted_ms + step_election_ms(session->step) / 4 > session->step->now_ms)
         return;
-    lessee->wanted_ms = session->step->now_ms;
-    session__answer(session, lessee, SESSION_WANT, lessee->next_seq, 0);
+    tracked->wanted_ms = session->step->now_ms;
+    session__answer(session, tracked, SESSION_WANT, tracked->next_seq, 0);
 }
 
 /* Logs REFUSED in place of a command that does not fit, so that the sequence has no gap. */
@@ -86,7 +86,7 @@ static bool replaces_running_member(const struct session *session, const struct 
 
 /* Logs the next command of a session, or its refusal. Returns false if it must be sent again. */
 static bool log_command(struct session *session, const struct session_message *message,
-                        struct lessee *lessee, const struct command *command)
+                        struct tracked_session *tracked, const struct command *command)
 {
     const bool starts = message->number == 0;
     const bool is_release = starts || (message->flags & SESSION_IS_RELEASE);
@@ -114,15 +114,15 @@ static bool log_command(struct session *session, const struct session_message *m
         logged = replica_append(session->replica, message->command, growth, urgent) == RAFT_OK;
     else
         logged = !is_release && refuse(session, command, error, urgent);
-    if (logged && !starts && message->number == lessee->next_seq)
-        lessee->next_seq++;
+    if (logged && !starts && message->number == tracked->next_seq)
+        tracked->next_seq++;
     if (logged && starts)
-        lessee->start_index = raft_get_last_index(replica_raft(session->replica));
+        tracked->start_index = raft_get_last_index(replica_raft(session->replica));
     /* Send the new entry to the command's sender at once, which needs it to answer its caller.
      * Allow that node to commit the entry ahead of the leader only if its disk has room, because
      * all reads would then wait for that disk. */
     if (logged && urgent)
-        session__send_commit(session, lessee->node, lessee->has_room);
+        session__send_commit(session, tracked->node, tracked->has_room);
     return logged;
 }
 
@@ -130,7 +130,7 @@ static bool log_command(struct session *session, const struct session_message *m
  * one could make a lockfile seem old (rule C21). A command that adds much to a snapshot does not
  * count as a release, whatever its flags say. */
 static bool log_learners_command(struct session *session, const struct session_message *message,
-                                 struct lessee *lessee, struct command *command)
+                                 struct tracked_session *tracked, struct command *command)
 {
     char buffer[LIMIT_COMMAND_BYTES];
     struct session_message checked = *message;
@@ -140,8 +140,8 @@ static bool log_learners_command(struct session *session, const struct session_m
         checked.flags &= ~(uint64_t)SESSION_IS_RELEASE;
     if (!session__is_in_window(session, message))
         return false;
-    if (session__spares_reserve(session, lessee->node, checked.command.len))
-        return log_command(session, &checked, lessee, command);
+    if (session__spares_reserve(session, tracked->node, checked.command.len))
+        return log_command(session, &checked, tracked, command);
     if (session__request_room(session, 0, 0, false) == -EAGAIN)
         await_room(session);
     return false;
@@ -153,7 +153,7 @@ static bool log_learners_command(struct session *session, const struct session_m
 static void note_restart(struct session *session, const struct command *command)
 {
     struct session_view view;
-    struct lessee *older = session__lessee_of(session, command->node);
+    struct tracked_session *older = session__find_tracked(session, command->node);
     if (older && lock_table_get_session(session->table, command->node, &view) &&
         memcmp(view.boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0) {
         older->restarting_ms = session->step->now_ms;
@@ -164,7 +164,7 @@ static void note_restart(struct session *session, const struct command *command)
 /* Appends a received command to the log if it is valid and next in sequence. Returns true if the
  * command is in the log, whether by this call or an earlier one. */
 static bool take_command(struct session *session, const struct session_message *message,
-                         struct lessee *lessee)
+                         struct tracked_session *tracked)
 {
     struct session_view view;
     struct command command;
@@ -176,14 +176,14 @@ static bool take_command(struct session *session, const struct session_message *
          message->from != session->step->config.id))
         return false;
     if (!starts) {
-        if (!session__is_current(session, lessee, &view))
+        if (!session__is_current(session, tracked, &view))
             return false;
-        if (!lessee->next_seq)
-            lessee->next_seq = view.seq + 1;
-        if (message->number < lessee->next_seq)
+        if (!tracked->next_seq)
+            tracked->next_seq = view.seq + 1;
+        if (message->number < tracked->next_seq)
             return true;
-        if (message->number > lessee->next_seq) {
-            request_resend(session, lessee);
+        if (message->number > tracked->next_seq) {
+            request_resend(session, tracked);
             return false;
         }
     }
@@ -194,30 +194,30 @@ static bool take_command(struct session *session, const struct session_message *
         note_restart(session, &command);
     if (command.type == COMMAND_ACQUIRE || command.type == COMMAND_TEST_LOCK)
         session__expire_wanted(session, &command);
-    return session_trusts(session, lessee->node)
-               ? log_command(session, message, lessee, &command)
-               : log_learners_command(session, message, lessee, &command);
+    return session_trusts(session, tracked->node)
+               ? log_command(session, message, tracked, &command)
+               : log_learners_command(session, message, tracked, &command);
 }
 
 bool session_receive(struct session *session, const struct session_message *message)
 {
-    struct lessee *lessee;
+    struct tracked_session *tracked;
     if (!replica_is_leader(session->replica) || session_member_has_left(session, message->from) ||
-        !(lessee = session__get_lessee(session, message->from, message->incarnation)))
+        !(tracked = session__track(session, message->from, message->incarnation)))
         return false;
-    if (session_leads(session) && !note_received(session, lessee))
+    if (session_leads(session) && !note_received(session, tracked))
         return false;
     switch (message->type) {
     case SESSION_RENEW:
-        session__take_renewal(session, message, lessee);
+        session__take_renewal(session, message, tracked);
         return true;
     case SESSION_READ:
-        session__note_caller(session, lessee);
-        session__take_read(session, message, lessee);
+        session__note_caller(session, tracked);
+        session__take_read(session, message, tracked);
         return true;
     case SESSION_COMMAND:
-        session__note_caller(session, lessee);
-        return take_command(session, message, lessee);
+        session__note_caller(session, tracked);
+        return take_command(session, message, tracked);
     case SESSION_RENEWED:
     case SESSION_WANT:
     case SESSION_READ_INDEX:

@@ -21,11 +21,11 @@ bool session__log(struct session *session, struct command *command)
 }
 
 bool session__log_about(struct session *session, enum command_type type,
-                        const struct lessee *lessee, uint64_t token)
+                        const struct tracked_session *tracked, uint64_t token)
 {
     struct command command = {.type = type,
-                              .session.node = lessee->node,
-                              .session.incarnation = lessee->incarnation,
+                              .session.node = tracked->node,
+                              .session.incarnation = tracked->incarnation,
                               .token = token};
     return session__log(session, &command);
 }
@@ -64,30 +64,30 @@ void session__commit_awaited(struct session *session, uint64_t by)
     session__send_commit(session, by, false);
 }
 
-void session__send_to(struct session *session, const struct lessee *lessee,
+void session__send_to(struct session *session, const struct tracked_session *tracked,
                       struct session_message message)
 {
-    session__commit_awaited(session, lessee->node);
+    session__commit_awaited(session, tracked->node);
     message.from = session->step->config.id;
-    message.incarnation = lessee->incarnation;
+    message.incarnation = tracked->incarnation;
     struct node_action action = {
         .type = NODE_ACTION_SEND_SESSION,
         .send_session = {
-            lessee->node,
+            tracked->node,
             {session->message_bytes, codec_encode_session(&message, session->message_bytes)}}};
     step_emit(session->step, &action);
 }
 
-void session__answer(struct session *session, const struct lessee *lessee,
+void session__answer(struct session *session, const struct tracked_session *tracked,
                      enum session_message_type type, uint64_t number, uint64_t index)
 {
-    if (lessee->node == session->step->config.id) {
+    if (tracked->node == session->step->config.id) {
         if (type == SESSION_RENEWED)
-            session_note_confirmation(session, lessee->incarnation, number, index);
+            session_note_confirmation(session, tracked->incarnation, number, index);
         return; /* the leader's own reads go directly to Raft */
     }
     const bool full = type == SESSION_RENEWED && session_is_full(session);
-    session__send_to(session, lessee,
+    session__send_to(session, tracked,
                      (struct session_message){.type = type,
                                               .number = number,
                                               .index = index,

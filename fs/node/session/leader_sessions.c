@@ -1,27 +1,28 @@
 /*
- * Finds and creates the leader's in-memory records of the nodes' sessions (struct lessee). The
- * records are valid for one term.
+ * Finds and creates the leader's in-memory records of the nodes' sessions (struct tracked_session).
+ * The records are valid for one term.
  */
 #include "session_internal.h"
 
-static bool is_of(const struct lessee *lessee, uint64_t id, uint64_t incarnation)
+static bool is_of(const struct tracked_session *tracked, uint64_t id, uint64_t incarnation)
 {
-    return lessee->node == id && lessee->incarnation == incarnation;
+    return tracked->node == id && tracked->incarnation == incarnation;
 }
 
-static struct lessee *find(const struct session *session, uint64_t id, uint64_t incarnation)
+static struct tracked_session *find(const struct session *session, uint64_t id,
+                                    uint64_t incarnation)
 {
     const struct leader *leader = &session->leader;
-    const uint32_t hint = leader->lessee_hints[id % LESSEE_HINTS];
-    if (hint < leader->lessees_count && is_of(&leader->lessees[hint], id, incarnation))
-        return &leader->lessees[hint];
-    for (uint32_t i = 0; i < leader->lessees_count; i++)
-        if (is_of(&leader->lessees[i], id, incarnation))
-            return &leader->lessees[i];
+    const uint32_t hint = leader->tracked_hints[id % TRACKED_HINTS];
+    if (hint < leader->tracked_count && is_of(&leader->tracked[hint], id, incarnation))
+        return &leader->tracked[hint];
+    for (uint32_t i = 0; i < leader->tracked_count; i++)
+        if (is_of(&leader->tracked[i], id, incarnation))
+            return &leader->tracked[i];
     return NULL;
 }
 
-struct lessee *session__lessee_of(const struct session *session, uint64_t id)
+struct tracked_session *session__find_tracked(const struct session *session, uint64_t id)
 {
     struct session_view view;
     return lock_table_get_session(session->table, id, &view) ? find(session, id, view.incarnation)
@@ -30,63 +31,65 @@ struct lessee *session__lessee_of(const struct session *session, uint64_t id)
 
 /* Returns a record for a new session: an unused record, or else a record whose session is not in
  * the lock table. Returns NULL if there is neither. */
-static struct lessee *make_room(struct session *session)
+static struct tracked_session *make_room(struct session *session)
 {
-    if (session->leader.lessees_count < session->step->limits.table.sessions)
-        return &session->leader.lessees[session->leader.lessees_count++];
-    for (uint32_t i = 0; i < session->leader.lessees_count; i++) {
-        struct lessee *lessee = &session->leader.lessees[i];
-        if (!lock_table_has_session(session->table, lessee->node, lessee->incarnation))
-            return lessee;
+    if (session->leader.tracked_count < session->step->limits.table.sessions)
+        return &session->leader.tracked[session->leader.tracked_count++];
+    for (uint32_t i = 0; i < session->leader.tracked_count; i++) {
+        struct tracked_session *tracked = &session->leader.tracked[i];
+        if (!lock_table_has_session(session->table, tracked->node, tracked->incarnation))
+            return tracked;
     }
     return NULL;
 }
 
-static struct lessee *note_hint(struct session *session, uint64_t id, struct lessee *lessee)
+static struct tracked_session *note_hint(struct session *session, uint64_t id,
+                                         struct tracked_session *tracked)
 {
-    session->leader.lessee_hints[id % LESSEE_HINTS] = (uint16_t)(lessee - session->leader.lessees);
-    return lessee;
+    session->leader.tracked_hints[id % TRACKED_HINTS] =
+        (uint16_t)(tracked - session->leader.tracked);
+    return tracked;
 }
 
-struct lessee *session__get_lessee(struct session *session, uint64_t id, uint64_t incarnation)
+struct tracked_session *session__track(struct session *session, uint64_t id, uint64_t incarnation)
 {
-    struct lessee *lessee = find(session, id, incarnation);
+    struct tracked_session *tracked = find(session, id, incarnation);
     struct session_view view;
-    if (lessee)
-        return note_hint(session, id, lessee);
-    lessee = session_trusts(session, id) ? NULL : session__unproven_lessee(session, id);
-    const uint64_t start_index = lessee ? lessee->start_index : 0;
-    if (!lessee && !(lessee = make_room(session)))
+    if (tracked)
+        return note_hint(session, id, tracked);
+    tracked = session_trusts(session, id) ? NULL : session__find_unproven(session, id);
+    const uint64_t start_index = tracked ? tracked->start_index : 0;
+    if (!tracked && !(tracked = make_room(session)))
         return NULL;
-    note_hint(session, id, lessee);
-    *lessee = (struct lessee){.node = id,
-                              .start_index = start_index,
-                              .incarnation = incarnation,
-                              .ttl_ms = session_ttl_ms(session),
-                              .before_ms = session->step->now_ms};
+    note_hint(session, id, tracked);
+    *tracked = (struct tracked_session){.node = id,
+                                        .start_index = start_index,
+                                        .incarnation = incarnation,
+                                        .ttl_ms = session_ttl_ms(session),
+                                        .before_ms = session->step->now_ms};
     if (lock_table_get_session(session->table, id, &view) && view.incarnation == incarnation)
-        lessee->suspect = view.suspect;
-    return lessee;
+        tracked->suspect = view.suspect;
+    return tracked;
 }
 
-bool session__is_current(const struct session *session, const struct lessee *lessee,
+bool session__is_current(const struct session *session, const struct tracked_session *tracked,
                          struct session_view *ret_session)
 {
-    return lock_table_get_session(session->table, lessee->node, ret_session) &&
-           ret_session->incarnation == lessee->incarnation && !ret_session->ended;
+    return lock_table_get_session(session->table, tracked->node, ret_session) &&
+           ret_session->incarnation == tracked->incarnation && !ret_session->ended;
 }
 
 uint32_t session__known_format(const struct session *session, const struct session_view *view)
 {
-    const struct lessee *lessee = find(session, view->node, view->incarnation);
-    return lessee && lessee->format ? lessee->format : view->format;
+    const struct tracked_session *tracked = find(session, view->node, view->incarnation);
+    return tracked && tracked->format ? tracked->format : view->format;
 }
 
 bool session__reported_room(const struct session *session, uint64_t id)
 {
     struct session_view view;
-    const struct lessee *lessee = session__lessee_of(session, id);
-    return lessee && lessee->has_room && session__is_current(session, lessee, &view);
+    const struct tracked_session *tracked = session__find_tracked(session, id);
+    return tracked && tracked->has_room && session__is_current(session, tracked, &view);
 }
 
 bool session__voters_lack_room(const struct session *session)
@@ -97,18 +100,18 @@ bool session__voters_lack_room(const struct session *session)
 bool session__has_renewed(const struct session *session, uint64_t id)
 {
     struct session_view view;
-    for (uint32_t i = 0; i < session->leader.lessees_count; i++)
-        if (session->leader.lessees[i].node == id && session->leader.lessees[i].renewed_ms &&
-            session__is_current(session, &session->leader.lessees[i], &view))
+    for (uint32_t i = 0; i < session->leader.tracked_count; i++)
+        if (session->leader.tracked[i].node == id && session->leader.tracked[i].renewed_ms &&
+            session__is_current(session, &session->leader.tracked[i], &view))
             return true;
     return false;
 }
 
 bool session__is_learning_of_leave(const struct session *session, uint64_t id)
 {
-    for (uint32_t i = 0; i < session->leader.lessees_count; i++)
-        if (session->leader.lessees[i].node == id &&
-            session->step->now_ms < session->leader.lessees[i].leaves_ms)
+    for (uint32_t i = 0; i < session->leader.tracked_count; i++)
+        if (session->leader.tracked[i].node == id &&
+            session->step->now_ms < session->leader.tracked[i].leaves_ms)
             return true;
     return false;
 }

@@ -32,7 +32,7 @@ static size_t blocks_max(const struct node_limits *limits)
 void session__leader_layout(struct leader *leader, struct arena *arena,
                             const struct node_limits *limits)
 {
-    leader->lessees = arena_take(arena, sizeof *leader->lessees * limits->table.sessions);
+    leader->tracked = arena_take(arena, sizeof *leader->tracked * limits->table.sessions);
     leader->delays = arena_take(arena, sizeof *leader->delays * BLOCK_DELAYS * blocks_max(limits));
     leader->blocks_ms = arena_take(arena, sizeof *leader->blocks_ms * blocks_max(limits));
 }

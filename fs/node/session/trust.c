@@ -33,21 +33,22 @@ bool session_admits(const struct session *session, const struct session_message 
     return asks_leader || session_trusts(session, message->from);
 }
 
-struct lessee *session__unproven_lessee(struct session *session, uint64_t id)
+struct tracked_session *session__find_unproven(struct session *session, uint64_t id)
 {
-    for (uint32_t i = 0; i < session->leader.lessees_count; i++) {
-        struct lessee *lessee = &session->leader.lessees[i];
-        if (lessee->node == id && !lock_table_has_session(session->table, id, lessee->incarnation))
-            return lessee;
+    for (uint32_t i = 0; i < session->leader.tracked_count; i++) {
+        struct tracked_session *tracked = &session->leader.tracked[i];
+        if (tracked->node == id &&
+            !lock_table_has_session(session->table, id, tracked->incarnation))
+            return tracked;
     }
     return NULL;
 }
 
 static bool is_starting(const struct session *session, uint64_t id)
 {
-    for (uint32_t i = 0; i < session->leader.lessees_count; i++)
-        if (session->leader.lessees[i].node == id &&
-            session->leader.lessees[i].start_index > replica_applied(session->replica))
+    for (uint32_t i = 0; i < session->leader.tracked_count; i++)
+        if (session->leader.tracked[i].node == id &&
+            session->leader.tracked[i].start_index > replica_applied(session->replica))
             return true;
     return false;
 }

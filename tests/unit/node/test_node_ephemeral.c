@@ -240,7 +240,7 @@ static void test_churn(void)
     nodes_run(nodes, AWAY_MS + SLACK_MS);
     tap_equal(count_members(nodes), N, "departed members leave no record");
     tap_equal(count_sessions(nodes), N, "departed members leave no session");
-    tap_equal(node_inspect_lessees(nodes_at(nodes, A)->node), N,
+    tap_equal(node_inspect_tracked_sessions(nodes_at(nodes, A)->node), N,
               "departed members leave no lease in the leader's memory");
     tap_equal(node_snapshot_bytes(nodes_at(nodes, A)->node), bytes_before,
               "departed members leave nothing in a snapshot");
