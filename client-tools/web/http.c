@@ -208,11 +208,11 @@ static const char *after_secret(const struct http *http, const char *url)
     return difference == 0 ? url + len + 2 : NULL;
 }
 
-static void forget_stranger(struct http *http, const struct MHD_Connection *connection)
+static void forget_unidentified(struct http *http, const struct MHD_Connection *connection)
 {
-    for (size_t i = 0; i < WEB_STRANGERS; i++) {
-        if (http->strangers[i] == connection)
-            http->strangers[i] = NULL;
+    for (size_t i = 0; i < WEB_UNIDENTIFIED; i++) {
+        if (http->unidentified[i] == connection)
+            http->unidentified[i] = NULL;
     }
 }
 
@@ -223,18 +223,18 @@ static void on_connection(void *context, struct MHD_Connection *connection, void
                           enum MHD_ConnectionNotificationCode code)
 {
     struct http *http = context;
-    struct MHD_Connection **oldest = &http->strangers[http->next_stranger];
+    struct MHD_Connection **oldest = &http->unidentified[http->next_unidentified];
 
     (void)socket_context;
     if (code != MHD_CONNECTION_NOTIFY_STARTED) {
-        forget_stranger(http, connection);
+        forget_unidentified(http, connection);
         return;
     }
     if (*oldest != NULL)
         shutdown(MHD_get_connection_info(*oldest, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
                  SHUT_RDWR);
     *oldest = connection;
-    http->next_stranger = (http->next_stranger + 1) % WEB_STRANGERS;
+    http->next_unidentified = (http->next_unidentified + 1) % WEB_UNIDENTIFIED;
 }
 
 /* libmicrohttpd calls this for the header of a request, for each part of its body, and at its end.
@@ -258,7 +258,7 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
                                      MHD_HTTP_HEADER_ALLOW, "GET, HEAD"));
     if (*request != NULL)
         return *upload_size == 0 ? send_named(http, connection, name) : MHD_NO;
-    forget_stranger(http, connection);
+    forget_unidentified(http, connection);
     *request = http;
     return MHD_YES;
 }

@@ -31,8 +31,8 @@ struct http {
 
     /* A ring of the latest connections that have not presented the secret. An entry becomes NULL
      * when its connection does so, or is closed. */
-    struct MHD_Connection *strangers[WEB_STRANGERS];
-    size_t next_stranger;
+    struct MHD_Connection *unidentified[WEB_UNIDENTIFIED];
+    size_t next_unidentified;
 };
 
 /* Generates a random secret, and starts serving on the listening socket. Returns false on

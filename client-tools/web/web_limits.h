@@ -10,7 +10,7 @@ enum {
 
     WEB_CONNECTIONS = 512,
     /* Only this many of the latest connections that have not presented the secret stay open. */
-    WEB_STRANGERS = 64,
+    WEB_UNIDENTIFIED = 64,
     WEB_IDLE_S = 15,
 
     /* The shortest interval between two runs of a subcommand, however many browsers ask. */

@@ -174,15 +174,15 @@ bool naive_is_taken(const struct naive_model *model, uint64_t lock, struct span 
 {
     if (!naive_lock(model, lock))
         return false;
-    struct naive_claim stranger = {
+    struct naive_claim contender = {
         .lock = lock,
         .name = naive__copy_name(name.data, name.len),
         .kind = CLAIM_FLOCK,
         .claim_mode = mode,
     };
-    naive__set_range(&stranger, 0, UINT64_MAX, mode);
-    bool taken = naive_is_delayed(model, lock, stranger.name) || !fits(model, &stranger);
-    free(stranger.name);
+    naive__set_range(&contender, 0, UINT64_MAX, mode);
+    bool taken = naive_is_delayed(model, lock, contender.name) || !fits(model, &contender);
+    free(contender.name);
     return taken;
 }
 

@@ -182,20 +182,20 @@ static void turn_end(void *context)
 }
 
 /* Counts a hello from an unknown node, and refuses it. */
-static void stranger(void *context, const char *address, const struct peer_hello *hello,
-                     struct peer_answer *answer)
+static void unknown_peer(void *context, const char *address, const struct peer_hello *hello,
+                         struct peer_answer *answer)
 {
     struct rig_node *node = context;
     (void)address;
     node->hello = *hello;
     if (node->refuses)
         answer->refusal = node->refuses;
-    node->strangers++;
+    node->unknown_hellos++;
 }
 
 static const struct peers_handler handler = {.make_hello = make_hello,
                                              .hello = hello,
-                                             .stranger = stranger,
+                                             .unknown_peer = unknown_peer,
                                              .welcomed = welcomed,
                                              .connected = connected,
                                              .disconnected = disconnected,
@@ -300,10 +300,10 @@ struct peer_status rig_status(const struct rig_node *node, size_t i)
     return status;
 }
 
-struct stranger_counts rig_counts(const struct rig_node *node)
+struct accept_counts rig_counts(const struct rig_node *node)
 {
-    struct stranger_counts counts;
-    peers_get_stranger_counts(node->peers, &counts);
+    struct accept_counts counts;
+    peers_get_accept_counts(node->peers, &counts);
     return counts;
 }
 

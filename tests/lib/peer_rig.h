@@ -43,9 +43,9 @@ struct rig_node {
     /* What the node has observed. */
     uint32_t calls_after_close;
     uint32_t hellos;
-    uint32_t strangers; /* hellos from nodes that are not among its peers */
-    uint32_t gaps;      /* messages that arrived out of sequence */
-    uint64_t hello_ms;  /* when the last hello arrived; below, the time since the one before */
+    uint32_t unknown_hellos; /* hellos from nodes that are not among its peers */
+    uint32_t gaps;           /* messages that arrived out of sequence */
+    uint64_t hello_ms;       /* when the last hello arrived; below, the time since the one before */
     uint64_t hello_pause_ms;
     struct peer_hello hello; /* the last hello; its payload is in `heard_carried` */
     char heard_carried[32];
@@ -98,7 +98,7 @@ uint64_t rig_now_ms(void);
 void rig_turn(void);
 
 struct peer_status rig_status(const struct rig_node *node, size_t i);
-struct stranger_counts rig_counts(const struct rig_node *node);
+struct accept_counts rig_counts(const struct rig_node *node);
 
 /* Queues a numbered message with `bytes` bytes that its receiver can verify. It is not flushed. */
 void rig_send(struct rig_node *node, uint64_t to, size_t bytes);

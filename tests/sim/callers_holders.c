@@ -14,7 +14,7 @@
 
 /* PIDs are reused immediately, and are the same on all machines. All of these are charged to root's
  * quota. */
-enum { STRANGER_PID = 100, PID_STEP = 4, PIDS_OF_PLACE = 100 };
+enum { UNRELATED_PID = 100, PID_STEP = 4, PIDS_OF_PLACE = 100 };
 
 /* How long scripts hold a lockfile. The long time exceeds a simulated absence of the machine. */
 enum { SHORT_HOLD_US = 3000000, LONG_HOLD_US = 90000000 };
@@ -85,7 +85,7 @@ static size_t number_of(struct sim *sim, const struct script *script)
 
 static uint32_t pid_of(const struct script *script, unsigned process)
 {
-    return STRANGER_PID + PIDS_OF_PLACE * script->place + PID_STEP * process;
+    return UNRELATED_PID + PIDS_OF_PLACE * script->place + PID_STEP * process;
 }
 
 bool script_lives(struct sim *sim, const struct script *script, unsigned processes)
@@ -125,7 +125,7 @@ static struct relative find_named(struct sim *sim, const struct script *script, 
     for (unsigned process = SCRIPT_SHELL; process <= SCRIPT_CHILD; process++)
         if (number == pid_of(script, process) && script->running & process)
             return describe(sim, script, process);
-    return (struct relative){.process.pid = number == STRANGER_PID ? number : 0, .parent = 1};
+    return (struct relative){.process.pid = number == UNRELATED_PID ? number : 0, .parent = 1};
 }
 
 static void close_file(struct server *server, struct script *script)
@@ -202,8 +202,8 @@ static void send_by_name(struct server *server, struct script *script, struct no
 static struct span make_text(struct server *server, const struct script *script, char *buffer)
 {
     const enum script_text text = next_text(script);
-    const uint32_t pid = text == SAYS_STRANGER
-                             ? STRANGER_PID
+    const uint32_t pid = text == SAYS_UNRELATED_PID
+                             ? UNRELATED_PID
                              : pid_of(script, text == SAYS_SHELL ? SCRIPT_SHELL : SCRIPT_CHILD);
 
     snprintf(buffer, HOLDERS_TEXT_BYTES + 1, "%3u %012u", pid % 1000,

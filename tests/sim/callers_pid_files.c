@@ -16,7 +16,7 @@
 #include "server_node.h"
 
 /* All PIDs have six digits, and are charged to root's quota. */
-enum { STRANGER_PID = 100000, HELPER_OFFSET = 4, PID_STEP = 8 };
+enum { UNRELATED_PID = 100000, HELPER_OFFSET = 4, PID_STEP = 8 };
 enum { OWN_HANDLE, GUARD_HANDLE };
 
 const struct pid_name pid_names[PID_NAMES] = {
@@ -45,8 +45,8 @@ static const struct pid_recipe recipes[] = {
     {BY_PID, 1, TEXT_LABELLED, {DO_TRUNCATE, DO_WRITE}},
     {BY_PID, 1, TEXT_PID_AND_DATA, {DO_TRUNCATE, DO_WRITE}},
     {BY_PID, 1, TEXT_PID_AND_DATA, {DO_OPEN_TEMPORARY, DO_WRITE, DO_RENAME}},
-    {BY_PID, 1, TEXT_STRANGER, {DO_TRUNCATE, DO_WRITE}},
-    {BY_PID, 1, TEXT_STRANGER, {DO_OPEN_TEMPORARY, DO_WRITE, DO_RENAME}},
+    {BY_PID, 1, TEXT_UNRELATED_PID, {DO_TRUNCATE, DO_WRITE}},
+    {BY_PID, 1, TEXT_UNRELATED_PID, {DO_OPEN_TEMPORARY, DO_WRITE, DO_RENAME}},
     {BY_PID, 1, TEXT_DATA, {DO_TRUNCATE, DO_WRITE}},
     {BY_PID, 1, TEXT_DATA, {DO_REMOVE, DO_CREATE, DO_WRITE}},
     /* A runtime such as .NET locks every file that it opens, also to read it. */
@@ -76,7 +76,7 @@ struct pid_world *pid_world_of(struct sim *sim)
     if (world->pid_files == NULL) {
         world->pid_files = sim_alloc(sizeof(*world->pid_files));
         memset(world->pid_files, 0, sizeof(*world->pid_files));
-        add_script(world->pid_files, (struct pid_script){.name = PID_NAMES, .pid = STRANGER_PID});
+        add_script(world->pid_files, (struct pid_script){.name = PID_NAMES, .pid = UNRELATED_PID});
     }
     return world->pid_files;
 }
@@ -175,8 +175,8 @@ static void send(struct server *server, struct worker *worker, struct node_reque
     lineage.number = needs.number;
     if (needs.number == (script->recipe->text == TEXT_PID_1 ? 1 : script->pid))
         lineage.named = self;
-    else if (needs.number == STRANGER_PID)
-        lineage.named = (struct relative){.process.pid = STRANGER_PID, .parent = 1};
+    else if (needs.number == UNRELATED_PID)
+        lineage.named = (struct relative){.process.pid = UNRELATED_PID, .parent = 1};
     request.lineage = needs.lineage ? &lineage : NULL;
     request.ancestors = ancestors;
     request.ancestors_count = needs.ancestors ? lineage.count : 0;
@@ -305,7 +305,7 @@ static uint32_t next_pid(struct server *server, unsigned name)
     const uint32_t rival = world->scripts[world->files[name].writer].pid;
     uint32_t *last = &world->last_pids[server->slot];
 
-    *last = (*last ? *last : STRANGER_PID) + PID_STEP;
+    *last = (*last ? *last : UNRELATED_PID) + PID_STEP;
     if (*last < rival)
         *last = rival;
     return *last;
@@ -314,9 +314,9 @@ static uint32_t next_pid(struct server *server, unsigned name)
 static void make_text(const struct server *server, struct pid_script *script)
 {
     const enum pid_text text = script->recipe->text;
-    const uint32_t pid = text == TEXT_PID_1      ? 1
-                         : text == TEXT_STRANGER ? STRANGER_PID
-                                                 : script->pid;
+    const uint32_t pid = text == TEXT_PID_1           ? 1
+                         : text == TEXT_UNRELATED_PID ? UNRELATED_PID
+                                                      : script->pid;
 
     if (text == TEXT_LABELLED)
         snprintf(script->text, PID_TEXT_BYTES, "{\"pid\": %u}\n", pid);

@@ -32,7 +32,7 @@ enum script_text {
     SAYS_NOTHING,
     SAYS_SHELL, /* the first word of the lockfile is the shell's PID */
     SAYS_CHILD,
-    SAYS_STRANGER,
+    SAYS_UNRELATED_PID,
     SAYS_LINE,
     SAYS_DATA,
     SCRIPT_TEXTS,

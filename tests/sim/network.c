@@ -88,7 +88,7 @@ void network_break(struct sim *sim, unsigned a, unsigned b)
 
 /* Returns true if two members of a large cluster have never exchanged a message, and so have no
  * connection. That is the case for most pairs. */
-static bool are_strangers(const struct sim *sim, unsigned a, unsigned b)
+static bool are_unconnected(const struct sim *sim, unsigned a, unsigned b)
 {
     return sim->plan.learners != 0 && sim->network.last_us[a][b] == 0 &&
            sim->network.last_us[b][a] == 0;
@@ -97,7 +97,7 @@ static bool are_strangers(const struct sim *sim, unsigned a, unsigned b)
 void network_break_all(struct server *server)
 {
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
-        if (!are_strangers(server->sim, server->slot, slot))
+        if (!are_unconnected(server->sim, server->slot, slot))
             network_break(server->sim, server->slot, slot);
 }
 
@@ -175,7 +175,7 @@ void network_send(struct server *server, struct message *message)
         return;
     lost = to == NULL || sim->now_us < network->cut_until[server->slot][to->slot] ||
            (message->session && is_broken(sim, server->slot, to->slot)) ||
-           (to->state != SERVER_UP && are_strangers(sim, server->slot, to->slot)) ||
+           (to->state != SERVER_UP && are_unconnected(sim, server->slot, to->slot)) ||
            !members_connect(server, to);
     if (!sim->recovering) {
         lost = lost || rng_chance(&sim->rng, plan->loss) ||

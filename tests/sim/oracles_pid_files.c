@@ -81,8 +81,9 @@ static bool is_exception(const struct pid_script *script)
 {
     const enum pid_text text = script->recipe->text;
 
-    return text == TEXT_PID_1 || text == TEXT_STRANGER || text == TEXT_DATA || script->has_locked ||
-           pid_script_does(script, DO_APPEND) || pid_script_does(script, DO_LOCK_GUARD);
+    return text == TEXT_PID_1 || text == TEXT_UNRELATED_PID || text == TEXT_DATA ||
+           script->has_locked || pid_script_does(script, DO_APPEND) ||
+           pid_script_does(script, DO_LOCK_GUARD);
 }
 
 /* Returns what is promised about a file into which the script has just written, or which it has

@@ -49,7 +49,7 @@ enum pid_text {
     TEXT_AFTER_HOST,
     TEXT_PID_AND_DATA,
     TEXT_PID_1, /* the script is the first process of a container */
-    TEXT_STRANGER,
+    TEXT_UNRELATED_PID,
     TEXT_DATA,
 };
 

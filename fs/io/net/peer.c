@@ -331,10 +331,11 @@ void peers_reconnect(struct peers *peers)
 
 void peers_key_changed(struct peers *peers)
 {
-    for (struct peer__connection *stranger = peers->strangers, *next; stranger; stranger = next) {
-        next = stranger->next;
-        if (peer__tls_is_void(stranger->tls))
-            peer__connection_close(stranger);
+    for (struct peer__connection *connection = peers->unidentified, *next; connection;
+         connection = next) {
+        next = connection->next;
+        if (peer__tls_is_void(connection->tls))
+            peer__connection_close(connection);
     }
     for (size_t i = 0; i < peers->peers_count; i++) {
         struct peer *peer = peers->peers[i];
@@ -400,7 +401,7 @@ bool peers_is_connected(struct peers *peers, uint64_t to)
     return peer && peer->state == PEER__CONNECTED;
 }
 
-void peers_get_stranger_counts(const struct peers *peers, struct stranger_counts *ret_counts)
+void peers_get_accept_counts(const struct peers *peers, struct accept_counts *ret_counts)
 {
     *ret_counts = peers->counts;
 }

@@ -51,8 +51,8 @@ struct peers_handler {
      * - To admit a joining node, fill in answer->welcome except `from`, and set answer->refusal to
      *   PEER_WELCOME. Do the same to answer a learner's query from peers_ask(), which also arrives
      *   here. */
-    void (*stranger)(void *context, const char *address, const struct peer_hello *hello,
-                     struct peer_answer *answer);
+    void (*unknown_peer)(void *context, const char *address, const struct peer_hello *hello,
+                         struct peer_answer *answer);
     /* The node `peer` has accepted this node's hello. If its answer is unacceptable, report why and
      * return false; the connection is then retried as after a refusal. */
     bool (*welcomed)(void *context, uint64_t peer, const struct peer_welcome *welcome);
@@ -182,7 +182,7 @@ struct peer_counts peers_sum_counts(const struct peers *peers);
 bool peers_is_connected(struct peers *peers, uint64_t to);
 
 /* Counts accepted connections that have not sent a valid hello of a known node. */
-struct stranger_counts {
+struct accept_counts {
     uint64_t accepted;
     uint64_t faults;   /* closed because of invalid input */
     uint64_t refusals; /* refused for a wrong version, wrong receiver or unknown sender */
@@ -190,6 +190,6 @@ struct stranger_counts {
     uint64_t crowded;  /* closed because there were too many connections */
 };
 
-void peers_get_stranger_counts(const struct peers *peers, struct stranger_counts *ret_counts);
+void peers_get_accept_counts(const struct peers *peers, struct accept_counts *ret_counts);
 
 #endif

@@ -2,9 +2,9 @@
  * Listens for and accepts connections from other nodes. Messages arrive on these connections, and
  * messages to a learner also leave on them.
  *
- * After the TLS handshake, the other side must identify itself with a hello. Until then it is a
- * "stranger". To resist floods, the number of strangers is limited, and so are their time and the
- * bytes that they may send.
+ * After the TLS handshake, the other side must identify itself with a hello. Until then it is
+ * "unidentified". To resist floods, the number of such connections is limited, and so are their
+ * time and the bytes that they may send.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -206,9 +206,9 @@ int peer__accept_open(struct peers *peers, const struct peers_options *options, 
     char port[8];
     int file;
 
-    uv_timer_init(peers->loop, &peers->strangers_timer);
+    uv_timer_init(peers->loop, &peers->unidentified_timer);
     uv_timer_init(peers->loop, &peers->accept_timer);
-    peers->strangers_timer.data = peers;
+    peers->unidentified_timer.data = peers;
     peers->accept_timer.data = peers;
     peers->alive += 2;
     if (peers->only_dials)
@@ -237,55 +237,56 @@ void peer__accept_close(struct peers *peers)
 {
     close_listener(peers->listener);
     peers->listener = NULL;
-    uv_close((uv_handle_t *)&peers->strangers_timer, on_handle_closed);
+    uv_close((uv_handle_t *)&peers->unidentified_timer, on_handle_closed);
     uv_close((uv_handle_t *)&peers->accept_timer, on_handle_closed);
-    while (peers->strangers)
-        peer__connection_close(peers->strangers);
+    while (peers->unidentified)
+        peer__connection_close(peers->unidentified);
     for (size_t i = 0; i < peers->peers_count; i++)
         if (peers->peers[i]->in)
             peer__connection_close(peers->peers[i]->in);
 }
 
-/* Strangers */
+/* Unidentified connections */
 
-static void on_strangers_timer(uv_timer_t *timer);
+static void on_unidentified_timer(uv_timer_t *timer);
 
 /* Arms the timer for the timeout of the oldest unidentified connection. */
 static void set_timer(struct peers *peers)
 {
-    if (!peers->strangers) {
-        uv_timer_stop(&peers->strangers_timer);
+    if (!peers->unidentified) {
+        uv_timer_stop(&peers->unidentified_timer);
         return;
     }
-    const uint64_t age = uv_now(peers->loop) - peers->strangers->accepted_ms;
+    const uint64_t age = uv_now(peers->loop) - peers->unidentified->accepted_ms;
     const uint64_t timeout_ms = peer__greeting_limit_ms(peers);
-    uv_timer_start(&peers->strangers_timer, on_strangers_timer,
+    uv_timer_start(&peers->unidentified_timer, on_unidentified_timer,
                    age < timeout_ms ? timeout_ms - age : 0, 0);
 }
 
-static void on_strangers_timer(uv_timer_t *timer)
+static void on_unidentified_timer(uv_timer_t *timer)
 {
     struct peers *peers = timer->data;
     const uint64_t now = uv_now(peers->loop);
-    while (peers->strangers &&
-           now - peers->strangers->accepted_ms >= peer__greeting_limit_ms(peers)) {
+    while (peers->unidentified &&
+           now - peers->unidentified->accepted_ms >= peer__greeting_limit_ms(peers)) {
         peers->counts.silent++;
-        peer__report_stranger(peers->strangers, "is refused: it did not identify itself in time");
-        peer__connection_close(peers->strangers);
+        peer__report_unidentified(peers->unidentified,
+                                  "is refused: it did not identify itself in time");
+        peer__connection_close(peers->unidentified);
     }
     set_timer(peers);
 }
 
-static void stranger_add(struct peer__connection *connection)
+static void unidentified_add(struct peer__connection *connection)
 {
     struct peers *peers = connection->peers;
-    struct peer__connection **place = &peers->strangers;
+    struct peer__connection **place = &peers->unidentified;
     while (*place)
         place = &(*place)->next;
     *place = connection;
-    peers->strangers_count++;
+    peers->unidentified_count++;
     connection->accepted_ms = uv_now(peers->loop);
-    if (!uv_is_active((const uv_handle_t *)&peers->strangers_timer))
+    if (!uv_is_active((const uv_handle_t *)&peers->unidentified_timer))
         set_timer(peers);
 }
 
@@ -293,20 +294,20 @@ static void stranger_add(struct peer__connection *connection)
  * has been open for peer__timeout_ms() or longer. Otherwise the oldest connection from the same
  * address as `newest` is preferred, so an address that floods this node displaces its own
  * connections first. */
-static void limit_strangers(const struct peer__connection *newest)
+static void limit_unidentified(const struct peer__connection *newest)
 {
     struct peers *peers = newest->peers;
-    struct peer__connection *oldest = peers->strangers;
-    if (peers->strangers_count <= LIMIT_PEER_STRANGERS)
+    struct peer__connection *oldest = peers->unidentified;
+    if (peers->unidentified_count <= LIMIT_PEER_UNIDENTIFIED)
         return;
     const bool is_slow = newest->accepted_ms - oldest->accepted_ms >= peer__timeout_ms(peers);
     while (!is_slow && strcmp(oldest->address, newest->address) != 0)
         oldest = oldest->next;
     peers->counts.crowded++;
     if (oldest == newest)
-        oldest = peers->strangers;
-    peer__report_stranger(oldest,
-                          "is refused: too many connections have not identified themselves");
+        oldest = peers->unidentified;
+    peer__report_unidentified(oldest,
+                              "is refused: too many connections have not identified themselves");
     peer__connection_close(oldest);
 }
 
@@ -458,18 +459,18 @@ static void on_connection(uv_stream_t *stream, int status)
         hang_up(peers);
         return;
     }
-    stranger_add(connection);
+    unidentified_add(connection);
     peers->counts.accepted++;
     status = uv_accept(stream, (uv_stream_t *)&connection->tcp);
     if (!status)
         note_address(connection);
     if (count_connection(peers, connection)) {
         peers->counts.crowded++;
-        peer__report_stranger(connection, "is refused: that address connects too often");
+        peer__report_unidentified(connection, "is refused: that address connects too often");
         peer__connection_close(connection);
         return;
     }
-    limit_strangers(connection);
+    limit_unidentified(connection);
     if (!status)
         status = uv_tcp_nodelay(&connection->tcp, 1);
     if (!status)
@@ -504,7 +505,7 @@ static void refuse_unknown(struct peer__connection *connection, const struct pee
 {
     struct peers *peers = connection->peers;
     peers->counts.refusals++;
-    peer__report_stranger(connection, "is refused: %s", refusal->reason);
+    peer__report_unidentified(connection, "is refused: %s", refusal->reason);
     answer_and_end(connection, refusal);
 }
 
@@ -513,7 +514,7 @@ static void refuse_unknown(struct peer__connection *connection, const struct pee
 static void on_handshake_failed(struct peer__connection *connection, const char *why)
 {
     connection->peers->counts.refusals++;
-    peer__report_stranger(connection, "is refused: it %s", why);
+    peer__report_unidentified(connection, "is refused: it %s", why);
     peer__flush(connection);
     peer__connection_close(connection);
 }
@@ -542,7 +543,7 @@ static void welcome(struct peer__connection *connection, struct peer *peer,
 {
     if (peer->in)
         peer__connection_close(peer->in);
-    peer__stranger_remove(connection);
+    peer__unidentified_remove(connection);
     connection->peer = peer;
     connection->frame_bytes_max =
         peer->learner ? LIMIT_LEARNER_FRAME_BYTES : LIMIT_PEER_FRAME_BYTES;
@@ -571,18 +572,18 @@ static void take_known(struct peer__connection *connection, struct peer *peer,
     }
 }
 
-/* Passes a hello from an unknown node to the stranger() callback. If the callback adds the node to
- * the peers, returns the new peer. Otherwise answers the hello and returns NULL. */
-static struct peer *take_stranger(struct peer__connection *connection,
-                                  const struct peer_hello *hello)
+/* Passes a hello from an unknown node to the unknown_peer() callback. If the callback adds the node
+ * to the peers, returns the new peer. Otherwise answers the hello and returns NULL. */
+static struct peer *take_unknown_peer(struct peer__connection *connection,
+                                      const struct peer_hello *hello)
 {
     struct peers *peers = connection->peers;
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
     snprintf(answer.reason, sizeof answer.reason, "node %llu knows of no other node %llu",
              (unsigned long long)peers->id, (unsigned long long)hello->from);
     /* A hello that claims this node's own id is always refused. */
-    if (peers->handler->stranger && hello->from != peers->id)
-        peers->handler->stranger(peers->context, connection->address, hello, &answer);
+    if (peers->handler->unknown_peer && hello->from != peers->id)
+        peers->handler->unknown_peer(peers->context, connection->address, hello, &answer);
     struct peer *peer = peer__find(peers, hello->from);
     if (connection->closing || peer)
         return connection->closing ? NULL : peer;
@@ -604,8 +605,8 @@ static void take_question(struct peer__connection *connection, const struct peer
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
     if (peer)
         refund_connection(peer, connection);
-    if (peers->handler->stranger)
-        peers->handler->stranger(peers->context, connection->address, hello, &answer);
+    if (peers->handler->unknown_peer)
+        peers->handler->unknown_peer(peers->context, connection->address, hello, &answer);
     answer.welcome.from = peers->id;
     if (!connection->closing)
         answer_and_end(connection, &answer);
@@ -640,9 +641,9 @@ static void refuse_outright(struct peer__connection *connection, const struct pe
     struct peers *peers = connection->peers;
     const struct peer_hello hello = {.from = peer__tls_from(connection->tls), .to = peers->id};
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
-    if (peers->handler->stranger && hello.from && hello.from != PEER_JOINING &&
+    if (peers->handler->unknown_peer && hello.from && hello.from != PEER_JOINING &&
         !peer__find(peers, hello.from))
-        peers->handler->stranger(peers->context, connection->address, &hello, &answer);
+        peers->handler->unknown_peer(peers->context, connection->address, &hello, &answer);
     refuse_unknown(connection, answer.refusal == PEER_REFUSED_REMOVED ? &answer : refusal);
 }
 
@@ -687,6 +688,6 @@ static void on_hello(struct peer__connection *connection, struct span payload)
         return;
     }
     struct peer *peer = peer__find(peers, hello.from);
-    if (peer || (peer = take_stranger(connection, &hello)))
+    if (peer || (peer = take_unknown_peer(connection, &hello)))
         take_known(connection, peer, &hello);
 }

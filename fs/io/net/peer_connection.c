@@ -65,7 +65,7 @@ void peer__connection_close(struct peer__connection *connection)
     connection->closing = true;
     connection->peers->learners_room += (int64_t)connection->backlog;
     if (!peer)
-        peer__stranger_remove(connection);
+        peer__unidentified_remove(connection);
     if (peer && peer->out == connection)
         peer->out = NULL;
     if (peer && peer->in == connection)
@@ -111,7 +111,7 @@ void peer__fault(struct peer__connection *connection, const char *why)
                        "%s sent invalid data: %s; the connection is closed", peer->name, why);
     } else {
         peers->counts.faults++;
-        peer__report_stranger(connection, "sent invalid data: %s; it is closed", why);
+        peer__report_unidentified(connection, "sent invalid data: %s; it is closed", why);
     }
     peer__lost(connection, why);
 }

@@ -1,11 +1,12 @@
 /*
  * The private state of the connections between nodes. From top to bottom: peer.c opens, closes and
  * sends. peer_dial.c makes outgoing connections, and peer_accept.c accepts incoming ones.
- * peer_connection.c moves the bytes of one connection. Below these are peer_strangers.c,
+ * peer_connection.c moves the bytes of one connection. Below these are peer_unidentified.c,
  * peer_set.c, peer_tls.c and peer_buffer.c.
  *
  * After the TLS handshake, the connecting node identifies itself with a hello. Until that is
- * accepted, an incoming connection is called a stranger. A turn is one iteration of the event loop.
+ * accepted, an incoming connection is called unidentified. A turn is one iteration of the event
+ * loop.
  */
 #ifndef FS_IO_NET_PEER_INTERNAL_H
 #define FS_IO_NET_PEER_INTERNAL_H
@@ -68,7 +69,7 @@ struct peer__connection {
     uint64_t accepted_ms;
     bool is_privileged;             /* incoming from a port that only root can bind */
     char address[PEER__FROM_BYTES]; /* the source of an incoming connection, without the port */
-    struct peer__connection *next;  /* link in the list of strangers, oldest first */
+    struct peer__connection *next;  /* link in the list of unidentified connections, oldest first */
 };
 
 /* Rate-limits the log messages about one source address. */
@@ -172,13 +173,13 @@ struct peers {
     uv_timer_t accept_timer; /* resets `accepts` in the next event loop iteration */
     uint32_t accepts;        /* connections accepted in this event loop iteration */
     bool is_postponed;       /* a connection waits to be accepted in the next iteration */
-    uv_timer_t strangers_timer;
-    struct peer__connection *strangers;
-    uint32_t strangers_count;
+    uv_timer_t unidentified_timer;
+    struct peer__connection *unidentified;
+    uint32_t unidentified_count;
     /* How many more bytes may be queued for learners before LIMIT_LEARNERS_QUEUE_BYTES is
      * reached. */
     int64_t learners_room;
-    struct stranger_counts counts;
+    struct accept_counts counts;
     struct peer_counts former_counts; /* totals of the peers that were removed */
     struct peer__reported reported[LIMIT_PEER_LOGGED];
     struct peer__source sources[PEER__SOURCES];
@@ -299,13 +300,13 @@ void peer__redial(struct peer *peer);
 /* Closes the connection, and does not reconnect until peers_set_wanted() asks for it. */
 void peer__dial_stop(struct peer *peer);
 
-/* Incoming connections (peer_accept.c, peer_strangers.c) */
+/* Incoming connections (peer_accept.c, peer_unidentified.c) */
 /* Logs a message about an unidentified connection, rate-limited per address. */
 __attribute__((format(printf, 2, 3))) void
-peer__report_stranger(const struct peer__connection *connection, const char *format, ...);
+peer__report_unidentified(const struct peer__connection *connection, const char *format, ...);
 int peer__accept_open(struct peers *peers, const struct peers_options *options, char *message,
                       size_t size);
 void peer__accept_close(struct peers *peers);
-void peer__stranger_remove(struct peer__connection *connection);
+void peer__unidentified_remove(struct peer__connection *connection);
 
 #endif

@@ -39,11 +39,11 @@ void control__count_fenced(struct requests *requests, const struct command *comm
 
 static void add_recent_kills(const struct requests *requests, struct text *text)
 {
-    static const struct node_request stranger = {.uid = UINT32_MAX, .gid = UINT32_MAX};
+    static const struct node_request any_user = {.uid = UINT32_MAX, .gid = UINT32_MAX};
     const struct fence_counts *counts = &requests->control->fenced;
     for (size_t i = 0; i < LIMIT_METRICS_KILLS && i < counts->all_kills; i++) {
         struct recent_kill kill = counts->recent[i];
-        if (!control__may_read_holders(requests, &stranger, kill.lock))
+        if (!control__may_read_holders(requests, &any_user, kill.lock))
             kill.labels[kill.public_len] = '\0';
         control__add_sample(text, "gauge", "lockfs_fence_kill_time_seconds",
                             i ? NULL

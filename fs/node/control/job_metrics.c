@@ -105,9 +105,9 @@ static bool is_trial(const struct requests *requests, const struct job *job)
  * job from root's job with the same path. */
 static void add_path(const struct requests *requests, const struct job *job, struct text *labels)
 {
-    static const struct node_request stranger = {.uid = UINT32_MAX, .gid = UINT32_MAX};
+    static const struct node_request any_user = {.uid = UINT32_MAX, .gid = UINT32_MAX};
     const struct span path = {job->path, job->path_len};
-    const bool is_public = control__may_see(requests, &stranger, job->uid, job->lock);
+    const bool is_public = control__may_see(requests, &any_user, job->uid, job->lock);
     const struct job *roots = job->uid ? lock_table_job_namesake(requests->table, job) : NULL;
     text_string(labels, "path=\"");
     if (!is_public || !control__add_label_value(labels, path, LIMIT_METRICS_PATH_BYTES)) {

@@ -27,9 +27,9 @@ bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64
     const struct dentry *name = dentry_at(table, slot);
     if (!slot)
         return false;
-    const struct command of_stranger = {
+    const struct command of_other_owner = {
         .stamp_ms = (int64_t)((uint64_t)name->lockfile.stamp_ms + LIMIT_LOCKFILE_EMPTY_MS)};
-    const struct applying applying = dry_run(table, &of_stranger);
+    const struct applying applying = dry_run(table, &of_other_owner);
     *ret_lockfile = (struct own_lockfile){
         .name_id = name->id,
         .inode = inode_of_dentry(table, slot)->id,

@@ -61,7 +61,7 @@ struct truth {
     int64_t freed_at;    /* when the lock of its latest run was free again */
 };
 
-enum holder { HELD_BY_NONE, HELD_BY_RUN, HELD_BY_DEAD_RUN, HELD_BY_FREEZE, HELD_BY_STRANGER };
+enum holder { HELD_BY_NONE, HELD_BY_RUN, HELD_BY_DEAD_RUN, HELD_BY_FREEZE, HELD_BY_OTHER };
 
 struct simulated_job {
     const char *name;
@@ -248,7 +248,7 @@ static struct job_facts facts_for(const struct start *start)
                                               [HELD_BY_RUN] = HOLDER_SAME_JOB,
                                               [HELD_BY_DEAD_RUN] = HOLDER_SAME_JOB,
                                               [HELD_BY_FREEZE] = HOLDER_MANUAL,
-                                              [HELD_BY_STRANGER] = HOLDER_OTHER};
+                                              [HELD_BY_OTHER] = HOLDER_OTHER};
     static struct step step;
     static char line[2048];
     const struct requests requests = {.table = root.fixture->table, .step = &step};
@@ -638,7 +638,7 @@ static int64_t inject_fault(void)
     } else if (what < 23) {
         break_run(job);
     } else if (what < 25) {
-        occupy(job, machine, what == 23 ? HELD_BY_FREEZE : HELD_BY_STRANGER);
+        occupy(job, machine, what == 23 ? HELD_BY_FREEZE : HELD_BY_OTHER);
     } else {
         launch_impostor(job, machine);
     }

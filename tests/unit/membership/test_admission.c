@@ -8,7 +8,7 @@
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 
-enum { JOIN_TOKEN = 5, STRANGER = 9 };
+enum { JOIN_TOKEN = 5, NEW_ID = 9 };
 
 static struct cluster given;
 static struct cluster scratch;
@@ -25,7 +25,7 @@ static enum peer_refusal knock(const struct machine *member, uint64_t id, const 
                                      .was_reached = was_reached,
                                      .carried = {address, strlen(address)}};
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
-    membership_stranger(member->run.membership, "10.0.0.8", &hello, &answer);
+    membership_unknown_peer(member->run.membership, "10.0.0.8", &hello, &answer);
     has_reason = answer.reason[0] != '\0';
     if (answer.refusal == PEER_WELCOME && !cluster_decode(answer.welcome.carried, &given))
         return PEER_REFUSED_CLUSTER;
@@ -56,23 +56,23 @@ static void test_welcome(void)
 {
     struct site *site = site_open_running(3, 2, 0);
     struct machine *spare = site->machines[5];
-    struct member_view *record = admitted(spare, STRANGER);
-    tap_ok(join(spare, STRANGER) == PEER_WELCOME && given.members_count == 5 &&
-               given.members[2].id == 3 && given.members[3].id == 5 && given.id == STRANGER,
+    struct member_view *record = admitted(spare, NEW_ID);
+    tap_ok(join(spare, NEW_ID) == PEER_WELCOME && given.members_count == 5 &&
+               given.members[2].id == 3 && given.members[3].id == 5 && given.id == NEW_ID,
            "a welcome lists the voters, its sender and the new member, and no other spare");
-    tap_equal(knock(spare, STRANGER, "10.0.0.8:7101", false), PEER_REFUSED_UNREACHED,
+    tap_equal(knock(spare, NEW_ID, "10.0.0.8:7101", false), PEER_REFUSED_UNREACHED,
               "a node that has a record gets no key before a probe has reached it");
     strcpy(spare->run.probed, "none");
-    tap_ok(knock(spare, STRANGER, "", true) == PEER_REFUSED_UNREACHED &&
+    tap_ok(knock(spare, NEW_ID, "", true) == PEER_REFUSED_UNREACHED &&
                strcmp(spare->run.probed, "none") == 0,
            "a node that may vote and names no address gets neither a key nor a probe");
 
     record->learner = true;
-    tap_ok(knock(spare, STRANGER, "10.6.6.6:1", false) == PEER_WELCOME &&
+    tap_ok(knock(spare, NEW_ID, "10.6.6.6:1", false) == PEER_WELCOME &&
                machine_said(spare, "from 10.0.0.8\n"),
            "a learner is known by the host from which it connects, whatever it says");
     spare->io.derive_learner_key = refuse_key;
-    tap_equal(join(spare, STRANGER), PEER_REFUSED_YET,
+    tap_equal(join(spare, NEW_ID), PEER_REFUSED_YET,
               "a learner whose key cannot be derived gets no key");
     site_close(site);
 }
@@ -95,12 +95,12 @@ static void test_unfit_member(void)
     struct site *site = site_open_running(3, 0, 0);
     struct machine *member = site->machines[2];
     nodes_event(site->nodes, 3, &(struct node_event){.type = NODE_EVENT_DRAIN});
-    admitted(site->machines[3], STRANGER);
-    tap_equal(join(site->machines[3], STRANGER), PEER_REFUSED_YET,
+    admitted(site->machines[3], NEW_ID);
+    tap_equal(join(site->machines[3], NEW_ID), PEER_REFUSED_YET,
               "a member whose lock table may be out of date admits nobody");
-    admitted(member, STRANGER);
+    admitted(member, NEW_ID);
     membership_note_stop(member->run.membership);
-    tap_equal(join(member, STRANGER), PEER_REFUSED_YET, "a member that stops admits nobody");
+    tap_equal(join(member, NEW_ID), PEER_REFUSED_YET, "a member that stops admits nobody");
     tap_ok(has_reason, "a member that cannot admit says why, so that the node asks another");
     site_close(site);
 
@@ -111,7 +111,7 @@ static void test_unfit_member(void)
     nodes_event(site->nodes, 1,
                 &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &invite});
     site_run(site, 100);
-    tap_equal(join(site->machines[1], STRANGER), PEER_REFUSED_YET,
+    tap_equal(join(site->machines[1], NEW_ID), PEER_REFUSED_YET,
               "a first node that has no record of itself yet lets a new node wait");
     site_close(site);
 }
@@ -146,15 +146,15 @@ static void test_repeated_requests(void)
     struct site *site = site_open_running(1, 0, 0);
     struct machine *member = site->machines[1];
     unsigned messages = 0;
-    admitted(member, STRANGER);
-    admitted(member, STRANGER + 1);
+    admitted(member, NEW_ID);
+    admitted(member, NEW_ID + 1);
     for (int i = 0; i < 3 * REPORT_LIMIT_BURST; i++) {
         member->run.log[0] = '\0';
-        join(member, STRANGER);
+        join(member, NEW_ID);
         messages += machine_said(member, "joins the cluster");
     }
     tap_equal(messages, 1 + REPORT_LIMIT_BURST, "a node that asks again cannot flood the journal");
-    join(member, STRANGER + 1);
+    join(member, NEW_ID + 1);
     tap_ok(machine_said(member, "node 10 joins"), "a flood does not hide the next new member");
     site_close(site);
 }
@@ -175,27 +175,28 @@ static const struct cluster_member *meet(const struct machine *machine, uint64_t
     const struct peer_hello hello = {
         .from = id, .to = 1, .learner = learner, .carried = {carried, len}};
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
-    membership_stranger(machine->run.membership, "10.0.0.8", &hello, &answer);
+    membership_unknown_peer(machine->run.membership, "10.0.0.8", &hello, &answer);
     return cluster_member(machine_cluster(machine), id);
 }
 
-static void test_strangers(void)
+static void test_unknown_peers(void)
 {
     struct site *site = site_open_running(1, 0, 0);
     const struct machine *member = site->machines[1];
-    machine_record(member, STRANGER);
-    const struct cluster_member *stored = meet(member, STRANGER, true, NODES_TTL_MS);
-    tap_ok(stored && stored->identity == 100 + STRANGER,
-           "the identity in a record counts more than what a stranger says");
+    machine_record(member, NEW_ID);
+    const struct cluster_member *stored = meet(member, NEW_ID, true, NODES_TTL_MS);
+    tap_ok(stored && stored->identity == 100 + NEW_ID,
+           "the identity in a record counts more than what an unknown peer says");
     tap_ok(stored && strcmp(stored->address, "10.0.0.8") == 0,
            "an unknown learner is stored with the host from which it connects");
-    stored = meet(member, STRANGER + 1, false, NODES_TTL_MS);
+    stored = meet(member, NEW_ID + 1, false, NODES_TTL_MS);
     tap_ok(stored && stored->identity == 666 && strcmp(stored->address, "10.6.6.6:1") == 0,
            "a member without a record is stored as it describes itself");
-    tap_ok(!meet(member, STRANGER + 2, false, 0), "a stranger with invalid settings is not stored");
+    tap_ok(!meet(member, NEW_ID + 2, false, 0),
+           "an unknown peer with invalid settings is not stored");
     membership_note_stop(member->run.membership);
-    tap_ok(!meet(member, STRANGER + 3, false, NODES_TTL_MS),
-           "a member that stops stores no stranger");
+    tap_ok(!meet(member, NEW_ID + 3, false, NODES_TTL_MS),
+           "a member that stops stores no unknown peer");
     site_close(site);
 }
 
@@ -206,6 +207,6 @@ int main(void)
     test_unfit_member();
     test_lost_data();
     test_repeated_requests();
-    test_strangers();
+    test_unknown_peers();
     return tap_done();
 }

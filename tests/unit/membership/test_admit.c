@@ -7,7 +7,7 @@
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 
-enum { JOIN_TOKEN = 5, IDENTITY = 999, STRANGER = 9 };
+enum { JOIN_TOKEN = 5, IDENTITY = 999, NEW_ID = 9 };
 
 static struct cluster speaker;
 static struct cluster scratch;
@@ -38,7 +38,7 @@ static struct site *open_site(void)
 static enum peer_refusal hear(struct site *site, struct peer_hello hello)
 {
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
-    membership_stranger(site->machines[1]->run.membership, "10.0.0.8", &hello, &answer);
+    membership_unknown_peer(site->machines[1]->run.membership, "10.0.0.8", &hello, &answer);
     site_run(site, 100);
     return answer.refusal;
 }
@@ -76,25 +76,25 @@ static bool becomes_known(uint64_t from, uint64_t number, size_t missing_bytes)
     struct site *site = open_site();
     const struct cluster *cluster = machine_cluster(site->machines[1]);
     speaker = *cluster;
-    speaker.id = STRANGER;
+    speaker.id = NEW_ID;
     speaker.number = number;
     speaker.members[speaker.members_count++] =
-        (struct cluster_member){.id = STRANGER, .identity = IDENTITY};
+        (struct cluster_member){.id = NEW_ID, .identity = IDENTITY};
     const size_t len =
         cluster_encode_hello(&scratch, &speaker, 0, 1, (struct log_position){0, 0}, carried);
     hear(site,
          (struct peer_hello){.from = from, .to = 1, .carried = {carried, len - missing_bytes}});
-    const bool is_known = cluster_member(cluster, STRANGER) != NULL;
+    const bool is_known = cluster_member(cluster, NEW_ID) != NULL;
     site_close(site);
     return is_known;
 }
 
-static void test_strangers(void)
+static void test_unknown_peers(void)
 {
-    tap_ok(becomes_known(STRANGER, SITE_CLUSTER, 0), "a later member of the cluster gets a record");
-    tap_ok(!becomes_known(STRANGER, SITE_CLUSTER + 1, 0), "a node of another cluster gets none");
-    tap_ok(!becomes_known(STRANGER + 1, SITE_CLUSTER, 0), "no node gets a record for another id");
-    tap_ok(!becomes_known(STRANGER, SITE_CLUSTER, 1), "a broken description gets no record");
+    tap_ok(becomes_known(NEW_ID, SITE_CLUSTER, 0), "a later member of the cluster gets a record");
+    tap_ok(!becomes_known(NEW_ID, SITE_CLUSTER + 1, 0), "a node of another cluster gets none");
+    tap_ok(!becomes_known(NEW_ID + 1, SITE_CLUSTER, 0), "no node gets a record for another id");
+    tap_ok(!becomes_known(NEW_ID, SITE_CLUSTER, 1), "a broken description gets no record");
 }
 
 static void test_hellos(void)
@@ -135,7 +135,7 @@ static void test_descriptions(void)
     REFUSES(speaker.members[0].id = 0, "a member 0");
     REFUSES(speaker.members[0].id = 2, "one member twice");
     REFUSES(speaker.members[0].identity = 0, "a member without an identity");
-    REFUSES(speaker.id = STRANGER, "no record of its sender");
+    REFUSES(speaker.id = NEW_ID, "no record of its sender");
     REFUSES(speaker.number = 0, "no number of the cluster");
     REFUSES(speaker.settings.ttl_ms = 0, "no TTL");
     REFUSES(speaker.settings.ttl_ms = LIMIT_TTL_MS + 1, "too long a TTL");
@@ -150,7 +150,7 @@ int main(void)
 {
     test_descriptions();
     test_joins();
-    test_strangers();
+    test_unknown_peers();
     test_hellos();
     return tap_done();
 }

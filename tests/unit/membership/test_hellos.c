@@ -275,11 +275,11 @@ static void test_after_recovery(void)
     survivor->file.number++;
     machine_start(survivor);
     membership_make_hello(former->machines[2]->run.membership, &hello);
-    membership_stranger(survivor->run.membership, "10.0.0.2", &hello, &answer);
+    membership_unknown_peer(survivor->run.membership, "10.0.0.2", &hello, &answer);
     tap_equal(answer.refusal, PEER_REFUSED_UNKNOWN,
               "a node of another cluster with an unused id is only refused");
     backup_skip_members(nodes_at(site->nodes, 1)->node->table, 9);
-    membership_stranger(survivor->run.membership, "10.0.0.2", &hello, &answer);
+    membership_unknown_peer(survivor->run.membership, "10.0.0.2", &hello, &answer);
     tap_equal(answer.refusal, PEER_REFUSED_REMOVED,
               "a member from before a recovery is told of its removal");
     site_close(site);

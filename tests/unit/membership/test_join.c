@@ -50,8 +50,8 @@ static enum peer_refusal knock(struct machine *machine)
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN, .welcome.from = 1};
     membership_make_hello(machine->run.membership, &hello);
     hello.identity = machine->data.identity;
-    membership_stranger(machine->site->machines[1]->run.membership, "::ffff:10.0.0.8", &hello,
-                        &answer);
+    membership_unknown_peer(machine->site->machines[1]->run.membership, "::ffff:10.0.0.8", &hello,
+                            &answer);
     if (answer.refusal == PEER_WELCOME)
         membership_welcomed(machine->run.membership, PEER_JOINING, &answer.welcome);
     else

@@ -70,7 +70,7 @@ static enum peer_refusal knock(struct machine *machine, uint64_t to)
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN, .welcome.from = to};
     membership_make_hello(machine->run.membership, &hello);
     hello.identity = machine->data.identity;
-    membership_stranger(site->machines[to]->run.membership, "10.0.0.8", &hello, &answer);
+    membership_unknown_peer(site->machines[to]->run.membership, "10.0.0.8", &hello, &answer);
     if (answer.refusal == PEER_WELCOME)
         membership_welcomed(machine->run.membership, PEER_JOINING, &answer.welcome);
     else

@@ -311,7 +311,7 @@ static void test_loss(void)
     tap_equal(fixture_control(fixture, lock, "token", 70, 7, text, sizeof text), -ESTALE,
               "a child of the former holder reads ESTALE");
     tap_equal(fixture_control(fixture, lock, "token", 9, 0, text, sizeof text), -ENOENT,
-              "a stranger sees a free lock while the lost handle is open");
+              "an unrelated process sees a free lock while the lost handle is open");
     uint64_t other, held;
     tap_equal(fixture_create(fixture, lock, "f", true, 9, &other, &held), 0,
               "another process claims the lost name");

@@ -7,7 +7,7 @@
 #include "fs/node/requests/requests_internal.h"
 #include "interleavings.h"
 
-enum { SHELL = 1, CHILD, STRANGER, OTHER };
+enum { SHELL = 1, CHILD, UNRELATED, OTHER };
 
 /* From a child of the shell. */
 static int by_child(struct fixture *fixture, struct node_request request)
@@ -45,17 +45,18 @@ static void test_is_release(void)
     make(fixture, lock, "f", SHELL);
     tap_equal(error_of(fixture_request(fixture, request, 3, SHELL)), 0,
               "the holder removes its own claim");
-    tap_equal(fixture_control(fixture, lock, "token", STRANGER, 0, (char[32]){0}, 32), -ENOENT,
+    tap_equal(fixture_control(fixture, lock, "token", UNRELATED, 0, (char[32]){0}, 32), -ENOENT,
               "the holder's own unlink frees the lock");
     tap_equal(fixture->node->requests->counts.lost_unlinked, 0,
               "no claim was taken from its holder");
 
     make(fixture, lock, "f", SHELL);
-    tap_equal(fixture_named(fixture, NODE_OP_UNLINK, lock, "f", STRANGER), 0,
-              "a stranger removes the claim");
-    tap_equal(token(fixture, lock), -ESTALE, "a stranger's unlink is a loss for the holder");
+    tap_equal(fixture_named(fixture, NODE_OP_UNLINK, lock, "f", UNRELATED), 0,
+              "an unrelated process removes the claim");
+    tap_equal(token(fixture, lock), -ESTALE,
+              "an unrelated process's unlink is a loss for the holder");
     tap_equal(fixture->node->requests->counts.lost_unlinked, 1,
-              "a stranger's unlink is counted as a loss");
+              "an unrelated process's unlink is counted as a loss");
 
     fixture_create(fixture, lock, "g", true, SHELL, &inode, &handle);
     tap_equal(by_child(fixture, unlink_of(lock, "g")), 0,
@@ -70,7 +71,7 @@ static uint64_t lose(struct fixture *fixture, uint64_t lock)
 {
     uint64_t inode = 0;
     make(fixture, lock, "f", SHELL);
-    fixture_named(fixture, NODE_OP_UNLINK, lock, "f", STRANGER);
+    fixture_named(fixture, NODE_OP_UNLINK, lock, "f", UNRELATED);
     tap_equal(fixture_create(fixture, lock, "f", true, OTHER, &inode, NULL), 0,
               "another process claims the lost name");
     return inode;

@@ -56,7 +56,7 @@ static void test_settings(void)
               "a lock cannot go beyond the cluster");
     submit(nodes, (struct command){
                       .type = COMMAND_SET_FENCE, .lock = id_of_l(nodes), .caller = {4711, 4711}});
-    tap_ok(shows(nodes, C, "l", ".fence", "on\n"), "a stranger cannot exempt a lock");
+    tap_ok(shows(nodes, C, "l", ".fence", "on\n"), "another user cannot exempt a lock");
     nodes_set(nodes, B, "l", ".fence", "off\n");
     nodes_set(nodes, B, ".lockfs", "settings", "fence all\n");
     tap_ok(shows(nodes, C, ".lockfs", "history",

@@ -43,7 +43,7 @@ enum {
     GIVEN_UP = 8,
     TOKENS = FIXTURE_ENTRIES, /* a grant is an entry */
     ROUND_STEPS = 6000,
-    STRANGER = 99999,
+    UNRELATED = 99999,
 };
 
 static const uint64_t plenty = UINT64_C(1) << 40;
@@ -582,7 +582,7 @@ static void do_close(void)
 static void do_unlink(uint32_t slot)
 {
     struct asked asked = {
-        .file = -1, .dir = some_dir(), .name = (int)below(NAMES), .pid = STRANGER};
+        .file = -1, .dir = some_dir(), .name = (int)below(NAMES), .pid = UNRELATED};
     if (dirs[asked.dir].unlinking)
         return;
     dirs[asked.dir].unlinking = true;
@@ -651,7 +651,7 @@ static void read_control(int dir)
     /* The root's own `holders` is in .lockfs. */
     const uint64_t place =
         inode == NODE_ROOT_INODE ? tree_number(TREE_ROOT, CONTROL_LOCKFS) : inode;
-    int error = fixture_control(run.fixture, place, "holders", STRANGER, 0, text, sizeof text);
+    int error = fixture_control(run.fixture, place, "holders", UNRELATED, 0, text, sizeof text);
     if (error)
         fail("holders: %d", error);
     for (int i = 0; i < FILES; i++) {
@@ -817,7 +817,7 @@ static void check_quiet(void)
         if (!dirs[dir].used || draining)
             continue;
         int error =
-            fixture_create(run.fixture, dirs[dir].inode, "ghost", true, STRANGER, &inode, &handle);
+            fixture_create(run.fixture, dirs[dir].inode, "ghost", true, UNRELATED, &inode, &handle);
         if (error != -EINPROGRESS)
             fail("create: %d", error);
         fixture_persist(run.fixture);

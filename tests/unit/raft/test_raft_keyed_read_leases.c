@@ -74,7 +74,8 @@ static void test_keyed_length(void)
               "a keyed read lease has the maximum length");
     tap_equal(leased_keys, 2, "the answer tells which keys are leased");
     tap_equal(raft_get_leased_ms(lone->raft, LEARNER), 0, "a keyed read lease is no whole one");
-    tap_equal(raft_get_keyed_ms(lone->raft, 99, &keys, &leased_keys), 0, "a stranger has no keys");
+    tap_equal(raft_get_keyed_ms(lone->raft, 99, &keys, &leased_keys), 0,
+              "a non-member has no keys");
     tap_ok(!grant_key(lone, FOLLOWER, KEY) && raft_get_leased_ms(lone->raft, FOLLOWER) > 0,
            "a near server gets a whole read lease in place of its keys");
     lone_free(lone);

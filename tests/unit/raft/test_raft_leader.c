@@ -120,9 +120,9 @@ static void test_standstill(void)
     tap_equal(raft_get_standstill_ms(lone->raft, OTHER, lone->now_ms), 0,
               "a member that lacks nothing does not stand still");
     tap_equal(raft_get_reply_age_ms(lone->raft, 1, lone->now_ms), 0, "a leader hears itself");
-    tap_equal(raft_get_reply_age_ms(lone->raft, 9, lone->now_ms), 0, "a stranger is not silent");
+    tap_equal(raft_get_reply_age_ms(lone->raft, 9, lone->now_ms), 0, "a non-member is not silent");
     tap_equal(raft_get_standstill_ms(lone->raft, 9, lone->now_ms), 0,
-              "a stranger has no standstill");
+              "a non-member has no standstill");
     for (int i = 0; i < 2 * LONE_ELECTION_MS / LONE_HEARTBEAT_MS; i++) {
         lone_tick(lone, lone->now_ms + LONE_HEARTBEAT_MS);
         acknowledge(lone, OTHER);
@@ -173,9 +173,9 @@ static void test_invalid_changes_on_disk(void)
 {
     tap_equal(recover_change(2, RAFT_CHANGE_ADD_LEARNER, 3), 32, "a log adds no member twice");
     tap_equal(recover_change(2, RAFT_CHANGE_ADD_LEARNER, 0), 32, "a log adds no member 0");
-    tap_equal(recover_change(2, RAFT_CHANGE_PROMOTE, 4), 32, "a log promotes no stranger");
-    tap_equal(recover_change(2, RAFT_CHANGE_DEMOTE, 2), 32, "a log demotes no stranger");
-    tap_equal(recover_change(2, RAFT_CHANGE_REMOVE, 2), 32, "a log removes no stranger");
+    tap_equal(recover_change(2, RAFT_CHANGE_PROMOTE, 4), 32, "a log promotes no non-member");
+    tap_equal(recover_change(2, RAFT_CHANGE_DEMOTE, 2), 32, "a log demotes no non-member");
+    tap_equal(recover_change(2, RAFT_CHANGE_REMOVE, 2), 32, "a log removes no non-member");
     tap_equal(recover_change(1, RAFT_CHANGE_DEMOTE, 1), 31, "a log does not demote the last voter");
     tap_equal(recover_change(1, RAFT_CHANGE_REMOVE, 1), 31, "a log does not remove the last voter");
     tap_equal(recover_change(1, RAFT_CHANGE_REMOVE, 5), 21,
@@ -187,7 +187,7 @@ static void test_catching_up(void)
     struct lone *lone = new_leader(1);
     tap_ok(raft_has_caught_up(lone->raft, LEARNER), "a learner with the whole log has caught up");
     tap_ok(raft_has_caught_up(lone->raft, 1), "a leader has caught up");
-    tap_ok(!raft_has_caught_up(lone->raft, 9), "a stranger has not caught up");
+    tap_ok(!raft_has_caught_up(lone->raft, 9), "a non-member has not caught up");
     propose(lone);
     DELIVER(lone, APPEND_REPLY, LEARNER, .append_reply = {.rejected = true, .rejected_index = 2});
     tap_ok(!raft_has_caught_up(lone->raft, LEARNER), "a learner that is probed has not caught up");
@@ -239,7 +239,7 @@ static void test_transfers(void)
     struct lone *lone = new_leader(1);
     tap_equal(transfer(lone, 1), RAFT_ERR_MEMBER, "a leader does not hand over to itself");
     tap_equal(transfer(lone, LEARNER), RAFT_ERR_MEMBER, "a leader does not hand over to a learner");
-    tap_equal(transfer(lone, 9), RAFT_ERR_MEMBER, "a leader does not hand over to a stranger");
+    tap_equal(transfer(lone, 9), RAFT_ERR_MEMBER, "a leader does not hand over to a non-member");
     propose(lone);
     transfer(lone, OTHER);
     for (int i = 0; i < LONE_ELECTION_MS / LONE_HEARTBEAT_MS; i++) {

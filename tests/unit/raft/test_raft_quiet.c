@@ -159,7 +159,7 @@ static void test_who(void)
     set_quiet(lone, VOTER, true);
     tap_ok(raft_is_quiet(lone->raft, LEARNER) && !raft_is_quiet(lone->raft, VOTER),
            "a voter is never quiet");
-    tap_equal(set_quiet(lone, 9, true), RAFT_ERR_MEMBER, "a stranger cannot be made quiet");
+    tap_equal(set_quiet(lone, 9, true), RAFT_ERR_MEMBER, "a non-member cannot be made quiet");
     lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND_REPLY,
                                              .from = VOTER,
                                              .term = raft_get_term(lone->raft) + 1});

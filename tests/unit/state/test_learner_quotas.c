@@ -12,8 +12,8 @@
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
-/* GREEDY and SIBLING have joined by one join token, and STRANGER by another. */
-enum { VOTER = 1, STRANGER, SIBLING, GREEDY };
+/* GREEDY and SIBLING have joined by one join token, and UNRELATED by another. */
+enum { VOTER = 1, UNRELATED, SIBLING, GREEDY };
 enum { FLEET = 77, USER = 1000, ROOM = 96, UNIT = 100, PLENTY = 4096 };
 
 static uint64_t handles;
@@ -46,7 +46,7 @@ static void begin(enum table_pool pool)
     root.holder.processes[0].pid = 7;
     be(VOTER, 0);
     root_submit((struct command){.type = COMMAND_MEMBER, .member = {.id = VOTER, .identity = 1}});
-    root_add_learner(STRANGER, "");
+    root_add_learner(UNRELATED, "");
     root_submit((struct command){.type = COMMAND_INVITE,
                                  .invite = {.number = FLEET,
                                             .uses = JOIN_TOKEN_ANY_USES,
@@ -122,7 +122,7 @@ static void fill(uint64_t node, uint32_t user, enum table_pool pool)
 
 static bool others_get_some(enum table_pool pool)
 {
-    return take(SIBLING, 0, pool) && take(STRANGER, USER, pool) && take(VOTER, USER, pool);
+    return take(SIBLING, 0, pool) && take(UNRELATED, USER, pool) && take(VOTER, USER, pool);
 }
 
 static void test_pool(enum table_pool pool)
@@ -202,7 +202,7 @@ static void test_new_ids(void)
     }
     tap_equal(lock_table_used(root.fixture->table, POOL_FILES), 2 + (ROOM * 7 / 8 - 2) / 2,
               "a learner that joins again and again gets the quota of its join token");
-    tap_ok(take(STRANGER, USER, POOL_FILES), "a learner of another join token gets some");
+    tap_ok(take(UNRELATED, USER, POOL_FILES), "a learner of another join token gets some");
 }
 
 static void test_self_replacement(void)

@@ -118,7 +118,7 @@ static bool read_lock(struct world *world, uint64_t start, uint64_t end, enum cl
                                    ret_view);
 }
 
-/* What an owner has of bytes 0 to 9, as a stranger meets it: R, W, or -. */
+/* What an owner has of bytes 0 to 9, as another owner meets it: R, W, or -. */
 static const char *bytes(struct world *world)
 {
     static char text[11];
@@ -500,7 +500,7 @@ static bool is_free(uint8_t held[OWNERS][BYTES], uint64_t owner, uint8_t mode, u
     return true;
 }
 
-/* Whether a stranger meets what the model has: the first byte of each owner's. */
+/* Whether another owner meets what the model has: the first byte of each owner's. */
 static bool agrees(struct world *world, uint8_t held[OWNERS][BYTES])
 {
     uint64_t i = below(BYTES);

@@ -99,7 +99,7 @@ static void expect_end(int file, const char *what)
     close(file);
 }
 
-/* From strangers */
+/* From unidentified connections */
 
 static void test_no_hello(void)
 {
@@ -175,7 +175,8 @@ static void test_refused(void)
     expect_refusal(rig_frame_hello(frame, 7, 1), PEER_REFUSED_UNKNOWN, "an unknown node");
     expect_refusal(rig_frame_hello(frame, 1, 1), PEER_REFUSED_UNKNOWN,
                    "a hello with the node's own id");
-    tap_equal(node.strangers, 1, "a hello with the node's own id is reported as a stranger's");
+    tap_equal(node.unknown_hellos, 1,
+              "a hello with the node's own id is reported as an unknown peer's");
     tap_ok(node.hellos == 0 && rig_counts(&node).refusals == 4,
            "no refused hello reaches the hello callback");
     node.refuses = PEER_REFUSED_CLUSTER;
@@ -259,12 +260,12 @@ static void test_silent(void)
     close(half);
     expect_end(silent, "silent");
 
-    static int files[LIMIT_PEER_STRANGERS + 20];
-    for (size_t i = 0; i < LIMIT_PEER_STRANGERS + 20; i++) {
+    static int files[LIMIT_PEER_UNIDENTIFIED + 20];
+    for (size_t i = 0; i < LIMIT_PEER_UNIDENTIFIED + 20; i++) {
         files[i] = rig_connect(ports[0]);
         rig_turn();
     }
-    tap_ok(rig_until(rig_counts(&node).accepted == 2 + LIMIT_PEER_STRANGERS + 20),
+    tap_ok(rig_until(rig_counts(&node).accepted == 2 + LIMIT_PEER_UNIDENTIFIED + 20),
            "many silent connections are accepted");
     int welcome = connect_welcome();
     tap_ok(rig_counts(&node).crowded > 0 && rig_status(&node, 0).receives,
@@ -272,18 +273,18 @@ static void test_silent(void)
            (unsigned)rig_counts(&node).crowded);
     size_t len = 0;
     tap_ok(rig_read(files[0], heard.bytes, 1, &len), "the oldest silent connection is closed");
-    for (size_t i = 0; i < LIMIT_PEER_STRANGERS + 20; i++)
+    for (size_t i = 0; i < LIMIT_PEER_UNIDENTIFIED + 20; i++)
         close(files[i]);
     close(welcome);
     end("silent");
 }
 
 /* Learners behind one NAT begin their handshakes while another address has filled the table. */
-static void test_full_of_old_strangers(void)
+static void test_full_of_old_connections(void)
 {
-    static int files[LIMIT_PEER_STRANGERS];
+    static int files[LIMIT_PEER_UNIDENTIFIED];
     begin();
-    for (size_t i = 0; i < LIMIT_PEER_STRANGERS; i++) {
+    for (size_t i = 0; i < LIMIT_PEER_UNIDENTIFIED; i++) {
         files[i] = rig_connect(ports[0]);
         rig_turn();
     }
@@ -293,14 +294,14 @@ static void test_full_of_old_strangers(void)
     const int first = rig_connect_from(nat, ports[0]);
     const int second = rig_connect_from(nat, ports[0]);
     size_t len = 0;
-    tap_ok(rig_until(rig_counts(&node).accepted == LIMIT_PEER_STRANGERS + 2) &&
+    tap_ok(rig_until(rig_counts(&node).accepted == LIMIT_PEER_UNIDENTIFIED + 2) &&
                !rig_read(first, heard.bytes, 1, &len),
-           "old strangers are displaced before a new one of the same address");
-    for (size_t i = 0; i < LIMIT_PEER_STRANGERS; i++)
+           "old unidentified connections are displaced before a new one of the same address");
+    for (size_t i = 0; i < LIMIT_PEER_UNIDENTIFIED; i++)
         close(files[i]);
     close(first);
     close(second);
-    end("old strangers");
+    end("old unidentified connections");
 }
 
 /* While libuv accepted one connection after another, the node would do nothing else. */
@@ -691,7 +692,7 @@ int main(void)
     test_refused();
     test_told();
     test_silent();
-    test_full_of_old_strangers();
+    test_full_of_old_connections();
     test_many_at_once();
     test_bad_frames();
     test_pieces();

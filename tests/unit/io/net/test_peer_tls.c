@@ -288,18 +288,19 @@ static void test_join_tokens(void)
     begin();
     join_token_sign(&join_token, &rig_common_key.items[0]);
     greet(&join_token, PEER_JOINING);
-    tap_ok(node.strangers == 1 && node.hello.credential == 7, "the handshake proves a join token");
+    tap_ok(node.unknown_hellos == 1 && node.hello.credential == 7,
+           "the handshake proves a join token");
     tap_ok(node.hello.identity == join_token_identity(node.hello.secret),
            "a joining node's identity follows from its secret, whichever it names");
     greet(&join_token, 2);
     greet(&join_token, 9);
-    tap_ok(!node.hellos && node.strangers == 1,
+    tap_ok(!node.hellos && node.unknown_hellos == 1,
            "a join token does not let a node speak as a member");
     greet(NULL, PEER_JOINING);
-    tap_equal(node.strangers, 1, "the key is no join token");
+    tap_equal(node.unknown_hellos, 1, "the key is no join token");
     join_token.number = 9;
     greet(&join_token, PEER_JOINING);
-    tap_equal(node.strangers, 1, "the secret of one join token does not prove another one");
+    tap_equal(node.unknown_hellos, 1, "the secret of one join token does not prove another one");
     end("join tokens");
 }
 
@@ -333,15 +334,15 @@ static void test_next_key(void)
  */
 static bool is_heard_with(const struct peer_keys *keys, uint64_t as, uint64_t from)
 {
-    const uint32_t before = node.hellos + node.strangers;
+    const uint32_t before = node.hellos + node.unknown_hellos;
     const int file = connect_anew();
     rig_key = keys;
     rig_encrypt(file, as, 1);
     rig_key = &rig_common_key;
     rig_write(file, frame, rig_frame_hello(frame, from, 1));
-    rig_until(is_closed(file) || node.hellos + node.strangers > before);
+    rig_until(is_closed(file) || node.hellos + node.unknown_hellos > before);
     close(file);
-    return node.hellos + node.strangers > before;
+    return node.hellos + node.unknown_hellos > before;
 }
 
 static void test_learner_poses(void)
@@ -598,7 +599,7 @@ static void test_dribble(void)
 
 static void test_flood(void)
 {
-    enum { CALLERS = 4 * LIMIT_PEER_STRANGERS, ATTACKERS = 32, ATTACKER = 0x7f0b0001 };
+    enum { CALLERS = 4 * LIMIT_PEER_UNIDENTIFIED, ATTACKERS = 32, ATTACKER = 0x7f0b0001 };
     static int files[CALLERS];
     begin();
     close(listener);
@@ -617,9 +618,10 @@ static void test_flood(void)
     }
     tap_ok(rig_until(node.connects == 1 && other.connects == 1),
            "a node connects while %d handshakes are begun elsewhere", CALLERS);
-    tap_ok(rig_counts(&node).crowded + rig_counts(&node).silent >= CALLERS - LIMIT_PEER_STRANGERS,
+    tap_ok(rig_counts(&node).crowded + rig_counts(&node).silent >=
+               CALLERS - LIMIT_PEER_UNIDENTIFIED,
            "most handshakes of the flood were closed");
-    tap_ok(most < LIMIT_PEER_STRANGERS * 64 * 1024,
+    tap_ok(most < LIMIT_PEER_UNIDENTIFIED * 64 * 1024,
            "the flood of handshakes takes bounded memory: %zu KiB", most >> 10);
     for (size_t i = 0; i < CALLERS; i++)
         close(files[i]);
@@ -669,10 +671,10 @@ static void set_openssl_conf(void)
 static bool can_sign(const struct peer_key *key, uint64_t number)
 {
     struct join_token join_token = {.number = number};
-    const uint32_t before = node.strangers;
+    const uint32_t before = node.unknown_hellos;
     join_token_sign(&join_token, key);
     greet(&join_token, PEER_JOINING);
-    return node.strangers > before;
+    return node.unknown_hellos > before;
 }
 
 static void test_own_join_tokens(void)

@@ -32,7 +32,7 @@
 #include "tests/lib/privileges.h"
 #include "tests/lib/tap.h"
 
-enum { HOLDER, OTHER, ROWS, USER = 4001, STRANGER = 4002, TIMEOUT_MS = 30000 };
+enum { HOLDER, OTHER, ROWS, USER = 4001, OTHER_USER = 4002, TIMEOUT_MS = 30000 };
 
 static struct {
     struct process_id ids[128];
@@ -434,7 +434,7 @@ static void crowded_terminal_server(void)
 static void other_users(void)
 {
     shared->fence.users[FENCE_HOLDER_AT] = USER;
-    CHILD('A', setpgid(0, 0); takes(HOLDER); CHILD('r', stay()); CHILD('x', becomes(STRANGER));
+    CHILD('A', setpgid(0, 0); takes(HOLDER); CHILD('r', stay()); CHILD('x', becomes(OTHER_USER));
           CHILD('e', must(seteuid(USER) == 0)); becomes(USER); CHILD('B', stay()));
 }
 
@@ -495,7 +495,7 @@ static void copies_descriptor(int count)
 
 static void greedy_user(void)
 {
-    CHILD('g', takes(OTHER); copies_descriptor(LIMIT_FINDER_DESCRIPTORS + 1); becomes(STRANGER);
+    CHILD('g', takes(OTHER); copies_descriptor(LIMIT_FINDER_DESCRIPTORS + 1); becomes(OTHER_USER);
           CHILD('h', stay()));
     CHILD('A', becomes(USER); takes(HOLDER); BRIEFLY(CHILD('B', stay())));
 }

@@ -35,13 +35,13 @@
 
     - name: Check that all nodes are in the same cluster
       ansible.builtin.assert:
-        that: not strangers
+        that: not non_members
         fail_msg: >-
-          The cluster of {{ lockfs_issuers[0].item }} does not include {{ strangers | join(', ') }}.
+          The cluster of {{ lockfs_issuers[0].item }} does not include {{ non_members | join(', ') }}.
           Compare the output of 'lockfs member' on these hosts.
         quiet: true
       vars:
-        strangers: >-
+        non_members: >-
           {{ lockfs_members | map(attribute='stdout') | map('regex_findall', '(?m)^node +(.+)$') | map('first')
              | difference(lockfs_node_names) }}
       when: lockfs_issuers | length > 0

@@ -1,6 +1,6 @@
 /*
- * A stranger is an accepted connection that has not yet identified itself with a valid hello. This
- * file removes strangers from their list, and rate-limits the log messages about them.
+ * An accepted connection is unidentified until it has sent a valid hello. This
+ * file removes such connections from their list, and rate-limits the log messages about them.
  */
 #include <stdarg.h>
 #include <stdio.h>
@@ -10,15 +10,15 @@
 #include "fs/io/os/clock.h"
 #include "peer_internal.h"
 
-void peer__stranger_remove(struct peer__connection *connection)
+void peer__unidentified_remove(struct peer__connection *connection)
 {
     struct peers *peers = connection->peers;
-    struct peer__connection **place = &peers->strangers;
+    struct peer__connection **place = &peers->unidentified;
     while (*place != connection)
         place = &(*place)->next;
     *place = connection->next;
     connection->next = NULL;
-    peers->strangers_count--;
+    peers->unidentified_count--;
 }
 
 /* Returns the entry that rate-limits log messages about `address`. If there is none yet, assigns a
@@ -41,7 +41,7 @@ static struct peer__reported *find_slot(struct peers *peers, const char *address
     return free;
 }
 
-void peer__report_stranger(const struct peer__connection *connection, const char *format, ...)
+void peer__report_unidentified(const struct peer__connection *connection, const char *format, ...)
 {
     struct peer__reported *reported = find_slot(connection->peers, connection->address);
     const uint64_t now_ms = clock_ms();
