@@ -130,7 +130,7 @@ struct lockfs_run {
  * - EALREADY: a run that was due in this period has succeeded.
  * - ECANCELED: the period has no attempts left, or one was ended by `lockfs break`.
  * - EBUSY: a run that was due in this period is in progress.
- * - ETIME: the period is too old to be on record or has not begun yet, or this machine's date is
+ * - ETIME: the period is too old to be on record or has not begun yet, or this machine's clock is
  *   not known to be correct.
  * - EXDEV: a different time zone is stored with the job.
  * - EPERM: the job, or a run in this period, belongs to another user.

@@ -466,7 +466,7 @@ static void find_ended_lockfiles(struct facts *facts, size_t row)
 
 static void find_failing_jobs(struct facts *facts, size_t row)
 {
-    const int64_t now = clock_wall_ms() - facts->status.date_ahead_ms;
+    const int64_t now = clock_wall_ms() - facts->status.clock_ahead_ms;
     struct jobs jobs;
     char *text;
 

@@ -26,7 +26,7 @@ enum {
     COMMIT_ROOM_MIB_MIN = 200,
     /* Warn if this machine's clock differs from a voter's by more seconds than this. `lockfs run
      * --once-per` tolerates a scheduler that is early by the same amount. */
-    DATE_OFFSET_S_MAX = 5,
+    CLOCK_OFFSET_S_MAX = 5,
     /* The minimum free disk space: by default, the log grows by this much between two snapshots. */
     DISK_ROOM_MIB_MIN = 64,
     /* After at least this many syncs, the disk counts as slow if over a tenth took longer than
@@ -411,9 +411,9 @@ static void judge_mount(struct judge *judge)
 
 /* ---- Clocks */
 
-/* Warns if this machine's date differs from that of other voters. Returns the number of voters
+/* Warns if this machine's clock differs from that of other voters. Returns the number of voters
  * compared. */
-static size_t judge_dates(struct judge *judge)
+static size_t judge_clock_offsets(struct judge *judge)
 {
     const struct facts *facts = judge->facts;
     struct names differing = {.count = 0};
@@ -427,38 +427,38 @@ static size_t judge_dates(struct judge *judge)
         if (!is_voter(row) || isnan(ahead_s))
             continue;
         compared++;
-        if (MAX(ahead_s, -ahead_s) <= (double)DATE_OFFSET_S_MAX)
+        if (MAX(ahead_s, -ahead_s) <= (double)CLOCK_OFFSET_S_MAX)
             continue;
         add_name(&differing, row);
         largest_s = MAX(ahead_s, -ahead_s) > MAX(largest_s, -largest_s) ? ahead_s : largest_s;
     }
     if (differing.count > 0)
         add(judge, SEVERITY_WARNING,
-            "the date here is %.0f s %s that of%s, so --once-per may count a run for the wrong "
-            "period\non the machine whose date is wrong: timedatectl set-ntp true",
+            "the clock here is %.0f s %s that of%s, so --once-per may count a run for the wrong "
+            "period\non the machine whose clock is wrong: timedatectl set-ntp true",
             MAX(largest_s, -largest_s), largest_s > 0 ? "behind" : "ahead of", differing.text);
     return compared;
 }
 
-/* Reports nodes whose date is so far off that --once-per is refused (rule C29). Returns whether
+/* Reports nodes whose clock is so far off that --once-per is refused (rule C29). Returns whether
  * there are any. */
-static bool judge_wrong_dates(struct judge *judge)
+static bool judge_wrong_clocks(struct judge *judge)
 {
     const struct node_status *status = &judge->facts->status;
 
-    if (status->wrong_dates[0] == '\0')
+    if (status->wrong_clocks[0] == '\0')
         return false;
-    if (status->date == NODE_DATE_DISPUTED)
+    if (status->wall_clock == NODE_WALL_CLOCK_DISPUTED)
         add(judge, SEVERITY_FAULT,
-            "the date here differs from that of %s, and no quorum of voters agrees on which is "
+            "the clock here differs from that of %s, and no quorum of voters agrees on which is "
             "right, so --once-per is refused\n"
-            "on the machine whose date is wrong: timedatectl set-ntp true",
-            status->wrong_dates);
+            "on the machine whose clock is wrong: timedatectl set-ntp true",
+            status->wrong_clocks);
     else
         add(judge, SEVERITY_FAULT,
-            "the date of %s is more than %d minutes off the voters' median, so --once-per is "
-            "refused there\non the machine whose date is wrong: timedatectl set-ntp true",
-            status->wrong_dates, LIMIT_DATE_ERROR_MS / 60000);
+            "the clock of %s is more than %d minutes off the voters' median, so --once-per is "
+            "refused there\non the machine whose clock is wrong: timedatectl set-ntp true",
+            status->wrong_clocks, LIMIT_WALL_CLOCK_ERROR_MS / 60000);
     return true;
 }
 
@@ -483,18 +483,18 @@ static void judge_clocks(struct judge *judge)
                 "/sys/devices/system/clocksource/clocksource0/current_clocksource",
                 row->name, (double)row->clock_permille / 10);
     }
-    if (judge_wrong_dates(judge))
+    if (judge_wrong_clocks(judge))
         return;
-    const size_t compared = judge_dates(judge);
+    const size_t compared = judge_clock_offsets(judge);
     if (facts->members.count == 1)
         add(judge, SEVERITY_OK, "there is no other node to compare with");
     else if (compared == 0)
-        add(judge, SEVERITY_UNCHECKED, "the date: no other voter has reported one yet");
+        add(judge, SEVERITY_UNCHECKED, "the clock: no other voter has reported its time yet");
     else if (facts->status.leads)
-        add(judge, SEVERITY_OK, "the date agrees with %zu voter%s, and no rate is known to differ",
+        add(judge, SEVERITY_OK, "the clock agrees with %zu voter%s, and no rate is known to differ",
             compared, text_plural(compared));
     else
-        add(judge, SEVERITY_OK, "the date agrees with %zu voter%s; only the leader checks rates",
+        add(judge, SEVERITY_OK, "the clock agrees with %zu voter%s; only the leader checks rates",
             compared, text_plural(compared));
 }
 

@@ -66,7 +66,7 @@ void node_status_parse(const char *text, struct node_status *ret_status)
         .join = choice_of(text, "join",
                           JOIN_TRYING " " JOIN_REFUSED " " JOIN_UNFINISHED " " JOIN_REPLACING),
         .retirement = retirement_of(text),
-        .date = choice_of(text, "date", "unknown right wrong disputed"),
+        .wall_clock = choice_of(text, "date", "unknown right wrong disputed"),
         .zone_loss = choice_of(text, "zone_loss", "survived fatal"),
         .leads = choice_of(text, "role", "leader") != 0,
         .is_unnamed = number_of(text, "unnamed") != 0,
@@ -83,7 +83,7 @@ void node_status_parse(const char *text, struct node_status *ret_status)
         .log_room_bytes = number_of(text, "log_room_bytes"),
         .log_reserve_bytes = number_of(text, "log_reserve_bytes"),
         .snapshot_bytes_max = number_of(text, "snapshot_bytes_max"),
-        .date_ahead_ms = number_of(text, "date_ahead_ms"),
+        .clock_ahead_ms = number_of(text, "date_ahead_ms"),
     };
     copy_value(text, "state", ret_status->state_name, sizeof ret_status->state_name);
     copy_value(text, "version", ret_status->version, sizeof ret_status->version);
@@ -93,7 +93,7 @@ void node_status_parse(const char *text, struct node_status *ret_status)
                sizeof ret_status->wait_max_cause);
     copy_value(text, "fencer", ret_status->fencer, sizeof ret_status->fencer);
     copy_value(text, "machine_tags", ret_status->machine_tags, sizeof ret_status->machine_tags);
-    copy_value(text, "wrong_dates", ret_status->wrong_dates, sizeof ret_status->wrong_dates);
+    copy_value(text, "wrong_dates", ret_status->wrong_clocks, sizeof ret_status->wrong_clocks);
     copy_value(text, "critical_zone", ret_status->critical_zone, sizeof ret_status->critical_zone);
     if (ret_status->state == NODE_UNREAD && ret_status->state_name[0] != '\0')
         ret_status->state = NODE_OTHER;

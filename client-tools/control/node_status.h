@@ -36,13 +36,13 @@ enum node_join {
 };
 enum zone_loss { ZONE_LOSS_NO_ZONES, ZONE_LOSS_SURVIVED, ZONE_LOSS_FATAL };
 
-/* How this machine's date compares with the voters' (rule C29). */
-enum node_date {
-    NODE_DATE_NOT_COMPARED,
-    NODE_DATE_UNKNOWN,
-    NODE_DATE_RIGHT,
-    NODE_DATE_WRONG,
-    NODE_DATE_DISPUTED,
+/* How this machine's clock compares with the voters' (rule C29). */
+enum node_wall_clock {
+    NODE_WALL_CLOCK_NOT_COMPARED,
+    NODE_WALL_CLOCK_UNKNOWN,
+    NODE_WALL_CLOCK_RIGHT,
+    NODE_WALL_CLOCK_WRONG,
+    NODE_WALL_CLOCK_DISPUTED,
 };
 
 /* The parsed `.lockfs/status`. Values that the node does not report are zero, false or empty. */
@@ -75,9 +75,9 @@ struct node_status {
     int64_t log_reserve_bytes;
     int64_t snapshot_bytes_max;
 
-    enum node_date date;
-    int64_t date_ahead_ms;
-    char wrong_dates[LIMIT_WRONG_DATES_SHOWN * (LIMIT_MEMBER_NAME_BYTES + 1)];
+    enum node_wall_clock wall_clock;
+    int64_t clock_ahead_ms;
+    char wrong_clocks[LIMIT_WRONG_CLOCKS_SHOWN * (LIMIT_MEMBER_NAME_BYTES + 1)];
 
     enum zone_loss zone_loss;
     /* With ZONE_LOSS_FATAL: the zone whose failure would stop all locking, or "" for the nodes

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/time_zone.h"
-#include "client-tools/control/cluster_date.h"
+#include "client-tools/control/cluster_time.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
@@ -167,7 +167,7 @@ static int show(const struct mount_path *where, const struct options *options)
     struct jobs jobs;
     char *text;
     const int error = control_file_read(where->mount, "jobs", &text);
-    const int64_t now = clock_wall_ms() - cluster_date_ahead_ms(where->mount);
+    const int64_t now = clock_wall_ms() - cluster_time_ahead_ms(where->mount);
     int code = 0;
     int verdict = 0;
 

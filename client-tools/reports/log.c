@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/display.h"
-#include "client-tools/control/cluster_date.h"
+#include "client-tools/control/cluster_time.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
@@ -264,7 +264,7 @@ int log_main(int argc, char *argv[])
     /* Parse --since again now that the mount is known, relative to the cluster's clock, since the
      * timestamps of events come from that clock. */
     if (options.since != NULL)
-        log_parse_since(options.since, clock_wall_ms() - cluster_date_ahead_ms(where.mount),
+        log_parse_since(options.since, clock_wall_ms() - cluster_time_ahead_ms(where.mount),
                         &reader.since_ms);
     return show(&where, &reader, options.follows);
 }

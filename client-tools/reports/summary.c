@@ -111,7 +111,7 @@ static void say_jobs(struct summary *summary, const char *mount, const struct no
         return;
     const bool is_parsed = jobs_parse(text, "", "", &jobs);
     for (size_t i = 0; is_parsed && i < jobs.count; i++)
-        failing += job_is_failing(&jobs.jobs[i], clock_wall_ms() - status->date_ahead_ms);
+        failing += job_is_failing(&jobs.jobs[i], clock_wall_ms() - status->clock_ahead_ms);
     if (failing > 0)
         say(summary, SUMMARY_JOBS, "%zu of %zu failing or overdue (see lockfs jobs)", failing,
             jobs.count);

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/time_zone.h"
-#include "client-tools/control/cluster_date.h"
+#include "client-tools/control/cluster_time.h"
 #include "client-tools/control/record_lines.h"
 #include "client-tools/control/rows.h"
 #include "fs/base/hash.h"
@@ -338,7 +338,7 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                                         (request->time_zone != NULL ? LOCKFS_RUN_SETS_ZONE : 0)};
     if (!request->has_period)
         return 0;
-    if (!cluster_date_check(schedule->lock_path, schedule->path, ret_failure))
+    if (!cluster_time_check(schedule->lock_path, schedule->path, ret_failure))
         return ret_failure->code;
     if (load_record(schedule, &record, ret_failure) != 0 ||
         refuse_users_job(schedule, &record, ret_failure) != 0)
@@ -382,10 +382,10 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
     switch (error) {
     case ETIME:
         fail(ret_failure, EXIT_NOT_DONE,
-             "%s: not run: the voters do not confirm the date, or the cluster no longer knows "
+             "%s: not run: the voters do not confirm the time, or the cluster no longer knows "
              "whether %s was done; check this machine's clock",
              path, period_words(schedule));
-        if (cluster_date_may_be_unknown(schedule->lock_path))
+        if (cluster_time_may_be_unknown(schedule->lock_path))
             ret_failure->error = ETIMEDOUT;
         break;
     case EXDEV:
@@ -439,25 +439,25 @@ static int ask_to_begin(const struct schedule *schedule, int fd)
 
 /* Asks the cluster to begin the run, and returns 0 or a positive errno. A request that fails with
  * ETIME is retried for a while, because after startup or a live restart, a node may grant a lock
- * before it has confirmed the date with the voters (rule C29). */
-static int ask_until_date_is_known(const struct schedule *schedule, int fd)
+ * before it has confirmed the time with the voters (rule C29). */
+static int ask_until_time_is_known(const struct schedule *schedule, int fd)
 {
     enum { PAUSE_MS = 200 };
     const int64_t end_ms = now_ms() + LIMIT_SILENT_MS + 2 * LIMIT_PING_MS;
     int error;
 
     while ((error = ask_to_begin(schedule, fd)) == ETIME && now_ms() < end_ms &&
-           cluster_date_may_be_unknown(schedule->lock_path))
+           cluster_time_may_be_unknown(schedule->lock_path))
         usleep(PAUSE_MS * 1000);
     return error;
 }
 
 enum schedule_verdict schedule_begin(struct schedule *schedule, int fd, struct failure *ret_failure)
 {
-    int error = ask_until_date_is_known(schedule, fd);
+    int error = ask_until_time_is_known(schedule, fd);
 
     if (error == ETIME) {
-        if (!cluster_date_check(schedule->lock_path, schedule->path, ret_failure))
+        if (!cluster_time_check(schedule->lock_path, schedule->path, ret_failure))
             return SCHEDULE_REFUSED;
         error = ask_to_begin(schedule, fd);
     }

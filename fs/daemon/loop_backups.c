@@ -130,7 +130,7 @@ static void make_room(const struct daemon *daemon)
  * head of the list. Returns 0 or a negative errno. */
 static int freeze(struct daemon *daemon)
 {
-    const int64_t wall_ms = node_date_ms(daemon->node, clock_ms());
+    const int64_t wall_ms = node_cluster_time_ms(daemon->node, clock_ms());
     int ends[2];
     make_room(daemon);
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)

@@ -33,8 +33,8 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
                        .newest_key = ping->newest_key,
                        .disk = ping->disk,
                        .seeks = ping->seeks,
-                       .date_s = (uint64_t)ping->date_ms / 1000,
-                       .date_fraction = (uint32_t)((uint64_t)ping->date_ms % 1000 + 1),
+                       .wall_s = (uint64_t)ping->wall_ms / 1000,
+                       .wall_fraction = (uint32_t)((uint64_t)ping->wall_ms % 1000 + 1),
                        .leader = ping->leader,
                        .has_offer = ping->offer.number != 0,
                        .offer.number = ping->offer.number,
@@ -57,11 +57,11 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
 
 /* Returns the sender's wall clock in milliseconds, or 0 if the ping has none. The value is capped,
  * so that arithmetic on it cannot overflow. */
-static int64_t date_of(const lockfs_Ping *ping)
+static int64_t wall_ms_of(const lockfs_Ping *ping)
 {
-    const int64_t date_s =
-        ping->date_s < LIMIT_JOB_TIME_S ? (int64_t)ping->date_s : LIMIT_JOB_TIME_S;
-    return date_s ? date_s * 1000 + (ping->date_fraction ? ping->date_fraction - 1 : 500) : 0;
+    const int64_t wall_s =
+        ping->wall_s < LIMIT_JOB_TIME_S ? (int64_t)ping->wall_s : LIMIT_JOB_TIME_S;
+    return wall_s ? wall_s * 1000 + (ping->wall_fraction ? ping->wall_fraction - 1 : 500) : 0;
 }
 
 bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
@@ -79,7 +79,7 @@ bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
                                    .newest_key = in.newest_key,
                                    .disk = (enum disk_health)in.disk,
                                    .seeks = in.seeks,
-                                   .date_ms = date_of(&in),
+                                   .wall_ms = wall_ms_of(&in),
                                    .leader = in.leader,
                                    .offer.number = in.offer.number,
                                    .stuck.count = in.stuck_count,

@@ -20,7 +20,7 @@ struct peer_ping {
     enum disk_health disk; /* the health of the sender's disk */
     struct peer_key offer; /* a new key for the receiver; its number is 0 if there is none */
     bool seeks; /* the sender has lost contact with a voter or spare, and asks for `contacts` */
-    int64_t date_ms; /* the sender's wall clock; 0 if it was not sent */
+    int64_t wall_ms; /* the sender's wall clock; 0 if it was not sent */
     uint64_t leader; /* the leader, or 0 if unknown; sent only to learners */
     /* The voters that the sender can reach, with their addresses. The list lets two members find
      * each other after both have changed address, and lets a learner find new voters. It is omitted

@@ -107,7 +107,7 @@ def of_a_cluster():
 
     set_clock(one, 3600)
     for node, where in ((leader, "with a date that is ahead"), (one, "on the machine whose date is ahead")):
-        finds_on(node, where, r"^clocks +FAULT +the date of %s is more than" % one.name)
+        finds_on(node, where, r"^clocks +FAULT +the clock of %s is more than" % one.name)
     code, said = one.eye().code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day", "--time-zone", "UTC",
                                             one.path("job"), "true"])
     t.same((code, "the clock of this node, %s, is" % one.name in said), (76, True), "lockfs run names the wrong clock")

@@ -47,7 +47,7 @@ FORGED = [
     ("status", "value.state = 'full'", "The disk of the leader is full"),
     ("status", "value.state = 'future'", "its state is future"),
     ("status", "value.leader = '-'", "no leader"),
-    ("status", "value.date = 'wrong'", "The date is wrong on node1"),
+    ("status", "value.date = 'wrong'", "The clock is wrong on node1"),
     ("members", "value.find((member) => member.name === 'node2').state = 'disk-full'", "The disk is full on node2"),
     ("members", "value.find((member) => member.name === 'node2').state = 'future'", "node2 is in the state future"),
     ("members", "for (let i = 0; i < 5; i++) value.push({ name: 'n' + i, state: 'down' })", "n0, n1, n2 and 2 more are down"),

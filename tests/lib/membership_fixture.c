@@ -45,7 +45,7 @@ static uint64_t now_ms(void *context)
 static int64_t wall_ms(void *context)
 {
     const struct machine *machine = context;
-    return nodes_date_ms(machine->site->nodes);
+    return nodes_wall_ms(machine->site->nodes);
 }
 
 static int draw(void *context, void *ret_bytes, size_t len)

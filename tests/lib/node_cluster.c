@@ -264,7 +264,7 @@ static void sink(void *context, const struct node_action *action)
 
 /* Steps */
 
-int64_t nodes_date_ms(const struct nodes *nodes)
+int64_t nodes_wall_ms(const struct nodes *nodes)
 {
     return (int64_t)(1700000000000 + nodes->true_ms);
 }
@@ -273,7 +273,7 @@ static void step(struct nodes *nodes, struct nodes_server *server, struct node_e
 {
     struct sinking sinking = {nodes, server};
     event->now_ms = server->stale_ms ? server->stale_ms : server->now_ms;
-    event->wall_ms = nodes_date_ms(nodes) + server->wall_ahead_ms;
+    event->wall_ms = nodes_wall_ms(nodes) + server->wall_ahead_ms;
     event->log_room = server->log_room;
     event->log_grows = server->log_grows;
     event->snapshot_room = server->snapshot_room;
@@ -598,7 +598,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .removals_count = server->removals_count,
         .io_peers = server->peers,
         .io_peers_count = NODES_MAX,
-        .compares_dates = server->compares_dates,
+        .compares_wall_clocks = server->compares_wall_clocks,
     };
     if (server->host_name)
         strcpy(config.host, server->host_name);

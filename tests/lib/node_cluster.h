@@ -128,7 +128,7 @@ struct nodes_server {
     bool is_checkpointed;   /* keep a checkpoint from the next start on, for nodes_take_over() */
     bool creates_default_directory;
     /* Compare wall clocks from the next start on; the test sets them in `peers`. */
-    bool compares_dates;
+    bool compares_wall_clocks;
     /* The peers as the network layer reports them. They are up unless the test changes that. */
     struct node_io_peer peers[NODES_MAX];
     const char *host_name; /* if set at its start, the node reports itself in its member record */
@@ -399,6 +399,6 @@ uint64_t nodes_applied(const struct nodes *nodes, uint32_t at);
 bool nodes_noticed(const struct nodes *nodes, uint32_t at, enum node_notice_type type);
 
 /* Returns the correct Unix time, without the offset of any server's wall clock. */
-int64_t nodes_date_ms(const struct nodes *nodes);
+int64_t nodes_wall_ms(const struct nodes *nodes);
 
 #endif

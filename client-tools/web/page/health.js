@@ -75,13 +75,13 @@ const namesOf = (rows, test) => rows.filter(test).map((row) => row.name);
 
 function statusProblems({ status }) {
   const { state } = status;
-  const wrongDates = new Set([status.date === "wrong" && status.node, ...String(status.wrong_dates ?? "").split(",")].filter(Boolean));
+  const wrongClocks = new Set([status.date === "wrong" && status.node, ...String(status.wrong_dates ?? "").split(",")].filter(Boolean));
   return [
     state !== "serving" && state !== "stalled" && (NODE_STATES[state] ?? `This node grants no locks: its state is ${state}.`),
     state === "serving" && status.leader === "-" && "There is no leader, so locking waits for an election.",
     status.stuck && `${MEMBER_STATES.stuck} this node.`,
-    about([...wrongDates], "The date is wrong on *."),
-    status.date === "disputed" && "The voters disagree about the date.",
+    about([...wrongClocks], "The clock is wrong on *."),
+    status.date === "disputed" && "The voters disagree about the time.",
   ];
 }
 

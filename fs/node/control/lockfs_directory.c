@@ -167,23 +167,23 @@ static void add_zone_loss(const struct requests *requests, struct text *text)
         add_word(text, "critical_zone", zone[0] ? zone : "-");
 }
 
-static void add_dates(const struct requests *requests, struct text *text)
+static void add_wall_clocks(const struct requests *requests, struct text *text)
 {
-    static const char *const verdicts[] = {[DATE_UNKNOWN] = "unknown",
-                                           [DATE_RIGHT] = "right",
-                                           [DATE_WRONG] = "wrong",
-                                           [DATE_DISPUTED] = "disputed"};
+    static const char *const verdicts[] = {[WALL_CLOCK_UNKNOWN] = "unknown",
+                                           [WALL_CLOCK_RIGHT] = "right",
+                                           [WALL_CLOCK_WRONG] = "wrong",
+                                           [WALL_CLOCK_DISPUTED] = "disputed"};
     const struct step *step = requests->step;
     const int64_t ahead_ms = step->own_wall_ms - step->wall_ms;
     size_t shown = 0;
-    if (!step->config.compares_dates)
+    if (!step->config.compares_wall_clocks)
         return;
-    add_word(text, "date", verdicts[session_date_verdict(requests->session)]);
+    add_word(text, "date", verdicts[session_wall_clock_verdict(requests->session)]);
     text_string(text, ahead_ms < 0 ? "date_ahead_ms -" : "date_ahead_ms ");
     text_number(text, (uint64_t)(ahead_ms < 0 ? -ahead_ms : ahead_ms));
-    for (size_t i = 0; i < step->config.io_peers_count && shown < LIMIT_WRONG_DATES_SHOWN; i++) {
+    for (size_t i = 0; i < step->config.io_peers_count && shown < LIMIT_WRONG_CLOCKS_SHOWN; i++) {
         const uint64_t id = step->config.io_peers[i].id;
-        if (!id || !session_date_error_s(requests->session, id))
+        if (!id || !session_wall_clock_error_s(requests->session, id))
             continue;
         text_string(text, shown++ ? "," : "\nwrong_dates ");
         control__add_node(requests, text, id);
@@ -241,7 +241,7 @@ void control__show_status(const struct rendering *file, struct text *text)
         text_string(text, "-");
     text_string(text, "\n");
     add_zone_loss(requests, text);
-    add_dates(requests, text);
+    add_wall_clocks(requests, text);
     add_pair(text, "format", session_settings(requests->session).format);
     add_word(text, "fence", fence_mode_name(session_settings(requests->session).fence));
     add_pair(text, "term", raft_get_term(replica_raft(requests->replica)));

@@ -147,7 +147,7 @@ static void add_io_counters(const struct requests *requests, struct text *text)
               session_log_reserve(requests->session));
 }
 
-enum voter_gauge { VOTER_ROUND_TRIP, VOTER_HEARTBEAT_AGE, VOTER_LAG, VOTER_DATE };
+enum voter_gauge { VOTER_ROUND_TRIP, VOTER_HEARTBEAT_AGE, VOTER_LAG, VOTER_CLOCK_OFFSET };
 
 /* Adds one sample for each other voter. Learners are left out, because each reports its own
  * `lockfs_serving` and applied index. */
@@ -161,7 +161,7 @@ static void add_for_voters(const struct requests *requests, struct text *text,
         if (peer->id == requests->step->config.id ||
             !session_is_voter(requests->session, peer->id) ||
             (gauge != VOTER_HEARTBEAT_AGE && !peer->up) ||
-            (gauge == VOTER_DATE && !peer->dated_ms) ||
+            (gauge == VOTER_CLOCK_OFFSET && !peer->wall_received_ms) ||
             (gauge == VOTER_ROUND_TRIP && !peer->round_trip_us))
             continue;
         text_string(&labels, "peer=\"");
@@ -170,8 +170,9 @@ static void add_for_voters(const struct requests *requests, struct text *text,
         buffer[labels.len] = '\0';
         if (gauge == VOTER_LAG)
             control__add_sample(text, "gauge", name, help, buffer, peer->behind);
-        else if (gauge == VOTER_DATE)
-            add_signed(text, name, help, buffer, step_date_ahead_ms(requests->step, peer) / 1000);
+        else if (gauge == VOTER_CLOCK_OFFSET)
+            add_signed(text, name, help, buffer,
+                       step_wall_clock_ahead_ms(requests->step, peer) / 1000);
         else
             add_seconds(text, name, help, buffer,
                         gauge == VOTER_HEARTBEAT_AGE
@@ -190,8 +191,8 @@ static void add_peers(const struct requests *requests, struct text *text)
     add_for_voters(
         requests, text, VOTER_LAG, "lockfs_peer_lag_entries",
         "Entries that this node had applied and another voter had not, at its last ping.");
-    add_for_voters(requests, text, VOTER_DATE, "lockfs_peer_date_ahead_seconds",
-                   "How far the date of another voter is ahead of this node's.");
+    add_for_voters(requests, text, VOTER_CLOCK_OFFSET, "lockfs_peer_date_ahead_seconds",
+                   "How far the clock of another voter is ahead of this node's.");
 }
 
 static void add_times(const struct requests *requests, struct text *text)

@@ -61,9 +61,9 @@ const struct node_io_peer *step_io_peer(const struct step *step, uint64_t id)
 
 /* Estimates the peer's wall clock as the time that it last reported plus the monotonic time that
  * has passed since. A jump of this machine's wall clock therefore affects the result at once. */
-int64_t step_date_ahead_ms(const struct step *step, const struct node_io_peer *peer)
+int64_t step_wall_clock_ahead_ms(const struct step *step, const struct node_io_peer *peer)
 {
-    return peer->date_ms + (int64_t)(step->now_ms - peer->dated_ms) - step->own_wall_ms;
+    return peer->wall_ms + (int64_t)(step->now_ms - peer->wall_received_ms) - step->own_wall_ms;
 }
 
 bool step_peer_is_up(const struct step *step, uint64_t id)

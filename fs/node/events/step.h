@@ -72,7 +72,7 @@ void step_fail_diverged(struct step *step);
 const struct node_io_peer *step_io_peer(const struct step *step, uint64_t id);
 /* Returns how far a peer's wall clock is ahead of this machine's. The peer must have reported its
  * time. */
-int64_t step_date_ahead_ms(const struct step *step, const struct node_io_peer *peer);
+int64_t step_wall_clock_ahead_ms(const struct step *step, const struct node_io_peer *peer);
 /* Whether `id` is this node, or a peer that is connected and was heard from recently. */
 bool step_peer_is_up(const struct step *step, uint64_t id);
 /* Returns the time since the last message from the node `id`, or 0 if that is less than

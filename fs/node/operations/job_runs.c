@@ -56,7 +56,7 @@ int operations__begin_run(struct requests *requests, const struct node_request *
         return -ENODATA;
     if (handle->run.token == handle->token)
         return -EBUSY;
-    if (!session_date_allows(requests->session, &command.begin))
+    if (!session_wall_clock_allows(requests->session, &command.begin))
         return -ETIME;
     if (local__may_write(requests, request, handle))
         command.begin.flags |= RUN_MAY_WRITE;

@@ -356,25 +356,25 @@ uint64_t session_shortest_lease_ms(const struct session *session);
  * left. Returns 0 if there is no lease yet. */
 uint64_t session_lease_low_ms(const struct session *session);
 
-/* The cluster's date, which is the median of the voters' wall clocks (rule C29) */
+/* The cluster time, which is the median of the voters' wall clocks (rule C29) */
 
-enum date_verdict {
-    DATE_UNKNOWN, /* too few voters have sent their dates */
-    DATE_RIGHT,   /* this machine's date agrees with the cluster's */
-    DATE_WRONG,
-    DATE_DISPUTED, /* half of the voters disagree with the other half */
+enum wall_clock_verdict {
+    WALL_CLOCK_UNKNOWN, /* too few voters have sent their times */
+    WALL_CLOCK_RIGHT,   /* this machine's clock agrees with the cluster's */
+    WALL_CLOCK_WRONG,
+    WALL_CLOCK_DISPUTED, /* half of the voters disagree with the other half */
 };
 
-/* Compares the members' wall clocks, and returns the cluster's date in milliseconds since 1970.
+/* Compares the members' wall clocks, and returns the cluster time in milliseconds since 1970.
  * Call this at the start of each step. */
-int64_t session_judge_date(struct session *session);
-enum date_verdict session_date_verdict(const struct session *session);
-/* If a member's date is wrong, returns how many seconds it is ahead of the cluster's date;
+int64_t session_update_cluster_time(struct session *session);
+enum wall_clock_verdict session_wall_clock_verdict(const struct session *session);
+/* If a member's clock is wrong, returns how many seconds it is ahead of the cluster time;
  * otherwise 0. If the voters' clocks are split into two equal groups, the group that is closer to
- * this node's clock sets the cluster's date. */
-int64_t session_date_error_s(const struct session *session, uint64_t id);
-/* Whether this node may start a run of a job. A periodic job requires that the node's date agrees
+ * this node's clock sets the cluster time. */
+int64_t session_wall_clock_error_s(const struct session *session, uint64_t id);
+/* Whether this node may start a run of a job. A periodic job requires that the node's clock agrees
  * with the cluster's, and that the run is not due too far in the future. */
-bool session_date_allows(const struct session *session, const struct run_begin *begin);
+bool session_wall_clock_allows(const struct session *session, const struct run_begin *begin);
 
 #endif

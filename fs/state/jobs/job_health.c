@@ -111,7 +111,7 @@ static int64_t summer_time_s(int64_t length_s)
 
 static bool is_credible(const struct job_tally *tally, int64_t now_s)
 {
-    return !tally->is_early && tally->begin_s <= now_s + LIMIT_DATE_ERROR_MS / 1000;
+    return !tally->is_early && tally->begin_s <= now_s + LIMIT_WALL_CLOCK_ERROR_MS / 1000;
 }
 
 static const struct job_tally *last_done(const struct job *job, int64_t now_s)

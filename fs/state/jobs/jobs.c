@@ -250,7 +250,7 @@ static void note_tallies(struct lock_table *table, const struct job *job)
  * caller can trigger the scan of all jobs. */
 void lock_table__mark_early_periods(struct lock_table *table, const struct command *command)
 {
-    const int64_t latest_s = command->stamp_ms / 1000 + 2 * LIMIT_DATE_ERROR_MS / 1000;
+    const int64_t latest_s = command->stamp_ms / 1000 + 2 * LIMIT_WALL_CLOCK_ERROR_MS / 1000;
     if (table->tallies_begin_s <= latest_s ||
         (command->type != COMMAND_ACQUIRE && !command_is_leaders(command->type)))
         return;

@@ -4,7 +4,7 @@
  *
  * SEED=n repeats a run, and YEARS=n makes more. The decisions (client-tools/run/once_per.h), the
  * periods, the lock table and the job's record are the real ones. This file plays cron, the
- * commands, the network, the lock's queue and the check of the date.
+ * commands, the network, the lock's queue and the check of the time.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -162,9 +162,9 @@ static bool is_served(int machine)
     return is_reachable(machine) && has_majority();
 }
 
-static bool has_wrong_date(int machine)
+static bool has_wrong_clock(int machine)
 {
-    return llabs(machines[machine].ahead) > LIMIT_DATE_ERROR_MS;
+    return llabs(machines[machine].ahead) > LIMIT_WALL_CLOCK_ERROR_MS;
 }
 
 static struct moment moment_on(int machine)
@@ -399,7 +399,7 @@ static void look(struct start *start)
     if (!is_served(start->machine)) {
         seen.outage_waits += start->phase == PHASE_QUEUED || start->state.period.end == 0;
         decide(start, ONCE_PER_OUTAGE);
-    } else if (has_wrong_date(start->machine)) {
+    } else if (has_wrong_clock(start->machine)) {
         start->truth->is_awaited_on[start->machine] = false;
         start->phase = PHASE_GONE;
     } else if (!decide(start, ONCE_PER_FOUND)) {
@@ -470,7 +470,7 @@ static void serve_queue(struct simulated_job *job)
                 first = start;
         if (first == NULL)
             return;
-        if (has_wrong_date(first->machine))
+        if (has_wrong_clock(first->machine))
             look(first);
         else if (!request_lock(first))
             abort();
@@ -504,7 +504,7 @@ static void launch(struct simulated_job *job, int machine, uint32_t identity, bo
     require(NO_PILE, here <= 2, "more than two earlier starts are left on a machine");
     while (start < starts + STARTS && start->phase != PHASE_GONE)
         start++;
-    if (start == starts + STARTS || machines[machine].dead_until > now || has_wrong_date(machine))
+    if (start == starts + STARTS || machines[machine].dead_until > now || has_wrong_clock(machine))
         return;
     *start = (struct start){
         .phase = PHASE_SLEEPS,
@@ -650,7 +650,7 @@ static int64_t inject_fault(void)
 static void set_clocks(void)
 {
     for (int machine = 0; machine < MACHINES; machine++) {
-        if (!one_in(has_wrong_date(machine) ? 2 : 10))
+        if (!one_in(has_wrong_clock(machine) ? 2 : 10))
             continue;
         const int64_t error = one_in(5) ? HOUR + up_to(2 * DAY) : one_in(2) ? up_to(SKEW_MAX) : 0;
         machines[machine].ahead = one_in(2) ? error : -error;
@@ -659,7 +659,7 @@ static void set_clocks(void)
         for (struct start *start = starts; start < starts + STARTS; start++) {
             if (start->phase == PHASE_GONE || start->machine != machine)
                 continue;
-            start->truth->is_awaited_on[machine] &= !has_wrong_date(machine);
+            start->truth->is_awaited_on[machine] &= !has_wrong_clock(machine);
             start->wake_at = start->phase == PHASE_QUEUED ? now : start->wake_at;
         }
     }

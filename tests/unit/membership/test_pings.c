@@ -30,7 +30,7 @@ static void leap(struct machine *machine, int64_t wall_ms)
 static const struct peer_ping *next_ping(struct machine *machine, uint64_t to)
 {
     static int64_t wall_ms;
-    leap(machine, wall_ms += 10 * LIMIT_DATE_SLACK_MS);
+    leap(machine, wall_ms += 10 * LIMIT_WALL_CLOCK_SLACK_MS);
     return &machine->run.peers.pings[to];
 }
 
@@ -39,23 +39,23 @@ static bool is_at(struct machine *machine, uint64_t id, const char *address)
     return strcmp(cluster_member(machine_cluster(machine), id)->address, address) == 0;
 }
 
-static void test_dates(void)
+static void test_wall_clocks(void)
 {
     struct site *site = site_open_running(3, 0, 0);
     struct machine *machine = site->machines[1];
-    leap(machine, LIMIT_DATE_SLACK_MS);
+    leap(machine, LIMIT_WALL_CLOCK_SLACK_MS);
     tap_ok(!machine->run.peers.has_ping[2], "a small step of the wall clock causes no ping");
     leap(machine, -1);
     tap_ok(machine->run.peers.has_ping[2], "the members learn at once that a wall clock was set");
     machine->run.peers.has_ping[2] = false;
     membership_connected(machine->run.membership, 2);
-    tap_ok(machine->run.peers.has_ping[2], "a member gets the date as soon as it is connected");
+    tap_ok(machine->run.peers.has_ping[2], "a member gets the time as soon as it is connected");
     const struct node_io_peer *peer = machine_peer(machine, 2);
-    hear(machine, 2, (struct peer_ping){.date_ms = 5000});
-    tap_ok(peer->date_ms == 5000 && peer->dated_ms, "the node gets the date of a ping");
+    hear(machine, 2, (struct peer_ping){.wall_ms = 5000});
+    tap_ok(peer->wall_ms == 5000 && peer->wall_received_ms, "the node gets the time of a ping");
     tap_equal(peer->behind, nodes_applied(site->nodes, 1), "the node learns how far a member lags");
     hear(machine, 2, (struct peer_ping){.applied = 9999});
-    tap_equal(peer->dated_ms, 0, "a ping without a date leaves the member's date unknown");
+    tap_equal(peer->wall_received_ms, 0, "a ping without a time leaves the member's time unknown");
     tap_equal(peer->behind, 0, "a member that is ahead does not lag");
     site_close(site);
 }
@@ -241,26 +241,26 @@ static void test_node_down(void)
     site_close(site);
 }
 
-static int64_t date_after_encoding(int64_t date_ms)
+static int64_t time_after_encoding(int64_t wall_ms)
 {
     char bytes[PEER_PING_BYTES];
-    struct peer_ping ping = {.date_ms = date_ms};
+    struct peer_ping ping = {.wall_ms = wall_ms};
     const size_t len = peer_encode_ping(&ping, bytes);
-    return peer_decode_ping((struct span){bytes, len}, &ping) ? ping.date_ms : -1;
+    return peer_decode_ping((struct span){bytes, len}, &ping) ? ping.wall_ms : -1;
 }
 
 static void test_bytes(void)
 {
     char bytes[PEER_PING_BYTES];
     struct peer_ping ping = {.applied = 1000, .disk = DISK_HANGS};
-    tap_equal(date_after_encoding(1234567), 1234567, "a date arrives to the millisecond");
-    tap_equal(date_after_encoding(999), 0, "a date without seconds counts as not sent");
-    tap_equal(date_after_encoding(INT64_MAX) / 1000, LIMIT_JOB_TIME_S, "a huge date is cut down");
-    const char in_seconds[] = {0, 0, 'P', lockfs_Ping_date_s_tag << 3, 7};
+    tap_equal(time_after_encoding(1234567), 1234567, "a time arrives to the millisecond");
+    tap_equal(time_after_encoding(999), 0, "a time without seconds counts as not sent");
+    tap_equal(time_after_encoding(INT64_MAX) / 1000, LIMIT_JOB_TIME_S, "a huge time is cut down");
+    const char in_seconds[] = {0, 0, 'P', lockfs_Ping_wall_s_tag << 3, 7};
     struct peer_ping coarse;
     tap_ok(peer_decode_ping((struct span){in_seconds, sizeof in_seconds}, &coarse) &&
-               coarse.date_ms == 7500,
-           "a date in whole seconds counts as the middle of its second");
+               coarse.wall_ms == 7500,
+           "a time in whole seconds counts as the middle of its second");
     const size_t len = peer_encode_ping(&ping, bytes);
     tap_ok(peer_decode_ping((struct span){bytes, len}, &ping), "a whole ping is decoded");
     tap_ok(!peer_decode_ping((struct span){bytes, len - 1}, &ping) &&
@@ -275,7 +275,7 @@ static void test_bytes(void)
 
 int main(void)
 {
-    test_dates();
+    test_wall_clocks();
     test_contacts_sent();
     test_seeks_leader();
     test_contacts_taken();

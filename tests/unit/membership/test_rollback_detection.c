@@ -6,7 +6,7 @@
 #include "tests/lib/membership_fixture.h"
 #include "tests/lib/tap.h"
 
-enum { VOTER = 2, LEARNER = 4, TERM = 2000000000 /* later than the date of the tests */ };
+enum { VOTER = 2, LEARNER = 4, TERM = 2000000000 /* later than the time of the tests */ };
 
 static void report(struct machine *machine, uint64_t from, uint64_t index, uint64_t term)
 {

@@ -248,7 +248,7 @@ static void test_open_directory(void)
     tap_equal(attr_of(far, NODE_ROOT_INODE).ctime_ms, attr_of(A, NODE_ROOT_INODE).ctime_ms,
               "the times of an open directory are exact");
     nodes_release(nodes, &root);
-    tap_equal(attr_of(far, NODE_ROOT_INODE).ctime_ms, nodes_date_ms(nodes),
+    tap_equal(attr_of(far, NODE_ROOT_INODE).ctime_ms, nodes_wall_ms(nodes),
               "the root shows the present after it is closed");
     nodes_close(nodes);
 }
@@ -377,7 +377,7 @@ static void test_times(void)
     rows_hold(nodes, A, "f", CLAIM_FLOCK, HOLDER, &file);
     nodes_run(nodes, 1000);
     const struct node_attr busy = attr_of(far, lock);
-    tap_ok(busy.mtime_ms == nodes_date_ms(nodes) && busy.nlink == 1,
+    tap_ok(busy.mtime_ms == nodes_wall_ms(nodes) && busy.nlink == 1,
            "a lock that was just used shows the present");
     nodes_run(nodes, BUSY_MS);
     attr_of(far, lock);

@@ -150,11 +150,11 @@ static void test_read_leases_after_start(void)
 
 /* Boots */
 
-static uint64_t term_after_start(uint64_t stored_term, uint64_t date_s)
+static uint64_t term_after_start(uint64_t stored_term, uint64_t wall_s)
 {
     struct lone *lone = with_config(only_voter());
     lone_step(lone, state_event(stored_term, 0));
-    STEP(lone, START, .date_s = date_s);
+    STEP(lone, START, .wall_s = wall_s);
     const uint64_t term = raft_get_term(lone->raft);
     lone_free(lone);
     return term;
@@ -162,11 +162,11 @@ static uint64_t term_after_start(uint64_t stored_term, uint64_t date_s)
 
 static void test_boots(void)
 {
-    const uint64_t date_s = 1800000000;
-    tap_equal(term_after_start(7, 0), 8, "without a date the term grows by one");
-    tap_equal(term_after_start(7, date_s), date_s, "a new term is at least the date");
-    tap_equal(term_after_start(date_s, date_s), date_s + 1, "two terms in one second differ");
-    tap_equal(term_after_start(date_s, 1000), date_s + 1, "an early date takes no term back");
+    const uint64_t wall_s = 1800000000;
+    tap_equal(term_after_start(7, 0), 8, "without a time the term grows by one");
+    tap_equal(term_after_start(7, wall_s), wall_s, "a new term is at least the time");
+    tap_equal(term_after_start(wall_s, wall_s), wall_s + 1, "two terms in one second differ");
+    tap_equal(term_after_start(wall_s, 1000), wall_s + 1, "an early time takes no term back");
 }
 
 static bool survives_confirmation(bool never_votes, bool has_members)

@@ -449,7 +449,7 @@ static void test_age(void)
         now_ms = START_MS;
         give_back(1);
     }
-    tap_ok(has("granted /a x two"), "a machine with a wrong date makes no event old");
+    tap_ok(has("granted /a x two"), "a machine with a wrong clock makes no event old");
     tap_ok(has_after_days(lock, LIMIT_HISTORY_PLAIN_DAYS, "granted /a x two"),
            "a grant is kept for its days");
     tap_ok(!has_after_days(lock, LIMIT_HISTORY_PLAIN_DAYS / 4 + 1, "granted /a x two"),

@@ -143,7 +143,7 @@ static void test_periods(void)
     struct run last;
     begin_test();
     tap_equal(run("a", TODAY + 3650, 0) | run("a", TODAY - 1, 0) | run("a", TODAY, 0), 0,
-              "the success of a machine with a wrong date blocks no other period");
+              "the success of a machine with a wrong clock blocks no other period");
     for (int i = 0; i < LIMIT_JOB_RUNS + 2; i++)
         run("a", 0, 1);
     tap_equal(kept_runs(job_of("a"), &last), LIMIT_JOB_RUNS, "a job keeps LIMIT_JOB_RUNS runs");
@@ -160,7 +160,7 @@ static void test_periods(void)
     for (int64_t day = 1; day <= 3 * (int64_t)LIMIT_JOB_PERIODS; day++)
         errors |= run("a", TODAY + 3650 + day, 0);
     root.skips_snapshots = false;
-    tap_equal(errors, 0, "a machine with a wrong date goes on for many periods");
+    tap_equal(errors, 0, "a machine with a wrong clock goes on for many periods");
     tap_equal(run("a", TODAY + 3652, 0), -ETIME, "merged old periods do not run again");
     tap_ok(run("a", TODAY, 0) < 0, "merging periods keeps today's success");
     tap_equal(run("a", TODAY + 1, 0), 0, "merging periods leaves tomorrow open");
