@@ -300,8 +300,8 @@ static uint32_t pin(struct tree *tree, uint32_t slot)
 static void ask_about_claimed_name(struct inquiry *inquiry, uint32_t lock, struct span text)
 {
     struct tree *tree = &inquiry->copy.tree;
-    const uint32_t name = tree_make_name(tree, lock, text);
-    const uint32_t file = pin(tree, local__make_file_inode(&inquiry->copy, name));
+    const uint32_t name = tree_make_name(tree, REQUESTER_NODE, lock, text);
+    const uint32_t file = pin(tree, local__make_file_inode(&inquiry->copy, REQUESTER_NODE, name));
 
     ask_about_file(inquiry, file, name);
     ask(inquiry, "listxattr", (struct node_request){.op = NODE_OP_LISTXATTR, .inode = file});
@@ -332,7 +332,7 @@ static void ask_about_contents(struct inquiry *inquiry, uint32_t lock)
 static void ask_in_lock(struct inquiry *inquiry, const struct lock_view *view, struct span name)
 {
     struct tree *tree = &inquiry->copy.tree;
-    const uint32_t lock = pin(tree, tree_make_lock(tree, view->id));
+    const uint32_t lock = pin(tree, tree_make_lock(tree, REQUESTER_NODE, view->id));
 
     if (name.len == 0)
         ask(inquiry, "stat", (struct node_request){.op = NODE_OP_GETATTR, .inode = lock});
@@ -364,7 +364,8 @@ static void ask_in_ordinary(struct inquiry *inquiry, const struct inode_view *vi
         ask(inquiry, "readdir", (struct node_request){.op = NODE_OP_READDIR, .inode = inode});
     } else {
         const uint32_t locked =
-            pin(tree, tree_make_name(tree, tree_make_lock(tree, view->lock),
+            pin(tree, tree_make_name(tree, REQUESTER_NODE,
+                                     tree_make_lock(tree, REQUESTER_NODE, view->lock),
                                      inode_lock_name(view->lock_number, buffer)));
         ask_about_file(inquiry, inode, locked);
         ask_for_attribute(inquiry, inode, NAMES_XATTR_PREFIX "role");

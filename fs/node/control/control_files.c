@@ -185,7 +185,7 @@ int control__lookup(struct requests *requests, const struct node_request *reques
     /* The name of a list of claims is not cached. `token` disappears with the last claim, and the
      * kernel learns the mode and owner of an empty file only from a LOOKUP. */
     if (!names_lists_claims(control))
-        reply.entry_valid_ms = local__cache_lock_name(requests, lock);
+        reply.entry_valid_ms = local__cache_lock_name(requests, REQUESTER_OF(request), lock);
     tree_at(&requests->tree, lock)->lookups++;
     return local__reply(requests, &reply);
 }

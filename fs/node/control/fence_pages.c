@@ -12,6 +12,7 @@ struct page {
     const struct requests *requests;
     uint64_t lock;
     uint32_t reader;
+    uint32_t account; /* the user to whose quota the reader's open files are charged */
     uint64_t position;
     struct text *text;
 };
@@ -111,7 +112,7 @@ static bool add_next_open_file(struct page *page)
     const struct handle *handle = local__handle_at(requests, (uint32_t)++page->position);
     if (handle->type != HANDLE_FILE || !handle_is_open(handle) ||
         tree_at(&requests->tree, handle->inode)->lock != page->lock ||
-        (page->reader && handle->account != requests->step->account))
+        (page->reader && handle->account != page->account))
         return true;
     const struct fence_open_file file = local__describe_open_file(requests, handle);
     const struct process_id ids[] = {
@@ -129,7 +130,7 @@ bool control__add_fence_page(const struct requests *requests, const struct node_
 {
     static bool (*const parts[])(struct page *) = {add_next_claim, add_next_lockfile,
                                                    add_next_open_file};
-    struct page page = {requests, lock, request->uid, 0, text};
+    struct page page = {requests, lock, request->uid, request->account, 0, text};
     char part = name.data[0];
     if (part < 'a' || part > 'c' ||
         !text_parse_number((struct span){name.data + 1, name.len - 1}, &page.position) ||

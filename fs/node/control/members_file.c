@@ -527,7 +527,7 @@ static int remove_members(struct requests *requests, const struct node_request *
     for (struct span rest = order->name; rest.len && !error;) {
         command.member.id = member_named(requests, take_word(&rest));
         if (command.member.id != order->member)
-            error = session_propose(requests->session, &command, false, true);
+            error = session_propose(requests->session, request->account, &command, false, true);
     }
     command.member.id = order->member;
     if (error)

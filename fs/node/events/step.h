@@ -19,7 +19,6 @@ struct step {
     uint64_t snapshot_room;
     bool log_grows;
     bool snapshot_grows;
-    uint32_t account; /* the user whose quota is charged; 0 for root and the node itself */
     node_sink *sink;
     void *context;
 

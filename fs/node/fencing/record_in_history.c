@@ -226,7 +226,7 @@ static int propose(struct fencing *fencing, struct fence_note *note)
                    .time_ms = step->wall_ms - (int64_t)(step->now_ms - note->last_ms),
                    .processes = {note->processes.text, strlen(note->processes.text)}}};
     add_place(fencing, &note->fence, &(struct text){.data = path, .size = sizeof path}, &command);
-    const int error = session_propose(fencing->session, &command, false, true);
+    const int error = session_propose(fencing->session, 0, &command, false, true);
     if (!error) {
         note->incarnation = command.incarnation;
         note->seq = command.seq;

@@ -34,14 +34,13 @@ void inflight__cancel(struct requests *requests, struct request *request, int er
     struct handle *handle = request->handle ? local__handle(requests, request->handle) : NULL;
     char name[LIMIT_NAME_BYTES];
     struct command command = describe_cancel(requests, request, name);
-    requests->step->account = request->account;
     if (request->state == REQUEST_GRANTED)
         inflight__end_converted(requests, handle, request);
     /* Keep inflight__finish() from releasing the owner's unreported fcntl claims now. That is done
      * when the CANCEL is applied. */
     request->keeps_leftover = false;
     inflight__finish(requests, request);
-    if (inflight__propose(requests, &command, true))
+    if (inflight__propose_for(requests, REQUESTER_OF(request), &command, true, true))
         step_fail(requests->step, "no room in the log to give up a request");
     if (request->kind == KIND_CREATE && handle)
         local__handle_abandon(requests, handle);

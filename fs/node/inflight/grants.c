@@ -150,7 +150,7 @@ static bool is_covered(const struct requests *requests, const struct effect *cla
 /* Whether the reply to a CREATE would need an inode for which there is no room. */
 static bool lacks_inode(const struct requests *requests, const struct request *request)
 {
-    return request->kind == KIND_CREATE && !tree_has_room(&requests->tree);
+    return request->kind == KIND_CREATE && !tree_has_room(&requests->tree, request->account);
 }
 
 /* Whether a grant is a new lock whose holder no fencer could stop. It stays pending until the next
@@ -359,8 +359,6 @@ void inflight__settle_request(struct requests *requests, struct handle *handle,
                               struct request *request, const struct effect *claim, int error)
 {
     assert(!request || request->handle == handle->number);
-    /* The reply may need a new inode, which is charged to the handle's user. */
-    requests->tree.account = handle->account;
     const enum outcome outcome = outcome_of(requests, handle, request, claim, error);
     /* If the holder is fenced or was promised a lease, record a conversion's new claim as reported
      * now, although the reply waits for a lease renewal. Otherwise the fence that keeps the holder
@@ -404,7 +402,6 @@ static void answer_pending(struct requests *requests, struct request *request)
     const struct effect claim = claim_of(request);
     struct claim_view view;
     assert(request->state == REQUEST_GRANTED && is_covered(requests, &claim));
-    requests->tree.account = handle->account;
     if (!lock_table_find_token(requests->table, claim.token, &view)) {
         /* Another request of the same handle or owner has converted the claim. This request is
          * proposed again even if it is not blocking: it will find the new claim already held, or

@@ -230,6 +230,11 @@ void inflight__name_caller(const struct node_request *from, struct command *comm
  * request must be answered with that errno. */
 int inflight__submit(struct requests *requests, const struct node_request *from,
                      struct command *command, uint64_t handle, bool is_release);
+/* Like inflight__submit(), but charges the command to `requester` instead of the request's caller.
+ * It keeps no copy of `command->name`, so it is not for MKDIR, FORCE or DECLARE_DEAD. */
+int inflight__submit_for(struct requests *requests, struct requester requester,
+                         const struct node_request *from, struct command *command, uint64_t handle,
+                         bool is_release);
 /* Moves a request to REQUEST_FREE, and frees its resources. A reply must be sent next. */
 void inflight__finish(struct requests *requests, struct request *request);
 /* Finishes a request, and answers it with a negative errno or, for 0, with NODE_REPLY_DONE. */
@@ -280,14 +285,13 @@ bool inflight__is_awaited(const struct requests *requests, uint32_t inode);
 bool inflight__will_queue(const struct requests *requests, const struct command *acquire);
 
 /* request_states.c */
-/* Proposes an urgent command to the session. With `is_release`, it may use the space reserved for
- * releases. Returns 0 or a negative errno. If the user's quota of commands is used up, it logs the
- * refusal and returns -ENOLCK. */
+/* Proposes a command, and charges it to the requester. session_propose() describes `is_release` and
+ * `urgent`. Returns 0 or a negative errno. If the requester's quota of commands is used up, it logs
+ * the refusal and returns -ENOLCK. */
+int inflight__propose_for(struct requests *requests, struct requester requester,
+                          struct command *command, bool is_release, bool urgent);
+/* Proposes an urgent command on behalf of the node itself. */
 int inflight__propose(struct requests *requests, struct command *command, bool is_release);
-/* Like inflight__propose(). A command that is not `urgent` may be held back, as
- * session_propose() describes. */
-int inflight__propose_when(struct requests *requests, struct command *command, bool is_release,
-                           bool urgent);
 /* Changes the state of a request, along with its list and its reservations. Asserts that the
  * transition is allowed. */
 void inflight__set_state(struct requests *requests, struct request *request,

@@ -26,7 +26,7 @@ void inflight__propose_run_end(struct requests *requests, struct handle *handle,
         return;
     command.outcome.begin_seq = handle->run.seq;
     inflight__set_run(requests, handle, 0);
-    if (inflight__propose_when(requests, &command, true, false))
+    if (inflight__propose_for(requests, local__opener_of(handle), &command, true, false))
         step_fail(requests->step, "no room in the log for the end of a run");
 }
 

@@ -59,7 +59,10 @@ static int submit(struct requests *requests, const struct node_request *request,
                   struct handle *handle, const struct lock_request *asked, struct command *command,
                   bool is_release)
 {
-    const int error = inflight__submit(requests, request, command, handle->number, is_release);
+    /* A retry is exempt from the quota of commands, which its first attempt has passed. */
+    const struct requester requester = asked->allowed ? REQUESTER_NODE : REQUESTER_OF(request);
+    const int error =
+        inflight__submit_for(requests, requester, request, command, handle->number, is_release);
     if (error)
         return error;
     struct request *submitted = local__request_at(requests, request->slot);
@@ -81,8 +84,7 @@ static int prepare_acquire(struct requests *requests, const struct node_request 
     if (exists)
         session_note_ttl(requests->session, lock.ttl_ms ? lock.ttl_ms : handle->options.ttl_ms);
     command->type = COMMAND_ACQUIRE;
-    /* Charge the command to the request's user explicitly, because `step->account` is 0 during a
-     * retry. */
+    /* The claim is charged to the request's user, also if the node proposes it as a retry. */
     command->account = request->account;
     command->process = request->process;
     command->claim.wait = asked->wait;
@@ -182,7 +184,8 @@ static int propose_unlock(struct requests *requests, const struct node_request *
     command->type = COMMAND_UNLOCK;
     if (request->slot != NODE_NO_SLOT)
         return submit(requests, request, handle, asked, command, is_release);
-    const int error = inflight__propose(requests, command, is_release);
+    const int error =
+        inflight__propose_for(requests, REQUESTER_OF(request), command, is_release, true);
     if (error && is_release)
         step_fail(requests->step, "no room in the log for a release");
     return error;
@@ -238,7 +241,6 @@ void inflight__retry(struct requests *requests, struct request *retried)
     const uint32_t slot = local__slot_of(requests, retried);
     struct handle *handle = local__handle(requests, given_up.handle);
     assert(given_up.kind == KIND_FLOCK || given_up.kind == KIND_FCNTL);
-    requests->step->account = 0; /* skip the quota check, which the request has already passed */
     inflight__finish(requests, retried);
     if (!handle_is_open(handle)) { /* nobody would release a claim of a closed handle */
         local__reply_error(requests, slot, -EBADF);

@@ -81,11 +81,11 @@ static void unlock_closed(struct requests *requests, const struct node_request *
             local__reply_error(requests, request->slot, error);
         break;
     case FLUSH_UNCOMMITTED:
-        error = inflight__propose_when(requests, &command, reserved, urgent);
+        error = inflight__propose_for(requests, REQUESTER_OF(request), &command, reserved, urgent);
         local__reply_unlocked(requests, request->slot);
         break;
     case FLUSH_AT_ONCE:
-        error = inflight__propose_when(requests, &command, reserved, urgent);
+        error = inflight__propose_for(requests, REQUESTER_OF(request), &command, reserved, urgent);
         local__reply_done(requests, request->slot);
         break;
     }
@@ -159,7 +159,7 @@ static void propose_release(struct requests *requests, struct handle *handle)
 {
     struct command command = {.type = COMMAND_RELEASE, .handle = handle->number};
     bool urgent = inflight__is_awaited(requests, handle->inode);
-    if (inflight__propose_when(requests, &command, true, urgent))
+    if (inflight__propose_for(requests, REQUESTER_NODE, &command, true, urgent))
         step_fail(requests->step, "no room in the log for a release");
 }
 

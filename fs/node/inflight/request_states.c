@@ -120,15 +120,15 @@ struct handle *inflight__count_command(struct requests *requests, const struct c
     return handle;
 }
 
-int inflight__propose_when(struct requests *requests, struct command *command, bool is_release,
-                           bool urgent)
+int inflight__propose_for(struct requests *requests, struct requester requester,
+                          struct command *command, bool is_release, bool urgent)
 {
-    const int error = session_propose(requests->session, command, is_release, urgent);
+    const int error =
+        session_propose(requests->session, requester.account, command, is_release, urgent);
     if (error == -EDQUOT) {
-        requests_refused(
-            requests, NODE_COMMANDS, requests->step->account,
-            quota_used_by(session_commands(requests->session), requests->step->account),
-            &requests->caller);
+        requests_refused(requests, NODE_COMMANDS, requester.account,
+                         quota_used_by(session_commands(requests->session), requester.account),
+                         requester.process);
         return -ENOLCK;
     }
     if (error)
@@ -143,5 +143,5 @@ int inflight__propose_when(struct requests *requests, struct command *command, b
 
 int inflight__propose(struct requests *requests, struct command *command, bool is_release)
 {
-    return inflight__propose_when(requests, command, is_release, true);
+    return inflight__propose_for(requests, REQUESTER_NODE, command, is_release, true);
 }

@@ -46,8 +46,9 @@ static bool is_urgent(struct requests *requests, const struct node_request *from
     return !local__collect_if_queued(requests, from, command);
 }
 
-static int submit(struct requests *requests, const struct node_request *from,
-                  struct command *command, uint64_t handle, bool is_release)
+int inflight__submit_for(struct requests *requests, struct requester requester,
+                         const struct node_request *from, struct command *command, uint64_t handle,
+                         bool is_release)
 {
     bool waits = command->type == COMMAND_ACQUIRE && command->claim.wait;
     int error = 0;
@@ -56,8 +57,8 @@ static int submit(struct requests *requests, const struct node_request *from,
     if (session_is_stalled(requests->session) && !waits && !is_release)
         error = -ETIMEDOUT;
     else
-        error = inflight__propose_when(requests, command, is_release,
-                                       is_urgent(requests, from, command));
+        error = inflight__propose_for(requests, requester, command, is_release,
+                                      is_urgent(requests, from, command));
     if (error)
         return error;
     assert(from->slot < requests->step->limits.requests);
@@ -108,11 +109,13 @@ int inflight__submit(struct requests *requests, const struct node_request *from,
                      struct command *command, uint64_t handle, bool is_release)
 {
     if (!needs_name_later(command))
-        return submit(requests, from, command, handle, is_release);
+        return inflight__submit_for(requests, REQUESTER_OF(from), from, command, handle,
+                                    is_release);
     uint32_t chunks = 0;
     if (!chunks_resize(&requests->tree.chunks, &chunks, 0, command->name.len))
         return -ENOLCK;
-    const int error = submit(requests, from, command, handle, is_release);
+    const int error =
+        inflight__submit_for(requests, REQUESTER_OF(from), from, command, handle, is_release);
     if (error) {
         chunks_resize(&requests->tree.chunks, &chunks, command->name.len, 0);
         return error;

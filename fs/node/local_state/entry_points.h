@@ -9,8 +9,6 @@
 
 struct requests;
 
-/* Charges resources to this user's quota from now on. 0 stands for root and the node itself. */
-void requests_serve_for(struct requests *requests, uint32_t account);
 /* Counts and logs that a request of `process` exceeded the quota of `account`
  * (NODE_EVENT_REFUSED). */
 void requests_refused(struct requests *requests, enum node_resource what, uint32_t account,

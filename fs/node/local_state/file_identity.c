@@ -15,11 +15,12 @@
 
 #include "local.h"
 
-uint32_t local__make_file_inode(struct requests *requests, uint32_t name)
+uint32_t local__make_file_inode(struct requests *requests, struct requester requester,
+                                uint32_t name)
 {
     struct file_view file;
     local__find_file(requests, name, &file);
-    const uint32_t slot = tree_make_file(&requests->tree, name, file.create_token);
+    const uint32_t slot = tree_make_file(&requests->tree, requester, name, file.create_token);
     if (slot && !tree_at(&requests->tree, slot)->stamp_ms)
         tree_at(&requests->tree, slot)->stamp_ms = requests->step->own_wall_ms;
     return slot;
@@ -76,16 +77,17 @@ static bool is_by_handle(const struct node_request *request, const struct handle
 
 /* Stores the name of a lock with its inode, which may outlive the lock. Returns false if there is
  * no room. */
-static bool keep_name(struct requests *requests, struct kernel_inode *inode)
+static bool keep_name(struct requests *requests, struct requester requester,
+                      struct kernel_inode *inode)
 {
     struct lock_view lock;
-    if (!tree_has_room(&requests->tree) ||
+    if (!tree_has_room(&requests->tree, requester.account) ||
         !lock_table_get_lock(requests->table, inode->lock, &lock))
         return false;
     const uint32_t above = tree_find_lock(&requests->tree, lock.parent);
     if (above)
-        inode->trusted_name =
-            tree_make_name(&requests->tree, above, (struct span){lock.name, lock.name_len});
+        inode->trusted_name = tree_make_name(&requests->tree, requester, above,
+                                             (struct span){lock.name, lock.name_len});
     if (inode->trusted_name)
         tree_pin(&requests->tree, inode->trusted_name);
     return inode->trusted_name != 0;
@@ -94,14 +96,15 @@ static bool keep_name(struct requests *requests, struct kernel_inode *inode)
 /* The kernel may cache the name of a lock only after this node has known the lock for a while. A
  * lock that is constantly removed and recreated is thus looked up each time, which allows
  * local__error_of_removed() to return ENOENT for it instead of ESTALE. */
-uint32_t local__cache_lock_name(struct requests *requests, uint32_t slot)
+uint32_t local__cache_lock_name(struct requests *requests, struct requester requester,
+                                uint32_t slot)
 {
     struct kernel_inode *lock = tree_at(&requests->tree, slot);
     if (!lock->known_ms)
         lock->known_ms = requests->step->now_ms;
     if (requests->step->now_ms < lock->known_ms + NODE_LOCK_ENTRY_VALID_MS)
         return 0;
-    return slot == TREE_ROOT || lock->trusted_name || keep_name(requests, lock)
+    return slot == TREE_ROOT || lock->trusted_name || keep_name(requests, requester, lock)
                ? NODE_LOCK_ENTRY_VALID_MS
                : 0;
 }
@@ -199,7 +202,8 @@ void local__follow_lock(struct requests *requests, const struct node_request *re
         local__handle_in_use(requests, handle))
         return;
     const uint32_t before = handle->inode;
-    const uint32_t name = tree_make_name(&requests->tree, tree_at(&requests->tree, before)->parent,
+    const uint32_t name = tree_make_name(&requests->tree, REQUESTER_OF(request),
+                                         tree_at(&requests->tree, before)->parent,
                                          inode_lock_name(file.lock_number, buffer));
     if (!name || name == before)
         return;
@@ -242,7 +246,7 @@ int local__find_names(const struct requests *requests, const struct node_request
 
 bool local__handle_attach_file(struct requests *requests, struct handle *handle)
 {
-    const uint32_t file = local__make_file_inode(requests, handle->inode);
+    const uint32_t file = local__make_file_inode(requests, local__opener_of(handle), handle->inode);
     if (file)
         local__handle_set_file(requests, handle, file);
     return file != 0;

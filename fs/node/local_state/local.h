@@ -223,7 +223,8 @@ uint64_t local__fcntl_owner(const struct node_request *request, const struct han
 void local__follow_lock(struct requests *requests, const struct node_request *request);
 /* Returns how many milliseconds the kernel may cache the name of the lock in this inode slot.
  * Unless the result is 0, the inode remembers that name from now on. */
-uint32_t local__cache_lock_name(struct requests *requests, uint32_t slot);
+uint32_t local__cache_lock_name(struct requests *requests, struct requester requester,
+                                uint32_t slot);
 /* These return the negative errno for a request on a removed lock, or on a name in it. It is ESTALE
  * if the kernel should resolve the path again, and ENOENT otherwise. */
 int local__error_of_removed(const struct requests *requests, const struct kernel_inode *inode);
@@ -231,7 +232,8 @@ int local__error_of_lookup_in_removed(const struct requests *requests,
                                       const struct kernel_inode *lock, struct span name);
 /* Finds or creates the inode of the file that currently has this name. Returns its slot, or 0 if
  * there is no room. */
-uint32_t local__make_file_inode(struct requests *requests, uint32_t name);
+uint32_t local__make_file_inode(struct requests *requests, struct requester requester,
+                                uint32_t name);
 /* Returns the inode with this number, or NULL if the number is unknown. A file in a lock directory
  * and its name have separate inodes (tree.h). For such a file, the inode of the name is
  * returned. */
@@ -507,12 +509,12 @@ bool local__file_of_handle(const struct requests *requests, const struct handle 
                            struct inode_view *ret_file);
 /* Returns the handle with this number, or NULL if it no longer exists. */
 struct handle *local__handle(const struct requests *requests, uint64_t number);
-/* Creates an open handle, which pins the inode. Returns NULL if there is no room. */
-struct handle *local__handle_make(struct requests *requests, enum handle_type type, uint32_t inode,
-                                  const struct process *opener);
-/* Like local__handle_make(), but also returns NULL if the caller's quota is used up. */
-struct handle *local__handle_open(struct requests *requests, enum handle_type type, uint32_t inode,
-                                  const struct process *opener);
+/* Creates an open handle, which pins the inode. Returns NULL if there is no room, or if the quota
+ * of the requester, who becomes the handle's opener, is used up. */
+struct handle *local__handle_open(struct requests *requests, struct requester requester,
+                                  enum handle_type type, uint32_t inode);
+/* Returns the requester who has opened the handle. */
+struct requester local__opener_of(const struct handle *handle);
 /* Changes `handle->claims`, and asserts that the transition is allowed. */
 void local__set_claims_state(struct handle *handle, enum claims_state state);
 /* Moves a handle that holds nothing to HANDLE_CLOSED. It proposes nothing, and does not free the
@@ -553,9 +555,10 @@ bool local__next_user(const struct requests *requests, uint64_t *key, struct tex
 /* Asks the kernel to forget unused inodes if many inodes are allocated, or if an attempt to
  * allocate an inode was refused. */
 void local__trim_inodes(struct requests *requests);
-/* Checks the current user's quota. Returns true if it allows `count` more of a resource, and
+/* Checks the requester's quota. Returns true if it allows `count` more of a resource, and
  * otherwise counts and logs the refusal. */
-bool local__admit(struct requests *requests, enum node_resource what, uint32_t count);
+bool local__admit(struct requests *requests, struct requester requester, enum node_resource what,
+                  uint32_t count);
 /* Resets the users' quotas of commands after the session has ended. Only the requests that wait for
  * a linearizable read remain charged. */
 void local__recount_commands(struct requests *requests);

@@ -45,8 +45,8 @@ struct handle *local__handle(const struct requests *requests, uint64_t number)
     return handle->state != HANDLE_FREE && handle->number == number ? handle : NULL;
 }
 
-struct handle *local__handle_make(struct requests *requests, enum handle_type type, uint32_t inode,
-                                  const struct process *opener)
+static struct handle *make_handle(struct requests *requests, struct requester requester,
+                                  enum handle_type type, uint32_t inode)
 {
     uint32_t reader = 0;
     if (type == HANDLE_CONTROL && !(reader = slab_take(&requests->readers)))
@@ -62,10 +62,10 @@ struct handle *local__handle_make(struct requests *requests, enum handle_type ty
     handle->number = (uint64_t)requests->generation << 32 | slot;
     set_handle_state(handle, HANDLE_OPEN);
     handle->type = type;
-    handle->account = requests->step->account;
+    handle->account = requester.account;
     handle->inode = inode;
     handle->control.reader = reader;
-    handle->opener = *opener;
+    handle->opener = *requester.process;
     local__review_handle(requests, handle); /* so that the summaries grow one at a time */
     quota_take(&requests->open_files, handle->account, 1);
     quota_take(&requests->control_files, handle->account, reader != 0);
@@ -74,18 +74,23 @@ struct handle *local__handle_make(struct requests *requests, enum handle_type ty
     return handle;
 }
 
-struct handle *local__handle_open(struct requests *requests, enum handle_type type, uint32_t inode,
-                                  const struct process *opener)
+struct handle *local__handle_open(struct requests *requests, struct requester requester,
+                                  enum handle_type type, uint32_t inode)
 {
     /* Control files have a separate quota, so that a user who has reached the limit of open files
      * can still find out what is wrong. */
     const bool allowed = type == HANDLE_CONTROL
                              ? requests->open_files.used < requests->step->limits.handles &&
-                                   local__admit(requests, NODE_CONTROL_FILES, 1)
-                             : local__admit(requests, NODE_OPEN_FILES, 1);
+                                   local__admit(requests, requester, NODE_CONTROL_FILES, 1)
+                             : local__admit(requests, requester, NODE_OPEN_FILES, 1);
     if (!allowed)
         return NULL;
-    return local__handle_make(requests, type, inode, opener);
+    return make_handle(requests, requester, type, inode);
+}
+
+struct requester local__opener_of(const struct handle *handle)
+{
+    return (struct requester){handle->account, &handle->opener};
 }
 
 bool local__file_of_handle(const struct requests *requests, const struct handle *handle,

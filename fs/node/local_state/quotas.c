@@ -121,13 +121,14 @@ void local__quota_tick(struct requests *requests)
         log_refusal(requests);
 }
 
-bool local__admit(struct requests *requests, enum node_resource what, uint32_t count)
+bool local__admit(struct requests *requests, struct requester requester, enum node_resource what,
+                  uint32_t count)
 {
     const struct quota *quota = quota_of(requests, what);
-    if (quota_allows(quota, requests->step->account, count))
+    if (quota_allows(quota, requester.account, count))
         return true;
-    requests_refused(requests, what, requests->step->account,
-                     quota_used_by(quota, requests->step->account), &requests->caller);
+    requests_refused(requests, what, requester.account, quota_used_by(quota, requester.account),
+                     requester.process);
     return false;
 }
 
@@ -145,19 +146,18 @@ void local__recount_commands(struct requests *requests)
 void local__trim_inodes(struct requests *requests)
 {
     const uint64_t used = requests->tree.inodes.used;
-    const bool refused = requests->tree.refused;
-    const bool is_wanted = refused || requests->announcements.wants_trim;
+    const struct tree_refusal refused = requests->tree.refused;
+    const bool is_wanted = refused.account || requests->announcements.wants_trim;
     const uint64_t most = requests->tree.inodes.capacity - requests->tree.inodes.capacity / 4;
     if (2 * used < requests->trim_from)
         /* Lower the threshold after the kernel forgot many inodes. */
         requests->trim_from = 2 * used;
     if (requests->trim_from < LIMIT_INODES_UNTRIMMED)
         requests->trim_from = LIMIT_INODES_UNTRIMMED;
-    if (refused)
-        requests_refused(requests, NODE_INODES, requests->tree.account,
-                         quota_used_by(&requests->tree.quota, requests->tree.account),
-                         &requests->caller);
-    requests->tree.refused = false;
+    if (refused.account)
+        requests_refused(requests, NODE_INODES, refused.account,
+                         quota_used_by(&requests->tree.quota, refused.account), &refused.process);
+    requests->tree.refused.account = 0;
     if ((used < requests->trim_from && !is_wanted) ||
         (requests->trimmed_ms && requests->step->now_ms < requests->trimmed_ms + TRIM_EVERY_MS))
         return;
@@ -166,9 +166,4 @@ void local__trim_inodes(struct requests *requests)
     requests->trimmed_ms = requests->step->now_ms;
     requests->announcements.wants_trim = false;
     requests->trim_from = 2 * used < most ? 2 * used : most;
-}
-
-void requests_serve_for(struct requests *requests, uint32_t account)
-{
-    requests->step->account = requests->tree.account = account;
 }

@@ -663,7 +663,6 @@ struct requests {
      * `tree`. */
     struct quota open_files;
     struct quota control_files;
-    struct process caller; /* the process whose request is being served */
     /* The latest refusal for exceeding a quota. Its member `refusals` counts those that have not
      * been logged yet. */
     struct node_notice refused;

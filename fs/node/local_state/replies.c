@@ -73,11 +73,12 @@ static int open_handle(struct requests *requests, const struct node_request *req
     const bool is_directory = request->op == NODE_OP_OPENDIR;
     if (is_directory && request->open.opener == OPENER_LOCKER)
         return local__refuse_directory_lock(requests, request, inode.lock, text);
-    const uint32_t lock = tree_make_lock(&requests->tree, inode.lock);
-    const uint32_t name = lock ? tree_make_name(&requests->tree, lock, text) : 0;
+    const uint32_t lock = tree_make_lock(&requests->tree, REQUESTER_OF(request), inode.lock);
+    const uint32_t name =
+        lock ? tree_make_name(&requests->tree, REQUESTER_OF(request), lock, text) : 0;
     struct handle *handle =
-        name ? local__handle_open(requests, is_directory ? HANDLE_DIRECTORY : HANDLE_FILE, name,
-                                  &request->process)
+        name ? local__handle_open(requests, REQUESTER_OF(request),
+                                  is_directory ? HANDLE_DIRECTORY : HANDLE_FILE, name)
              : NULL;
     if (!handle) {
         if (lock)

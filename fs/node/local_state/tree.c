@@ -22,7 +22,7 @@ void tree_layout(struct tree *tree, struct arena *arena, uint32_t inodes)
 
 void tree_init(struct tree *tree, uint64_t root_lock)
 {
-    uint32_t slot = tree_make_lock(tree, root_lock);
+    uint32_t slot = tree_make_lock(tree, REQUESTER_NODE, root_lock);
     assert(slot == TREE_ROOT);
     tree_pin(tree, slot);
 }
@@ -87,16 +87,25 @@ static uint32_t cost(size_t name_len)
     return 1 + (uint32_t)(name_len / (CHUNKS_OF_INODE * CHUNK_DATA_BYTES));
 }
 
-static bool is_within_quota(const struct tree *tree, size_t name_len)
+static bool is_within_quota(const struct tree *tree, uint32_t account, size_t name_len)
 {
-    return !tree->account || quota_allows(&tree->quota, tree->account, cost(name_len));
+    return !account || quota_allows(&tree->quota, account, cost(name_len));
 }
 
-static uint32_t make(struct tree *tree, uint64_t lock, uint32_t parent, struct span name)
+/* Checks the requester's quota, and records a refusal. */
+static bool admit(struct tree *tree, struct requester requester, size_t name_len)
+{
+    if (is_within_quota(tree, requester.account, name_len))
+        return true;
+    tree->refused = (struct tree_refusal){requester.account, *requester.process};
+    return false;
+}
+
+static uint32_t make(struct tree *tree, struct requester requester, uint64_t lock, uint32_t parent,
+                     struct span name)
 {
     uint32_t chunks = 0;
-    tree->refused = tree->refused || !is_within_quota(tree, name.len);
-    if (!is_within_quota(tree, name.len) || !chunks_resize(&tree->chunks, &chunks, 0, name.len))
+    if (!admit(tree, requester, name.len) || !chunks_resize(&tree->chunks, &chunks, 0, name.len))
         return 0;
     uint32_t slot = slab_take(&tree->inodes);
     if (!slot) {
@@ -104,12 +113,12 @@ static uint32_t make(struct tree *tree, uint64_t lock, uint32_t parent, struct s
         return 0;
     }
     chunks_write(&tree->chunks, chunks, 0, name);
-    *tree_at(tree, slot) = (struct kernel_inode){.account = tree->account,
+    *tree_at(tree, slot) = (struct kernel_inode){.account = requester.account,
                                                  .lock = lock,
                                                  .parent = parent,
                                                  .name = chunks,
                                                  .name_len = (uint32_t)name.len};
-    quota_take(&tree->quota, tree->account, cost(name.len));
+    quota_take(&tree->quota, requester.account, cost(name.len));
     index_add(&tree->by_key, key_hash(tree, lock, name), slot);
     if (parent) {
         tree_at(tree, slot)->ino = choose_ino(tree, lock, name);
@@ -146,10 +155,10 @@ uint32_t tree_find_lock(const struct tree *tree, uint64_t lock)
     return find(tree, lock, (struct span){NULL, 0});
 }
 
-uint32_t tree_make_lock(struct tree *tree, uint64_t lock)
+uint32_t tree_make_lock(struct tree *tree, struct requester requester, uint64_t lock)
 {
     uint32_t slot = tree_find_lock(tree, lock);
-    return slot ? slot : make(tree, lock, 0, (struct span){NULL, 0});
+    return slot ? slot : make(tree, requester, lock, 0, (struct span){NULL, 0});
 }
 
 uint32_t tree_find_name(const struct tree *tree, uint64_t lock, struct span name)
@@ -157,12 +166,13 @@ uint32_t tree_find_name(const struct tree *tree, uint64_t lock, struct span name
     return find(tree, lock, name);
 }
 
-uint32_t tree_make_name(struct tree *tree, uint32_t parent, struct span name)
+uint32_t tree_make_name(struct tree *tree, struct requester requester, uint32_t parent,
+                        struct span name)
 {
     uint32_t slot = find(tree, tree_at(tree, parent)->lock, name);
     if (slot)
         return slot;
-    slot = make(tree, tree_at(tree, parent)->lock, parent, name);
+    slot = make(tree, requester, tree_at(tree, parent)->lock, parent, name);
     if (slot)
         tree_pin(tree, parent);
     return slot;
@@ -179,25 +189,25 @@ uint32_t tree_find_file(const struct tree *tree, uint32_t name, uint64_t claim)
     return 0;
 }
 
-uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim)
+uint32_t tree_make_file(struct tree *tree, struct requester requester, uint32_t name,
+                        uint64_t claim)
 {
     uint32_t slot = tree_find_file(tree, name, claim);
     if (slot)
         return slot;
-    tree->refused = tree->refused || !is_within_quota(tree, 0);
-    if (!is_within_quota(tree, 0) || !(slot = slab_take(&tree->inodes)))
+    if (!admit(tree, requester, 0) || !(slot = slab_take(&tree->inodes)))
         return 0;
     *tree_at(tree, slot) = (struct kernel_inode){
-        .account = tree->account, .parent = name, .claim = claim, .is_file = true};
-    quota_take(&tree->quota, tree->account, cost(0));
+        .account = requester.account, .parent = name, .claim = claim, .is_file = true};
+    quota_take(&tree->quota, requester.account, cost(0));
     index_add(&tree->by_key, file_hash(name, claim), slot);
     tree_pin(tree, name);
     return slot;
 }
 
-bool tree_has_room(const struct tree *tree)
+bool tree_has_room(const struct tree *tree, uint32_t account)
 {
-    return tree->inodes.used < tree->inodes.capacity && is_within_quota(tree, 0);
+    return tree->inodes.used < tree->inodes.capacity && is_within_quota(tree, account, 0);
 }
 
 void tree_pin(struct tree *tree, uint32_t slot)

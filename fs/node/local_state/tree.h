@@ -17,6 +17,7 @@
 #include "fs/base/memory.h"
 #include "fs/base/quota.h"
 #include "fs/base/reserved_names.h"
+#include "requester.h"
 
 /* Returns the FUSE inode number for a slot of this table and a kind of control file. */
 static inline uint64_t tree_number(uint32_t slot, enum control control)
@@ -100,8 +101,12 @@ struct tree {
     uint64_t secret; /* the key for hashing names */
     struct index by_ino;
     struct quota quota;
-    uint32_t account; /* the user who is charged for new inodes; 0 is exempt from quotas */
-    bool refused;     /* an inode was refused because its user's quota was used up */
+
+    /* The latest refusal for a used-up quota that local__trim_inodes() has not handled yet. */
+    struct tree_refusal {
+        uint32_t account; /* 0 if there is none */
+        struct process process;
+    } refused;
 };
 
 void tree_layout(struct tree *tree, struct arena *arena, uint32_t inodes);
@@ -122,18 +127,20 @@ struct kernel_inode *tree_inode(const struct tree *tree, uint64_t number);
  * return its slot, or 0 if it does not exist or there is no room. A new inode has no references, so
  * add a lookup or a pin, or free it with tree_drop_unused(). */
 uint32_t tree_find_lock(const struct tree *tree, uint64_t lock);
-uint32_t tree_make_lock(struct tree *tree, uint64_t lock);
+uint32_t tree_make_lock(struct tree *tree, struct requester requester, uint64_t lock);
 uint32_t tree_find_name(const struct tree *tree, uint64_t lock, struct span name);
-uint32_t tree_make_name(struct tree *tree, uint32_t parent, struct span name);
+uint32_t tree_make_name(struct tree *tree, struct requester requester, uint32_t parent,
+                        struct span name);
 /* These find or create the file that the O_EXCL claim with the token `claim` has created under
  * `name`. A `claim` of 0 selects the file that represents the name while it has no such claim. */
 uint32_t tree_find_file(const struct tree *tree, uint32_t name, uint64_t claim);
-uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim);
+uint32_t tree_make_file(struct tree *tree, struct requester requester, uint32_t name,
+                        uint64_t claim);
 /* Returns the st_ino that a name has or would get. The number is the same on all nodes and at all
  * times, unless this node has already given it to another name. */
 uint32_t tree_ino_of_name(const struct tree *tree, uint64_t lock, struct span name);
-/* Whether one more inode fits into both the table and the current user's quota. */
-bool tree_has_room(const struct tree *tree);
+/* Whether one more inode fits into both the table and the quota of `account`. */
+bool tree_has_room(const struct tree *tree, uint32_t account);
 
 /* Reference counting. tree_forget() drops `count` of the kernel's lookups. All but tree_pin() free
  * the inode if it has no reference left. */

@@ -167,7 +167,6 @@ static void report_ends(struct requests *requests)
     struct holder_watches *watches = &requests->lockfiles->watches;
     const uint32_t last = watches->ended.tail;
     struct holder_view holder;
-    requests_serve_for(requests, 0);
     watches->report_ms = requests->step->now_ms + LIMIT_HOLDER_RETRY_MS;
     for (uint32_t slot = 0, count = 0; slot != last && count < LIMIT_HOLDER_STEPS; count++) {
         slot = watches->ended.head;

@@ -62,5 +62,6 @@ void lockfiles_clean_up_for_liblockfile(struct requests *requests, const struct 
                               .inode = dotlocker->directory,
                               .name = {dotlocker->name, dotlocker->name_len},
                               .uid = refused->uid};
-    inflight__propose(requests, &command, false); /* if this fails, the temporary file stays */
+    /* If this fails, the temporary file stays. */
+    inflight__propose_for(requests, REQUESTER_OF(refused), &command, false, true);
 }

@@ -10,10 +10,11 @@
 
 /* Finds or creates the inode of a file name in a lock. Returns its slot, or 0 if there is no
  * room. */
-static uint32_t make_file(struct requests *requests, uint64_t lock, struct span name)
+static uint32_t make_file(struct requests *requests, struct requester requester, uint64_t lock,
+                          struct span name)
 {
-    uint32_t parent = tree_make_lock(&requests->tree, lock);
-    return parent ? tree_make_name(&requests->tree, parent, name) : 0;
+    uint32_t parent = tree_make_lock(&requests->tree, requester, lock);
+    return parent ? tree_make_name(&requests->tree, requester, parent, name) : 0;
 }
 
 static int reply_created(struct requests *requests, uint32_t slot, const struct handle *handle)
@@ -89,9 +90,9 @@ int operations__create(struct requests *requests, const struct node_request *req
     }
     if (request->open.exclusive && (!error || error == -EEXIST))
         notice_second_name(requests, request, &lock);
-    uint32_t inode = error ? 0 : make_file(requests, lock.id, request->name);
+    uint32_t inode = error ? 0 : make_file(requests, REQUESTER_OF(request), lock.id, request->name);
     struct handle *handle =
-        inode ? local__handle_open(requests, HANDLE_FILE, inode, &request->process) : NULL;
+        inode ? local__handle_open(requests, REQUESTER_OF(request), HANDLE_FILE, inode) : NULL;
     if (!handle) {
         if (inode)
             tree_drop_unused(&requests->tree, inode);
@@ -148,8 +149,8 @@ int operations__open(struct requests *requests, const struct node_request *reque
         return -EACCES;
     enum handle_type type = directory ? HANDLE_DIRECTORY : control ? HANDLE_CONTROL : HANDLE_FILE;
     struct handle *handle =
-        local__handle_open(requests, type, file->is_file ? file->parent : tree_slot(request->inode),
-                           &request->process);
+        local__handle_open(requests, REQUESTER_OF(request), type,
+                           file->is_file ? file->parent : tree_slot(request->inode));
     if (!handle)
         return -ENOLCK;
     local__note_cached_open(requests, file);

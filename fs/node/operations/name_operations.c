@@ -11,10 +11,11 @@
 
 /* Finds or creates the inode of the file that is currently named `text` in the lock directory
  * `parent`. Returns its slot, or 0 if there is no room. */
-static uint32_t make_file(struct requests *requests, uint32_t parent, struct span text)
+static uint32_t make_file(struct requests *requests, struct requester requester, uint32_t parent,
+                          struct span text)
 {
-    const uint32_t name = tree_make_name(&requests->tree, parent, text);
-    const uint32_t file = name ? local__make_file_inode(requests, name) : 0;
+    const uint32_t name = tree_make_name(&requests->tree, requester, parent, text);
+    const uint32_t file = name ? local__make_file_inode(requests, requester, name) : 0;
     if (name && !file)
         tree_drop_unused(&requests->tree, name);
     return file;
@@ -51,8 +52,10 @@ int operations__lookup(struct requests *requests, const struct node_request *req
     if (!child && !operations__shows_lock_file(requests, request, lock.id) &&
         !local__visible_file(requests, lock.id, request->name, &file))
         return -ENOENT;
-    uint32_t slot = child ? tree_make_lock(&requests->tree, child)
-                          : make_file(requests, tree_slot(request->inode), request->name);
+    const struct requester requester = REQUESTER_OF(request);
+    uint32_t slot = child
+                        ? tree_make_lock(&requests->tree, requester, child)
+                        : make_file(requests, requester, tree_slot(request->inode), request->name);
     if (!slot)
         return -ENOLCK;
     if (child && operations__shows_link(requests, request, child))
@@ -61,7 +64,7 @@ int operations__lookup(struct requests *requests, const struct node_request *req
     /* Clear the flag, because the reply below does not let the kernel cache the name of a file. */
     tree_at(&requests->tree, slot)->is_cached = false;
     return local__reply_entry(requests, request->slot, tree_number(slot, CONTROL_NONE),
-                              child ? local__cache_lock_name(requests, slot) : 0);
+                              child ? local__cache_lock_name(requests, requester, slot) : 0);
 }
 
 int operations__getattr(struct requests *requests, const struct node_request *request)

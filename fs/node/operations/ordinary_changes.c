@@ -76,7 +76,7 @@ static void propose_followers(struct requests *requests, struct request *request
         part.file.offset += part.file.data.len;
         part.file.data = (struct span){requests->data + at, part_len(len - at)};
         part.file.rest -= (uint32_t)part.file.data.len;
-        if (inflight__propose(requests, &part, false))
+        if (inflight__propose_for(requests, REQUESTER_OF(request), &part, false, true))
             break;
     }
 }
@@ -223,7 +223,7 @@ static int describe(struct requests *requests, const struct node_request *reques
                                           .mode = request->mode,
                                           .uid = request->uid,
                                           .gid = request->gid};
-        return local__admit(requests, NODE_OPEN_FILES, 1) ? 0 : -ENOLCK;
+        return local__admit(requests, REQUESTER_OF(request), NODE_OPEN_FILES, 1) ? 0 : -ENOLCK;
     case NODE_OP_MKNOD:
         return request->mknod.regular ? 0 : -EPERM;
     case NODE_OP_MKDIR:
@@ -412,7 +412,6 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
     if (!request)
         return;
     assert(request->seq == command->seq);
-    requests_serve_for(requests, request->account);
     local__note_directory_unlocked(requests, command->inode);
     /* Retry after EAGAIN, which may mean no more than that another process has lost a lock on the
      * file or has truncated it. */

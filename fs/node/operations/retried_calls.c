@@ -149,8 +149,6 @@ bool operations__serve_restarted(struct requests *requests, const struct node_re
     if (!call || call->state == RESTART_PROPOSED)
         return false;
     const bool is_in_directory = local__ordinary_inode(requests, request->inode) == call->directory;
-    requests_serve_for(requests, request->account);
-    requests->caller = call->process;
     if (!node_op_walks_path(request->op)) {
         const bool is_served = finish(requests, call, request, is_in_directory);
         recent_forget(&requests->restarts.calls, request->thread);

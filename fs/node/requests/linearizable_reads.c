@@ -367,17 +367,15 @@ static int enqueue(struct requests *requests, const struct node_request *request
     size_t len = pack(requests, request, requests->reads->saved);
     const uint32_t cost = session_command_cost(requests->session, len);
     uint32_t saved = 0;
-    requests->step->account = request->account;
-    requests->caller = request->process;
     /* Exempt the steps of an unlink from quotas, or a user at the limit could not release. */
-    if (!leads_to_unlink(request->op) && requests->step->account &&
-        !local__admit(requests, NODE_COMMANDS, cost))
+    if (!leads_to_unlink(request->op) && request->account &&
+        !local__admit(requests, REQUESTER_OF(request), NODE_COMMANDS, cost))
         return -ENOLCK;
     if (!chunks_resize(&requests->inflight->saved_chunks, &saved, 0, len))
         return -ENOLCK;
     chunks_write(&requests->inflight->saved_chunks, saved, 0,
                  (struct span){requests->reads->saved, len});
-    session_take_room(requests->session, requests->step->account, len);
+    session_take_room(requests->session, request->account, len);
     struct request *waiting = local__request_at(requests, request->slot);
     assert(waiting->state == REQUEST_FREE);
     /* The assignment below would erase a blocking request's link in the list `waits`. */

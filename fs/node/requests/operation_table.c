@@ -378,8 +378,6 @@ bool requests__serve(struct requests *requests, const struct target *target)
 {
     const struct node_request *request = target->request;
     int error = local__forget_cached_name(requests, request) ? -ESTALE : target->error;
-    requests_serve_for(requests, request->account);
-    requests->caller = request->process;
     if (target->type == TARGET_ORDINARY)
         error = serve_ordinary(requests, request);
     else if (!error)

@@ -84,10 +84,8 @@ void requests_tick(struct requests *requests)
      * that the holder of a revoked lockfile has been killed. */
     lockfiles_update_fences(requests);
     lockfiles_holders_tick(requests);
-    if (fencing_tick(requests->fencing)) {
-        requests_serve_for(requests, 0);
+    if (fencing_tick(requests->fencing))
         fencing_propose_reports(requests->fencing);
-    }
     operations__redirects_tick(requests);
     operations__restarts_tick(requests);
     local__collecting_tick(requests);

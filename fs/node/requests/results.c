@@ -33,7 +33,8 @@ static void acquire_applied(struct requests *requests, struct handle *handle,
 
 static void mkdir_applied(struct requests *requests, struct request *request, uint64_t lock)
 {
-    uint32_t inode = tree_make_lock(&requests->tree, lock);
+    /* The user has been charged for the lock, so the quota of inodes does not refuse it now. */
+    uint32_t inode = tree_make_lock(&requests->tree, REQUESTER_NODE, lock);
     if (!inode) {
         /* There is no room for the inode that the reply needs, so undo the mkdir and fail it. */
         inflight__cancel(requests, request, -ENOLCK);
@@ -41,7 +42,8 @@ static void mkdir_applied(struct requests *requests, struct request *request, ui
     }
     inflight__finish(requests, request);
     local__reply_entry(requests, local__slot_of(requests, request),
-                       tree_number(inode, CONTROL_NONE), local__cache_lock_name(requests, inode));
+                       tree_number(inode, CONTROL_NONE),
+                       local__cache_lock_name(requests, REQUESTER_NODE, inode));
 }
 
 /* Replies to an ioctl for a manual claim, returning `token` in the caller's struct lockfs_manual. A

@@ -23,7 +23,7 @@ bool session_ask_to_leave(struct session *session)
         return false;
     if (!session->leave_end_ms) {
         if (lock_table_held_by(session->table, id).lockfiles ||
-            session_propose(session, &command, false, true) != 0)
+            session_propose(session, 0, &command, false, true) != 0)
             return false;
         session->leave_end_ms =
             session->step->now_ms + LEAVE_ELECTIONS * (uint64_t)step_election_ms(session->step);

@@ -373,16 +373,16 @@ bool session_has_spare_room(const struct session *session)
     return !check_outbox(session, LIMIT_RELEASE_BYTES, false);
 }
 
-/* Checks the calling user's quota. Commands that unlock or remove something are exempt. The room
+/* Checks a user's quota. Commands that unlock or remove something are exempt. The room
  * reserved for releasing claims that no caller holds is charged to no user, so this check adds it
  * to the command's cost. */
-static bool is_within_quota(const struct session *session, const struct command *command,
-                            size_t len)
+static bool is_within_quota(const struct session *session, uint32_t account,
+                            const struct command *command, size_t len)
 {
     const bool ends = command->type == COMMAND_UNLOCK || command->type == COMMAND_UNLINK ||
                       command->type == COMMAND_RMDIR || command->type == COMMAND_FILE_UNLINK;
-    return ends || !session->step->account ||
-           quota_allows(&session->commands, session->step->account,
+    return ends || !account ||
+           quota_allows(&session->commands, account,
                         session_command_cost(session, len) +
                             LIMIT_RELEASE_COMMANDS * session_claims_hidden(session));
 }
@@ -406,7 +406,8 @@ static int admit(struct session *session, size_t len, uint64_t growth, bool is_r
                : error;
 }
 
-int session_propose(struct session *session, struct command *command, bool is_release, bool urgent)
+int session_propose(struct session *session, uint32_t account, struct command *command,
+                    bool is_release, bool urgent)
 {
     if (session->step->failed)
         return -ETIMEDOUT;
@@ -426,9 +427,9 @@ int session_propose(struct session *session, struct command *command, bool is_re
     command->stamp_ms = session->step->wall_ms;
     const uint64_t growth = lock_table_snapshot_growth(command);
     if (growth && !command->account) /* releases omit the charged user, to keep them small */
-        command->account = session->step->account;
+        command->account = account;
     size_t len = codec_encode_command(command, session->encoded);
-    int error = !is_release && !is_within_quota(session, command, len) ? -EDQUOT : 0;
+    int error = !is_release && !is_within_quota(session, account, command, len) ? -EDQUOT : 0;
     if (!error)
         error = admit(session, len, growth, is_release);
     if (error)
@@ -444,10 +445,10 @@ int session_propose(struct session *session, struct command *command, bool is_re
     if (command_is_for_names(command->type))
         session->names_seq = session->seq;
     struct outgoing *outgoing = outgoing_at(session, session->seq);
-    quota_take(&session->commands, session->step->account, session_command_cost(session, len));
+    quota_take(&session->commands, account, session_command_cost(session, len));
     /* A command that is deferred here counts as urgent, so that the leader does not defer it too.
      */
-    *outgoing = (struct outgoing){.account = session->step->account,
+    *outgoing = (struct outgoing){.account = account,
                                   .len = (uint32_t)len,
                                   .urgent = urgent || is_deferred || is_collected,
                                   .is_release = is_release};

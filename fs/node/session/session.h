@@ -116,13 +116,17 @@ void session_note_reported(struct session *session, uint64_t token);
 /* Assigns a sequence number and sender to a command, and sends it to the leader. A command with
  * `is_release` set may use the space that is reserved for releases (rule C10). A command that is
  * not `urgent` has nobody waiting for it, and may be deferred until the next one. If it is a
- * file command and no release, it is collected instead (see below). Returns 0 or:
+ * file command and no release, it is collected instead (see below).
+ *
+ * Until it is applied, the command is charged to the user `account`, which is 0 for root and for
+ * the node itself. Returns 0 or:
  * - -ENOLCK if there is no memory for more commands,
  * - -ENOSPC if the leader's disk is full,
  * - -ETIMEDOUT if the node has failed,
- * - -EDQUOT if the calling user's quota of commands is used up,
+ * - -EDQUOT if that user's quota of commands is used up,
  * - -EOPNOTSUPP if the cluster's format version lacks this command type. */
-int session_propose(struct session *session, struct command *command, bool is_release, bool urgent);
+int session_propose(struct session *session, uint32_t account, struct command *command,
+                    bool is_release, bool urgent);
 /* Whether the queue of unapplied commands has room for one more release, beyond the room that is
  * reserved for this node's claims. */
 bool session_has_spare_room(const struct session *session);

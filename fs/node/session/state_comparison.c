@@ -161,7 +161,7 @@ void session_take_digest(struct session *session, uint64_t index, uint64_t value
     session->comparison.digest = value;
     session->comparison.has_digest = true;
     if (session_has_begun(session))
-        session_propose(session, &digest, true, false);
+        session_propose(session, 0, &digest, true, false);
 }
 
 void session__compare(struct session *session, const struct command *command)

@@ -23,14 +23,16 @@ static void *open_tree(struct tree *tree)
 
 static void test_identity(struct tree *tree)
 {
-    uint32_t lock = tree_make_lock(tree, LOCK);
+    uint32_t lock = tree_make_lock(tree, REQUESTER_NODE, LOCK);
     tap_ok(lock && lock != TREE_ROOT, "a lock has an inode");
     tap_ok(!tree_inode(tree, lock), "an inode is not valid before it has a reference");
-    tap_equal(tree_make_lock(tree, LOCK), lock, "a lock gets the same inode the next time");
-    uint32_t file = tree_make_name(tree, lock, span_of("f"));
-    tap_equal(tree_make_name(tree, lock, span_of("f")), file,
+    tap_equal(tree_make_lock(tree, REQUESTER_NODE, LOCK), lock,
+              "a lock gets the same inode the next time");
+    uint32_t file = tree_make_name(tree, REQUESTER_NODE, lock, span_of("f"));
+    tap_equal(tree_make_name(tree, REQUESTER_NODE, lock, span_of("f")), file,
               "a name gets the same inode the next time");
-    tap_ok(tree_make_name(tree, lock, span_of("g")) != file, "another name is another inode");
+    tap_ok(tree_make_name(tree, REQUESTER_NODE, lock, span_of("g")) != file,
+           "another name is another inode");
     tap_equal(tree_find_name(tree, LOCK, span_of("f")), file, "an inode is found by lock and name");
     tap_equal(tree_find_name(tree, 1, span_of("f")), 0, "a name is not found in another lock");
     const struct span name = TREE_NAME(tree, tree_at(tree, file));
@@ -47,8 +49,8 @@ static void test_identity(struct tree *tree)
 
 static void test_references(struct tree *tree)
 {
-    uint32_t lock = tree_make_lock(tree, LOCK);
-    uint32_t file = tree_make_name(tree, lock, span_of("f"));
+    uint32_t lock = tree_make_lock(tree, REQUESTER_NODE, LOCK);
+    uint32_t file = tree_make_name(tree, REQUESTER_NODE, lock, span_of("f"));
     tree_at(tree, file)->lookups += 3;
     tree_pin(tree, file);
     tree_forget(tree, file, 2);
@@ -71,12 +73,12 @@ static void test_references(struct tree *tree)
 /* What the kernel knows is a file, which has a name by a claim. */
 static void test_files(struct tree *tree)
 {
-    uint32_t old = tree_make_name(tree, TREE_ROOT, span_of("old"));
-    uint32_t file = tree_make_file(tree, old, 7);
+    uint32_t old = tree_make_name(tree, REQUESTER_NODE, TREE_ROOT, span_of("old"));
+    uint32_t file = tree_make_file(tree, REQUESTER_NODE, old, 7);
     tree_pin(tree, file);
-    tap_ok(file != old && tree_make_file(tree, old, 7) == file,
+    tap_ok(file != old && tree_make_file(tree, REQUESTER_NODE, old, 7) == file,
            "a claim has a file inode of its own");
-    uint32_t next = tree_make_file(tree, old, 8);
+    uint32_t next = tree_make_file(tree, REQUESTER_NODE, old, 8);
     tap_ok(next != file, "the next claim on the name gets another inode");
     tree_pin(tree, next);
     tap_equal(tree_find_file(tree, old, 7), file, "the first file is found by its claim");
@@ -92,15 +94,16 @@ static void test_full(struct tree *tree)
     uint32_t made = 0;
     uint32_t slots[INODES] = {0};
     for (; made < INODES; made++, name[0]++) {
-        slots[made] = tree_make_name(tree, TREE_ROOT, span_of(name));
+        slots[made] = tree_make_name(tree, REQUESTER_NODE, TREE_ROOT, span_of(name));
         if (!slots[made])
             break;
         tree_pin(tree, slots[made]);
     }
     tap_equal(made + 1, INODES, "the tree takes as many inodes as it has room for");
-    tap_equal(tree_make_lock(tree, LOCK), 0, "one inode too many is refused");
+    tap_equal(tree_make_lock(tree, REQUESTER_NODE, LOCK), 0, "one inode too many is refused");
     tree_unpin(tree, slots[0]);
-    tap_ok(tree_make_lock(tree, LOCK) != 0, "an unpinned inode makes room for another");
+    tap_ok(tree_make_lock(tree, REQUESTER_NODE, LOCK) != 0,
+           "an unpinned inode makes room for another");
     tree_drop_unused(tree, tree_find_lock(tree, LOCK));
     for (uint32_t i = 1; i < made; i++)
         tree_unpin(tree, slots[i]);
@@ -110,7 +113,7 @@ static void test_full(struct tree *tree)
 
 int main(void)
 {
-    struct tree tree = {.account = 0};
+    struct tree tree = {.refused.account = 0};
     void *memory = open_tree(&tree);
     test_identity(&tree);
     test_references(&tree);
