@@ -127,7 +127,7 @@ static struct answer serve_from(struct inquiry *inquiry, struct lock_table *tabl
     if (request->op == NODE_OP_GETLK)
         test_lock(requests, request);
     else
-        requests__serve(requests, &target);
+        requests__serve(requests, &target, NODE_FRESHNESS_DEFAULT);
     if (inquiry->found != 0)
         tree_forget(&requests->tree, inquiry->found, 1);
     requests->table = requests->session->table = inquiry->node->table;

@@ -73,7 +73,6 @@ struct control_part {
      * events that follow. */
     bool took_over;
     uint64_t command_events; /* the position in the event ring at which the current command began */
-    bool serves_stale;       /* the current read is served without confirmation by a quorum */
     int64_t started_ms;      /* the wall-clock time at which the node started */
     /* The wall-clock time at which this node last saw any setting change, or may have missed a
      * change. It is the mtime of the files that show a lock's settings. */

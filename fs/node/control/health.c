@@ -16,7 +16,7 @@ uint64_t control__age_ms(const struct requests *requests)
 void control__show_stale(const struct rendering *file, struct text *line)
 {
     const struct requests *requests = file->requests;
-    if (!requests->control->serves_stale)
+    if (file->request->freshness != NODE_FRESHNESS_STALE)
         return;
     struct json json = control__begin_json(line, "stale");
     json_number(&json, "age_ms", control__age_ms(requests));

@@ -44,10 +44,10 @@ bool local__may_write(const struct requests *requests, const struct node_request
                &(struct lock_view){.uid = file.uid, .gid = file.gid, .mode = file.mode}, request);
 }
 
-uint32_t local__lock_attr_valid_ms(const struct requests *requests)
+uint32_t local__lock_attr_valid_ms(const struct requests *requests, enum node_freshness freshness)
 {
     const uint64_t end_ms = requests->seen_ms + NODE_LOCK_ATTR_VALID_MS;
-    if (requests->serves_unaffected || local__is_fresh(requests))
+    if (freshness == NODE_FRESHNESS_UNAFFECTED || local__is_fresh(requests))
         return NODE_LOCK_ATTR_VALID_MS;
     return session_has_begun(requests->session) && end_ms > requests->step->now_ms
                ? (uint32_t)(end_ms - requests->step->now_ms)

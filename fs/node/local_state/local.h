@@ -110,11 +110,12 @@ int local__reply_written(struct requests *requests, uint32_t slot, uint64_t byte
 int local__reply_unlocked(struct requests *requests, uint32_t slot);
 /* Adds a blocking request that has just arrived to the list `waits`. Its reply removes it again. */
 void local__begin_wait(struct requests *requests, uint32_t slot);
-int local__reply_attr(struct requests *requests, uint32_t slot, uint64_t number);
+int local__reply_attr(struct requests *requests, uint32_t slot, uint64_t number,
+                      enum node_freshness freshness);
 /* Replies with a directory entry that the kernel may cache for `valid_ms`, and increments the
  * inode's lookup count. */
-int local__reply_entry(struct requests *requests, uint32_t slot, uint64_t number,
-                       uint32_t valid_ms);
+int local__reply_entry(struct requests *requests, uint32_t slot, uint64_t number, uint32_t valid_ms,
+                       enum node_freshness freshness);
 /* Answers a request that has found or created the ordinary file `id`. For OPEN, OPENDIR and CREATE
  * it also opens a handle. On failure it returns a negative errno without replying. */
 int local__reply_ordinary(struct requests *requests, const struct node_request *request,
@@ -130,7 +131,7 @@ bool local__counts_as_busy(const struct requests *requests, const struct lock_vi
  * created or removed, so that a GETATTR need not wait for those changes. */
 bool local__may_show_present(const struct requests *requests, uint64_t id);
 /* For how much longer the attributes of a lock may be served without a linearizable read. */
-uint32_t local__lock_attr_valid_ms(const struct requests *requests);
+uint32_t local__lock_attr_valid_ms(const struct requests *requests, enum node_freshness freshness);
 /* Returns the mtime that a file with an O_EXCL claim shows now. */
 int64_t local__claim_mtime_ms(const struct requests *requests, const struct kernel_inode *file);
 /* Whether the owner, group and mode of a lock give the caller this right to the files in it. */

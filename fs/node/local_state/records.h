@@ -674,8 +674,6 @@ struct requests {
     struct list reading; /* the requests in REQUEST_READING */
     /* Everything that was committed before this time is applied here. */
     uint64_t seen_ms;
-    /* No unapplied entry affects the read that is being served, so its answer is up to date. */
-    bool serves_unaffected;
     struct in_flight in_flight;
 
     /* The command that is being applied. */

@@ -22,20 +22,22 @@ static void count_refusal(struct requests *requests, int error)
     requests->counts.refusals[kind]++;
 }
 
-static uint32_t attr_valid_ms(const struct requests *requests, uint64_t number)
+static uint32_t attr_valid_ms(const struct requests *requests, uint64_t number,
+                              enum node_freshness freshness)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, number);
     bool is_lock = inode && !inode->parent && !tree_control(number);
-    return is_lock ? local__lock_attr_valid_ms(requests) : 0;
+    return is_lock ? local__lock_attr_valid_ms(requests, freshness) : 0;
 }
 
-int local__reply_entry(struct requests *requests, uint32_t slot, uint64_t number, uint32_t valid_ms)
+int local__reply_entry(struct requests *requests, uint32_t slot, uint64_t number, uint32_t valid_ms,
+                       enum node_freshness freshness)
 {
     struct node_reply reply = {.slot = slot,
                                .type = NODE_REPLY_ENTRY,
                                .inode = number,
                                .entry_valid_ms = valid_ms,
-                               .attr_valid_ms = attr_valid_ms(requests, number)};
+                               .attr_valid_ms = attr_valid_ms(requests, number, freshness)};
     /* Count the kernel's new reference first, because local__attr() finds only inodes that have a
      * reference. */
     tree_at(&requests->tree, tree_slot(number))->lookups++;
@@ -50,10 +52,12 @@ int local__reply_entry(struct requests *requests, uint32_t slot, uint64_t number
     return local__reply(requests, &reply);
 }
 
-int local__reply_attr(struct requests *requests, uint32_t slot, uint64_t number)
+int local__reply_attr(struct requests *requests, uint32_t slot, uint64_t number,
+                      enum node_freshness freshness)
 {
-    struct node_reply reply = {
-        .slot = slot, .type = NODE_REPLY_ATTR, .attr_valid_ms = attr_valid_ms(requests, number)};
+    struct node_reply reply = {.slot = slot,
+                               .type = NODE_REPLY_ATTR,
+                               .attr_valid_ms = attr_valid_ms(requests, number, freshness)};
     int error = local__attr(requests, number, &reply.attr);
     if (error)
         local__reply_error(requests, slot, error);

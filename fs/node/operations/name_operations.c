@@ -60,18 +60,20 @@ int operations__lookup(struct requests *requests, const struct node_request *req
         return -ENOLCK;
     if (child && operations__shows_link(requests, request, child))
         return local__reply_entry(requests, request->slot,
-                                  tree_number(slot, CONTROL_NONE) | TREE_LINK, 0);
+                                  tree_number(slot, CONTROL_NONE) | TREE_LINK, 0,
+                                  request->freshness);
     /* Clear the flag, because the reply below does not let the kernel cache the name of a file. */
     tree_at(&requests->tree, slot)->is_cached = false;
     return local__reply_entry(requests, request->slot, tree_number(slot, CONTROL_NONE),
-                              child ? local__cache_lock_name(requests, requester, slot) : 0);
+                              child ? local__cache_lock_name(requests, requester, slot) : 0,
+                              request->freshness);
 }
 
 int operations__getattr(struct requests *requests, const struct node_request *request)
 {
     return tree_is_control(request->inode)
                ? control__getattr(requests, request)
-               : local__reply_attr(requests, request->slot, request->inode);
+               : local__reply_attr(requests, request->slot, request->inode, request->freshness);
 }
 
 static struct attribute_change change_of(const struct node_request *request)
@@ -134,7 +136,7 @@ static int touch_claim(struct requests *requests, const struct node_request *req
     struct handle *claimed = local__own_handle(requests, &file);
     if (claimed)
         claimed->create.mtime_ns = request->setattr.mtime_ns;
-    return local__reply_attr(requests, request->slot, request->inode);
+    return local__reply_attr(requests, request->slot, request->inode, request->freshness);
 }
 
 static int setattr_file(struct requests *requests, const struct node_request *request,
@@ -175,7 +177,7 @@ int operations__setattr(struct requests *requests, const struct node_request *re
     local__describe_mtime(requests, request, &command.set);
     /* O_TRUNC and utimens(2) have no effect on a control file. */
     if (!command.set.attributes || tree_control(request->inode))
-        return local__reply_attr(requests, request->slot, request->inode);
+        return local__reply_attr(requests, request->slot, request->inode, request->freshness);
     return inflight__submit(requests, request, &command, 0, false);
 }
 

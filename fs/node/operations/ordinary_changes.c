@@ -354,7 +354,8 @@ static void answer(struct requests *requests, struct request *request, uint64_t 
     } else if (error) {
         local__reply_error(requests, local__slot_of(requests, request), error);
     } else if (asked.op == NODE_OP_SETATTR) {
-        local__reply_attr(requests, local__slot_of(requests, request), asked.inode);
+        local__reply_attr(requests, local__slot_of(requests, request), asked.inode,
+                          NODE_FRESHNESS_DEFAULT);
     } else if (!id) {
         local__reply_done(requests, local__slot_of(requests, request));
     } else if (call && call->state == RESTART_PROPOSED && call->slot == asked.slot) {

@@ -293,9 +293,10 @@ static int enqueue(struct requests *requests, const struct node_request *request
 
 /* Serves a request. One for a control file that has used up this step's work without an
  * answer goes to the end of the queue (rule C28). */
-static void serve_or_postpone(struct requests *requests, const struct target *target)
+static void serve_or_postpone(struct requests *requests, struct target *target,
+                              enum node_freshness freshness)
 {
-    if (requests__serve(requests, target))
+    if (requests__serve(requests, target, freshness))
         return;
     const struct node_request rest = control__rest_of(requests, target->request);
     const int error = enqueue(requests, &rest);
@@ -307,19 +308,12 @@ static void serve_or_postpone(struct requests *requests, const struct target *ta
 
 /* Serves a request after resolving its target again, because the target may have changed while the
  * request waited. */
-static void find_and_serve(struct requests *requests, const struct node_request *request)
+static void find_and_serve(struct requests *requests, const struct node_request *request,
+                           enum node_freshness freshness)
 {
     struct target target;
     requests__find_target(requests, request, &target);
-    serve_or_postpone(requests, &target);
-}
-
-static void serve_stale(struct requests *requests, const struct node_request *request)
-{
-    assert(!requests->control->serves_stale);
-    requests->control->serves_stale = true;
-    find_and_serve(requests, request);
-    requests->control->serves_stale = false;
+    serve_or_postpone(requests, &target, freshness);
 }
 
 static bool confirm_without_asking(struct requests *requests);
@@ -397,7 +391,7 @@ static int enqueue(struct requests *requests, const struct node_request *request
     return 0;
 }
 
-void requests__read_linearizably(struct requests *requests, const struct target *target)
+void requests__read_linearizably(struct requests *requests, struct target *target)
 {
     const struct node_request *request = target->request;
     const bool is_known = local__is_fresh(requests) || !requests__needs_read(requests, target);
@@ -407,20 +401,20 @@ void requests__read_linearizably(struct requests *requests, const struct target 
     if (!needs_leader)
         extend_read_lease(requests, target);
     if (is_known || requests__is_unaffected(requests, target)) {
-        /* This flag lets the kernel cache the reply's attributes. Leave it unset under a keyed read
-         * lease, where they may be approximate. */
-        requests->serves_unaffected = !is_known && !session_has_keyed_read_lease(requests->session);
-        serve_or_postpone(requests, target);
-        requests->serves_unaffected = false;
+        /* The kernel must not cache the reply's attributes under a keyed read lease, where they may
+         * be approximate. */
+        const bool is_exact = !is_known && !session_has_keyed_read_lease(requests->session);
+        serve_or_postpone(requests, target,
+                          is_exact ? NODE_FRESHNESS_UNAFFECTED : NODE_FRESHNESS_DEFAULT);
         return;
     }
     if (session_is_stalled(requests->session) && is_shown_anyway(requests, request)) {
-        serve_stale(requests, request);
+        find_and_serve(requests, request, NODE_FRESHNESS_STALE);
         return;
     }
     if (session_is_stalled(requests->session) && !lockfiles_keep_waiting(requests, request, 0)) {
         if (lockfiles_screen_read(requests, request))
-            requests__serve(requests, target);
+            requests__serve(requests, target, NODE_FRESHNESS_DEFAULT);
         return;
     }
     const int error = enqueue(requests, request);
@@ -467,9 +461,9 @@ void requests__read_timed_out(struct requests *requests, struct request *request
     struct target target;
     requests__find_target(requests, &asked, &target);
     if (is_shown_anyway(requests, &asked))
-        serve_stale(requests, &asked);
+        find_and_serve(requests, &asked, NODE_FRESHNESS_STALE);
     else if (lockfiles_screen_read(requests, &asked))
-        requests__serve(requests, &target);
+        requests__serve(requests, &target, NODE_FRESHNESS_DEFAULT);
 }
 
 /* Remembers a confirmed round trip until its index is applied. If the array is full, the later
@@ -505,7 +499,7 @@ static void serve_confirmed(struct requests *requests, uint64_t number, uint64_t
         }
         const struct node_request request = load(requests, first);
         requests__drop_read(requests, first);
-        find_and_serve(requests, &request);
+        find_and_serve(requests, &request, NODE_FRESHNESS_DEFAULT);
     }
 }
 
@@ -527,7 +521,7 @@ static void serve_by_keys(struct requests *requests)
         if (!requests__is_unaffected(requests, &target))
             continue;
         requests__drop_read(requests, waiting);
-        serve_or_postpone(requests, &target);
+        serve_or_postpone(requests, &target, NODE_FRESHNESS_DEFAULT);
     }
 }
 

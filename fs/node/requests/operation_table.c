@@ -164,7 +164,7 @@ static bool getattr_needs_read(const struct requests *requests, const struct nod
         return tree_control(request->inode) != CONTROL_TOKEN || !control__is_own(requests, request);
     return tree_inode(&requests->tree, request->inode)->parent
                ? !is_own_inode(requests, request->inode)
-               : !local__lock_attr_valid_ms(requests);
+               : !local__lock_attr_valid_ms(requests, NODE_FRESHNESS_DEFAULT);
 }
 
 static bool unlink_needs_read(const struct requests *requests, const struct node_request *request)
@@ -374,10 +374,12 @@ static int serve_ordinary(struct requests *requests, const struct node_request *
     return operation_of(request->op)->ordinary.serve(requests, request, id);
 }
 
-bool requests__serve(struct requests *requests, const struct target *target)
+bool requests__serve(struct requests *requests, struct target *target,
+                     enum node_freshness freshness)
 {
     const struct node_request *request = target->request;
     int error = local__forget_cached_name(requests, request) ? -ESTALE : target->error;
+    target->named.freshness = freshness;
     if (target->type == TARGET_ORDINARY)
         error = serve_ordinary(requests, request);
     else if (!error)

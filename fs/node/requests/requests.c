@@ -113,7 +113,7 @@ void requests_take(struct requests *requests, const struct node_request *request
     struct target target;
     requests__find_target(requests, request, &target);
     if (request->slot == NODE_NO_SLOT) { /* nobody waits for the answer */
-        requests__serve(requests, &target);
+        requests__serve(requests, &target, NODE_FRESHNESS_DEFAULT);
         return;
     }
     struct request *arrived = local__request_at(requests, request->slot);

@@ -100,7 +100,7 @@ void requests__answer_forcing(struct requests *requests);
 void requests__reads_advanced(struct requests *requests);
 void requests__reads_tick(struct requests *requests);
 /* Serves the request at once, or after a linearizable read is confirmed. */
-void requests__read_linearizably(struct requests *requests, const struct target *target);
+void requests__read_linearizably(struct requests *requests, struct target *target);
 /* Serves the request after the next round trip to the leader, whether or not it is a read. */
 void requests__wait_for_quorum(struct requests *requests, const struct node_request *request);
 /* Forgets a request that waits for a read, because it is served or given up. */
@@ -126,7 +126,8 @@ void requests__find_target(const struct requests *requests, const struct node_re
 bool requests__needs_read(const struct requests *requests, const struct target *target);
 /* Serves a request from the state that this node has applied. Returns false for a READ or GETATTR
  * of a control file that has used up this step's work, and must go on with control__rest_of(). */
-bool requests__serve(struct requests *requests, const struct target *target);
+bool requests__serve(struct requests *requests, struct target *target,
+                     enum node_freshness freshness);
 /* Returns the facts about the calling process that an operation may need, as bits of enum
  * caller_fact. */
 unsigned requests__caller_facts(enum node_op op);

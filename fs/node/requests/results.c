@@ -41,9 +41,9 @@ static void mkdir_applied(struct requests *requests, struct request *request, ui
         return;
     }
     inflight__finish(requests, request);
-    local__reply_entry(requests, local__slot_of(requests, request),
-                       tree_number(inode, CONTROL_NONE),
-                       local__cache_lock_name(requests, REQUESTER_NODE, inode));
+    local__reply_entry(
+        requests, local__slot_of(requests, request), tree_number(inode, CONTROL_NONE),
+        local__cache_lock_name(requests, REQUESTER_NODE, inode), NODE_FRESHNESS_DEFAULT);
 }
 
 /* Replies to an ioctl for a manual claim, returning `token` in the caller's struct lockfs_manual. A
@@ -75,7 +75,8 @@ static void reply_applied(struct requests *requests, struct request *request,
         reply_manual(requests, local__slot_of(requests, request), request->duration_ms,
                      result->token);
     else if (request->op == NODE_OP_SETATTR)
-        local__reply_attr(requests, local__slot_of(requests, request), request->inode);
+        local__reply_attr(requests, local__slot_of(requests, request), request->inode,
+                          NODE_FRESHNESS_DEFAULT);
     else if (request->op == NODE_OP_WRITE)
         local__reply_written(requests, local__slot_of(requests, request), request->written);
     else
