@@ -529,7 +529,6 @@ static void check_other_records(struct audit *audit)
     REQUIRE(lockfiles->removal_quota.used == lockfiles->removals.used);
     REQUIRE(LENGTH(&all->files, struct watchable, in_list, all->sent) == all->sent_count);
     REQUIRE(all->by_number.count == all->files.used);
-    REQUIRE(!requests->applying);
 }
 
 static uint64_t credit;

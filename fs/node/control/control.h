@@ -72,8 +72,7 @@ struct control_part {
     /* This worker has completed a live restart, so the previous worker has reported none of the
      * events that follow. */
     bool took_over;
-    uint64_t command_events; /* the position in the event ring at which the current command began */
-    int64_t started_ms;      /* the wall-clock time at which the node started */
+    int64_t started_ms; /* the wall-clock time at which the node started */
     /* The wall-clock time at which this node last saw any setting change, or may have missed a
      * change. It is the mtime of the files that show a lock's settings. */
     int64_t settings_ms;
@@ -292,6 +291,6 @@ const char *control__claim_mode(const struct claim_view *view);
 void control__record_command(struct requests *requests, const struct command *command);
 void control__record_result(struct requests *requests, const struct command *command,
                             const struct command_result *result);
-void control__record_effect(struct requests *requests, const struct effect *effect);
+void control__record_effect(const struct command_context *context, const struct effect *effect);
 
 #endif

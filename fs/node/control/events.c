@@ -32,11 +32,11 @@ static struct span path_of(const struct requests *requests, uint64_t lock, struc
 
 static const struct span no_name = {NULL, 0};
 
-static struct event event_of(const struct requests *requests, const char *what)
+static struct event event_of(const struct requests *requests, const struct command *command,
+                             const char *what)
 {
-    return (struct event){.time_ms = requests->applying->stamp_ms,
-                          .index = replica_applied(requests->replica),
-                          .what = what};
+    return (struct event){
+        .time_ms = command->stamp_ms, .index = replica_applied(requests->replica), .what = what};
 }
 
 static void add(struct requests *requests, const struct event *event)
@@ -54,33 +54,35 @@ static void add(struct requests *requests, const struct event *event)
 /* Whether the command being applied may add another line to `.lockfs/events`. A command stops
  * adding lines once it has filled the whole ring buffer. Further lines would only overwrite its
  * earlier lines, and are expensive to format if paths are long (rule C28). */
-static bool has_room(const struct requests *requests)
+static bool has_room(const struct command_context *context)
 {
+    const struct requests *requests = context->requests;
     return !requests->step->catches_up &&
-           requests->events.end - requests->control->command_events < LIMIT_EVENTS_BYTES;
+           requests->events.end - context->events_start < LIMIT_EVENTS_BYTES;
 }
 
 /* Claims and waits */
 
 /* Returns the process that ends a claim, if it is on this node. A PID from another node would be
  * confused with a local one. */
-static struct event_actor ender_of(const struct requests *requests)
+static struct event_actor local_initiator(const struct command_context *context)
 {
-    bool known = requests->inflight->ender.pid &&
-                 requests->inflight->ender_node == requests->step->config.id;
-    return (struct event_actor){known ? &requests->inflight->ender : NULL,
-                                requests->inflight->ender_uid};
+    const struct initiator *by = &context->initiator;
+    const bool is_known = by->process.pid && by->node == context->requests->step->config.id;
+    return (struct event_actor){is_known ? &by->process : NULL, by->uid};
 }
 
-static void record_effect(struct requests *requests, const char *what, const struct effect *effect)
+static void record_effect(const struct command_context *context, const char *what,
+                          const struct effect *effect)
 {
-    if (!has_room(requests))
+    struct requests *requests = context->requests;
+    if (!has_room(context))
         return;
     bool taken = effect->cause == CAUSE_UNLINKED || effect->type == EFFECT_REVOKED ||
-                 requests->applying->type == COMMAND_DECLARE_DEAD ||
-                 requests->applying->type == COMMAND_GIVE_BACK;
+                 context->command->type == COMMAND_DECLARE_DEAD ||
+                 context->command->type == COMMAND_GIVE_BACK;
     struct path path;
-    struct event event = event_of(requests, what);
+    struct event event = event_of(requests, context->command, what);
     event.lock = path_of(requests, effect->lock, no_name, &path);
     event.file = effect->name;
     event.token = effect->token;
@@ -95,29 +97,31 @@ static void record_effect(struct requests *requests, const char *what, const str
     event.label = effect->label;
     event.value = effect->set_aside;
     if (taken)
-        event.by = ender_of(requests);
+        event.by = local_initiator(context);
     add(requests, &event);
 }
 
-static void record_delay(struct requests *requests, const char *what,
+static void record_delay(struct requests *requests, const struct command *command, const char *what,
                          const struct delay_view *delay)
 {
     struct path path;
     char seconds[24];
     struct text value = {.data = seconds, .size = sizeof seconds};
     text_seconds(&value, delay->delay_ms);
-    struct event event = event_of(requests, what);
+    struct event event = event_of(requests, command, what);
     event.lock = path_of(requests, delay->lock, no_name, &path);
     event.file = (struct span){delay->name, delay->name_len};
     event.value = (struct span){value.data, value.len};
     add(requests, &event);
 }
 
-static void record_job(struct requests *requests, const struct effect *effect)
+static void record_job(const struct command_context *context, const struct effect *effect)
 {
-    if (!has_room(requests))
+    struct requests *requests = context->requests;
+    if (!has_room(context))
         return;
-    struct event event = event_of(requests, event_name(effect->run ? EVENT_RAN : EVENT_FORGOT));
+    struct event event =
+        event_of(requests, context->command, event_name(effect->run ? EVENT_RAN : EVENT_FORGOT));
     event.lock = (struct span){effect->job->path, effect->job->path_len};
     if (effect->run) {
         event.token = effect->run->token;
@@ -128,16 +132,17 @@ static void record_job(struct requests *requests, const struct effect *effect)
 
 /* Records a `lockfs break --dead`, which ends a claim without waiting for its holder (an exception
  * to promises B1 and B3). Every node logs it, since the holder's node may never do so. */
-static void record_declared_dead(struct requests *requests, const struct effect *effect)
+static void record_declared_dead(const struct command_context *context, const struct effect *effect)
 {
+    struct requests *requests = context->requests;
     const struct node_notice notice = {.type = NODE_NOTICE_DECLARED_DEAD,
                                        .token = effect->token,
-                                       .process = requests->inflight->ender,
-                                       .node = requests->inflight->ender_node,
+                                       .process = context->initiator.process,
+                                       .node = context->initiator.node,
                                        .holder = effect->process,
                                        .command = effect->label.command,
                                        .holder_node = effect->node};
-    record_effect(requests, event_name(EVENT_DECLARED_DEAD), effect);
+    record_effect(context, event_name(EVENT_DECLARED_DEAD), effect);
     if (!requests->step->catches_up)
         local__notice(requests, &notice, effect->lock, effect->name);
 }
@@ -146,9 +151,10 @@ static void record_declared_dead(struct requests *requests, const struct effect 
  * elsewhere (fs/node/inflight/releases_and_losses.c), but that node may be dead, and that code does
  * not cover lockfiles. Every member therefore logs the loss here, except that a learner does so
  * only if it is the holder's node or sent the command. */
-static void notify_operator(struct requests *requests, const struct effect *effect)
+static void notify_operator(const struct command_context *context, const struct effect *effect)
 {
-    const struct command *command = requests->applying;
+    struct requests *requests = context->requests;
+    const struct command *command = context->command;
     const uint64_t id = requests->step->config.id;
     const bool is_own = effect->node == id && effect->kind &&
                         (session_was_incarnation(requests->session, effect->incarnation) ||
@@ -194,15 +200,16 @@ static void count_end(struct requests *requests, const struct effect *effect, bo
 
 /* Adds the duration of a wait or a claim to a histogram. It counts as 0 if a leader's clock was set
  * back in the meantime. */
-static void count_time(const struct requests *requests, struct histogram *times,
+static void count_time(const struct command *command, struct histogram *times,
                        const struct effect *effect)
 {
-    const int64_t ms = requests->applying->stamp_ms - effect->since_ms;
+    const int64_t ms = command->stamp_ms - effect->since_ms;
     histogram_add(times, ms > 0 ? (uint64_t)ms * 1000 : 0);
 }
 
-void control__record_effect(struct requests *requests, const struct effect *effect)
+void control__record_effect(const struct command_context *context, const struct effect *effect)
 {
+    struct requests *requests = context->requests;
     struct delay_view delay;
     if (!is_news(requests))
         return;
@@ -212,54 +219,54 @@ void control__record_effect(struct requests *requests, const struct effect *effe
         if (effect->already_held)
             break; /* the claim was held already, so nothing new was granted */
         requests->counts.grants[effect->kind]++;
-        count_time(requests, &requests->counts.wait_times, effect);
-        record_effect(requests, event_name(EVENT_GRANTED), effect);
+        count_time(context->command, &requests->counts.wait_times, effect);
+        record_effect(context, event_name(EVENT_GRANTED), effect);
         break;
     case EFFECT_DROPPED:
         requests->counts.waits_interrupted += effect->cause == CAUSE_CANCELLED;
-        record_effect(requests, "unqueued", effect);
+        record_effect(context, "unqueued", effect);
         break;
     case EFFECT_ENDED: {
-        bool lost = event_is_loss(requests->applying, effect);
-        if (requests->applying->type == COMMAND_DECLARE_DEAD)
-            record_declared_dead(requests, effect);
+        bool lost = event_is_loss(context->command, effect);
+        if (context->command->type == COMMAND_DECLARE_DEAD)
+            record_declared_dead(context, effect);
         /* Log the loss, with two exceptions: a `lockfs break` was already logged when the claim was
          * revoked, and an unlink concerns only the claim's own node. */
         if (lost && effect->cause != CAUSE_FORCED && effect->cause != CAUSE_UNLINKED)
-            notify_operator(requests, effect);
+            notify_operator(context, effect);
         count_end(requests, effect, lost);
-        count_time(requests, &requests->counts.hold_times, effect);
-        record_effect(requests, lost ? event_name(EVENT_LOST) : event_name(EVENT_RELEASED), effect);
+        count_time(context->command, &requests->counts.hold_times, effect);
+        record_effect(context, lost ? event_name(EVENT_LOST) : event_name(EVENT_RELEASED), effect);
         break;
     }
     case EFFECT_DELAYED:
-        if (has_room(requests) &&
+        if (has_room(context) &&
             lock_table_next_delay_in(requests->table, 0, effect->delay - 1, &delay))
-            record_delay(requests, "delay_begun", &delay);
+            record_delay(requests, context->command, "delay_begun", &delay);
         break;
     case EFFECT_REVOKED:
-        record_effect(requests, event_name(EVENT_REVOKED), effect);
-        notify_operator(requests, effect);
+        record_effect(context, event_name(EVENT_REVOKED), effect);
+        notify_operator(context, effect);
         break;
     case EFFECT_LOCKFILE_REMOVED:
-        record_effect(requests, event_name(EVENT_LOCKFILE_REMOVED), effect);
+        record_effect(context, event_name(EVENT_LOCKFILE_REMOVED), effect);
         /* Log only an expiry or a direct `lockfs break`. If the removal follows a revocation or the
          * kill of the holder, that cause has already been logged. */
-        if (effect->cause == CAUSE_EXPIRED || requests->applying->type == COMMAND_FILE_BREAK)
-            notify_operator(requests, effect);
+        if (effect->cause == CAUSE_EXPIRED || context->command->type == COMMAND_FILE_BREAK)
+            notify_operator(context, effect);
         break;
     case EFFECT_DEADLOCK:
-        record_effect(requests, "deadlock", effect);
+        record_effect(context, "deadlock", effect);
         break;
     case EFFECT_KEPT:
-        record_effect(requests, event_name(EVENT_KEPT), effect);
+        record_effect(context, event_name(EVENT_KEPT), effect);
         break;
     case EFFECT_DOWNGRADED:
-        record_effect(requests, "downgraded", effect);
+        record_effect(context, "downgraded", effect);
         break;
     case EFFECT_RUN_ENDED:
     case EFFECT_FORGOT:
-        record_job(requests, effect);
+        record_job(context, effect);
         break;
     }
 }
@@ -281,7 +288,8 @@ static void record_acquire(struct requests *requests, const struct command *comm
                            const struct command_result *result)
 {
     struct path path;
-    struct event event = event_of(requests, result->queued ? "queued" : event_name(EVENT_GRANTED));
+    struct event event =
+        event_of(requests, command, result->queued ? "queued" : event_name(EVENT_GRANTED));
     if (result->already_held)
         return;
     enum claim_kind kind = command->claim.kind;
@@ -304,7 +312,7 @@ static void record_acquire(struct requests *requests, const struct command *comm
 static void record_lock(struct requests *requests, const char *what, const struct command *command)
 {
     struct path path;
-    struct event event = event_of(requests, what);
+    struct event event = event_of(requests, command, what);
     event.lock = path_of(requests, command->lock, command->name, &path);
     event.node = command->node;
     event.actor = sender_of(requests, command);
@@ -314,7 +322,7 @@ static void record_lock(struct requests *requests, const char *what, const struc
 static void record_settings(struct requests *requests, const struct command *command)
 {
     struct path path;
-    struct event event = event_of(requests, event_name(EVENT_SETTING));
+    struct event event = event_of(requests, command, event_name(EVENT_SETTING));
     if (event_sets_lock(command))
         event.lock = path_of(requests, command->lock, no_name, &path);
     event.node = command->node;
@@ -334,7 +342,7 @@ static void record_fenced(struct requests *requests, const struct command *comma
     struct text value = {.data = seconds, .size = sizeof seconds};
     text_seconds(&value, fenced->paused_ms);
     struct event event =
-        event_of(requests, event_name(fenced->is_killed ? EVENT_KILLED : EVENT_RESUMED));
+        event_of(requests, command, event_name(fenced->is_killed ? EVENT_KILLED : EVENT_RESUMED));
     event.lock = fenced->path;
     event.file = command->name;
     event.token = command->token;
@@ -353,7 +361,7 @@ static void record_spared(struct requests *requests, const struct command *comma
     struct process spared = {.pid = fenced->spared_pid};
     text_add(&(struct text){.data = spared.comm, .size = sizeof spared.comm - 1},
              fenced->spared_comm);
-    struct event event = event_of(requests, event_name(EVENT_SPARED));
+    struct event event = event_of(requests, command, event_name(EVENT_SPARED));
     event.lock = fenced->path;
     event.file = command->name;
     event.token = command->token;
@@ -368,7 +376,7 @@ static void record_restart(struct requests *requests, const struct command *comm
     char digits[16];
     for (int i = 0; i < 16; i++)
         digits[i] = "0123456789abcdef"[command->incarnation >> (60 - 4 * i) & 15];
-    struct event event = event_of(requests, event_name(EVENT_RESTART));
+    struct event event = event_of(requests, command, event_name(EVENT_RESTART));
     event.value = (struct span){digits, sizeof digits};
     event.node = command->node;
     add(requests, &event);
@@ -381,7 +389,7 @@ static void record_end_of_delay(struct requests *requests, const struct command 
     struct delay_view delay;
     if (lock_table_next_delay_in(requests->table, 0, command->delay.id - 1, &delay) &&
         delay.id == command->delay.id)
-        record_delay(requests, "delay_ended", &delay);
+        record_delay(requests, command, "delay_ended", &delay);
 }
 
 void control__record_command(struct requests *requests, const struct command *command)
@@ -389,7 +397,6 @@ void control__record_command(struct requests *requests, const struct command *co
     if (!is_news(requests))
         return;
     requests->counts.commands++;
-    requests->control->command_events = requests->events.end;
     if (command->type == COMMAND_END_DELAY)
         record_end_of_delay(requests, command);
 }

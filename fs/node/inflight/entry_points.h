@@ -5,7 +5,7 @@
 #ifndef FS_NODE_INFLIGHT_ENTRY_POINTS_H
 #define FS_NODE_INFLIGHT_ENTRY_POINTS_H
 
-#include "fs/node/local_state/entry_points.h"
+#include "command_context.h"
 
 /* Replies to the granted requests that were waiting for a lease renewal, if the lease now covers
  * their claims. */

@@ -55,7 +55,7 @@ static enum fence_cause cause_of_taking(const struct requests *requests,
 }
 
 void inflight__take_claims(struct requests *requests, struct handle *handle,
-                           enum node_notice_type why)
+                           enum node_notice_type why, const struct initiator *by)
 {
     assert(local__handle_holds(handle));
     const bool is_fenced = has_fence(requests, handle);
@@ -64,13 +64,13 @@ void inflight__take_claims(struct requests *requests, struct handle *handle,
     if (handle->withheld_until_ms)
         return;
     if (!is_fenced && !left_ms) {
-        inflight__handle_lose(requests, handle, why);
+        inflight__handle_lose_because(requests, handle, why, by);
         return;
     }
     const bool guard_kills = is_fenced && handle->on_loss.guards_command && left_ms;
     if (!guard_kills)
         local__kill_holders(requests, handle, cause_of_taking(requests, handle));
-    inflight__announce_loss(requests, handle, why);
+    inflight__announce_loss(requests, handle, why, by);
     withhold(requests, handle, guard_kills ? LIMIT_FENCE_GUARD_MS : left_ms);
 }
 
@@ -156,7 +156,7 @@ bool requests_lose_uncovered(struct requests *requests)
         if (handle->type == HANDLE_FILE && local__handle_holds(handle)) {
             overrule_guard(requests, handle);
             if (deadline_ms(requests, handle) <= requests->step->now_ms)
-                inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+                inflight__handle_lose(requests, handle);
         }
         local__set_summary(requests, slot, summarize(requests, handle));
     }
@@ -192,7 +192,7 @@ void inflight__holder_killed(struct requests *requests, const struct fence_repor
     const bool is_killing = local__kill_holders(requests, handle, report->fence.cause);
     const bool is_command = record->fence.kind == FENCE_COMMAND && report->count;
     if (is_killing || (inflight__promised_ms(requests, handle) && !is_command))
-        inflight__take_claims(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        inflight__take_claims(requests, handle, NODE_NOTICE_LEASE_RAN_OUT, INITIATOR_UNKNOWN);
     else
-        inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        inflight__handle_lose(requests, handle);
 }

@@ -191,11 +191,11 @@ static bool may_be_withheld(const struct requests *requests, const struct handle
     return inflight__promised_ms(requests, handle) || !local__fence_exemption(requests, handle);
 }
 
-/* Whether any fcntl claim of the owner is fenced, including one that is just being replaced. An
+/* Whether any fcntl claim of the owner is fenced. An
  * owner that has asked to unlock all its bytes is no longer fenced (rule C30). */
 static bool has_fence(const struct requests *requests, uint32_t inode, uint64_t owner)
 {
-    bool found = requests->replaced_fenced;
+    bool found = false;
     for (uint32_t slot = 0; !found && (slot = local__next_fcntl(requests, inode, owner, slot));)
         found = ((const struct fcntl_record *)slab_at(&requests->fcntl_records, slot))->fence;
     return found;
@@ -204,11 +204,12 @@ static bool has_fence(const struct requests *requests, uint32_t inode, uint64_t 
 /* Records the claim that results from a conversion as reported, without a reply. It is fenced only
  * if its owner is already fenced or still has a lock request in flight. */
 static void keep_replacement(struct requests *requests, struct handle *handle,
-                             const struct effect *claim)
+                             const struct effect *claim, enum replaced_claims replaced)
 {
     assert(claim->kind == CLAIM_FCNTL);
     const struct request *request = NULL;
-    bool is_wanted = has_fence(requests, handle->inode, claim->owner);
+    bool is_wanted =
+        replaced == REPLACED_FENCED || has_fence(requests, handle->inode, claim->owner);
     while (!is_wanted &&
            (request = inflight__next_of_owner(requests, handle->inode, claim->owner, request)))
         is_wanted = inflight__may_become_claim(request);
@@ -226,15 +227,16 @@ static void keep_replacement(struct requests *requests, struct handle *handle,
  * new claim counts as reported. If the handle has lost them in the meantime, the new claim is
  * released, or is withheld from others as the old ones were. */
 static void keep_converted(struct requests *requests, struct handle *handle,
-                           const struct effect *claim)
+                           const struct effect *claim, enum replaced_claims replaced)
 {
     if (!claim->converted || !handle_is_open(handle))
         return;
     if (local__find_fcntl(requests, handle->inode, claim->owner, claim->token))
         return;
     if ((!handle_is_lost(handle) || may_be_withheld(requests, handle)) &&
-        local__knew_replaced(requests, handle, claim->owner, claim->token))
-        keep_replacement(requests, handle, claim);
+        (replaced != REPLACED_NONE ||
+         local__knew_replaced(requests, handle, claim->owner, claim->token)))
+        keep_replacement(requests, handle, claim, replaced);
     else if (handle_is_lost(handle))
         inflight__end_unreported(requests, claim->token, false);
 }
@@ -255,7 +257,7 @@ static void keep_given_up(struct requests *requests, struct handle *handle,
 {
     const struct effect claim = {
         .kind = CLAIM_FCNTL, .token = view->token, .owner = view->owner, .ttl_ms = view->ttl_ms};
-    keep_replacement(requests, handle, &claim);
+    keep_replacement(requests, handle, &claim, REPLACED_NONE);
 }
 
 /* Drops the records of the fcntl claims that the new claim `by` has replaced in a conversion. The
@@ -281,7 +283,6 @@ static void forget_replaced(struct requests *requests, uint32_t inode, const str
 void inflight__keep_conversions(struct requests *requests)
 {
     struct claim_view claim = {.token = 0};
-    requests->replaced_known = requests->replaced_fenced = false;
     while (lock_table_next_claim_of(requests->table, requests->step->config.id,
                                     session_incarnation(requests->session), claim.token, &claim)) {
         struct handle *handle = given_up_by(requests, &claim);
@@ -356,7 +357,8 @@ static enum outcome outcome_of(const struct requests *requests, const struct han
 }
 
 void inflight__settle_request(struct requests *requests, struct handle *handle,
-                              struct request *request, const struct effect *claim, int error)
+                              struct request *request, const struct effect *claim, int error,
+                              enum replaced_claims replaced)
 {
     assert(!request || request->handle == handle->number);
     const enum outcome outcome = outcome_of(requests, handle, request, claim, error);
@@ -366,8 +368,7 @@ void inflight__settle_request(struct requests *requests, struct handle *handle,
     const bool is_in_doubt = outcome == OUTCOME_WAIT_FOR_LEASE && !handle_is_lost(handle) &&
                              may_be_withheld(requests, handle);
     if ((outcome == OUTCOME_NO_CALLER || is_in_doubt) && !error && !claim->already_held)
-        keep_converted(requests, handle, claim);
-    requests->replaced_known = requests->replaced_fenced = false;
+        keep_converted(requests, handle, claim, replaced);
     switch (outcome) {
     case OUTCOME_NO_CALLER:
         break;

@@ -54,12 +54,6 @@ struct inflight_part {
     uint32_t forces;
     uint64_t last_unlink_seq; /* unused, but part of the checkpoint of release 0.11.0 */
     struct slab saved_chunks; /* storage for waiting read requests and the data of long writes */
-    uint64_t ender_node;      /* the node on which `ender` runs */
-    /* If the command being applied unlinks or revokes claims, this is the process that asked for
-     * it. Its pid is 0 if it is unknown. */
-    struct process ender;
-    uint32_t ender_uid;
-    bool ender_is_holder; /* the command is an UNLINK by which the holder releases its claim */
 };
 
 /* grants.c */
@@ -70,9 +64,11 @@ void inflight__schedule_retry(struct requests *requests, struct request *request
  * were scheduled. */
 void inflight__retry_in_order(struct requests *requests);
 /* Acts on the result of a request for a claim: granted, already held, or refused with `error`. The
- * reply waits if the lease does not cover the claim yet. */
+ * reply waits if the lease does not cover the claim yet. `replaced` describes the claims that have
+ * just ended to make way for this one. */
 void inflight__settle_request(struct requests *requests, struct handle *handle,
-                              struct request *request, const struct effect *claim, int error);
+                              struct request *request, const struct effect *claim, int error,
+                              enum replaced_claims replaced);
 /* Retries or fails a request that has lost its place in the queue, or its pending grant. A flock or
  * fcntl request is proposed again if it is blocking, or if its pending result was "already held".
  * Any other request fails, as does every request whose handle has lost a claim. */
@@ -92,20 +88,23 @@ void inflight__keep_conversions(struct requests *requests);
 /* Releases the claims of a handle that its caller has closed. */
 void inflight__handle_close(struct requests *requests, struct handle *handle);
 /* Updates a handle after the lock table has ended one of its claims. If the claim was reported and
- * its holder did not ask for it to end, further requests through the handle fail with ESTALE. */
-void inflight__claim_ended(struct requests *requests, struct handle *handle,
-                           const struct effect *effect);
+ * its holder did not ask for it to end, further requests through the handle fail with ESTALE.
+ * Returns what the next grant inherits from the claim. */
+enum replaced_claims inflight__claim_ended(struct requests *requests, struct handle *handle,
+                                           const struct effect *effect, const struct initiator *by);
 /* Notifies the users of a handle that its claims are lost, but does not yet end the claims in the
  * lock table. */
 void inflight__announce_loss(struct requests *requests, struct handle *handle,
-                             enum node_notice_type why);
+                             enum node_notice_type why, const struct initiator *by);
 /* Reports success for the UNLINK of an O_EXCL claim that is still in flight. On this node the
  * handle's claims end now, as they would at a close. */
 void inflight__abandon_unlink(struct requests *requests, struct request *request);
 /* Takes all claims away from a handle. It orders the fencer to kill the holders, notifies them
  * unless inflight__announce_loss() has done so, and then proposes a LOSE for each claim. */
-void inflight__handle_lose(struct requests *requests, struct handle *handle,
-                           enum node_notice_type why);
+void inflight__handle_lose_because(struct requests *requests, struct handle *handle,
+                                   enum node_notice_type why, const struct initiator *by);
+/* Like inflight__handle_lose_because(), for a handle whose lease has run out. */
+void inflight__handle_lose(struct requests *requests, struct handle *handle);
 /* Marks the claims of all handles as lost, because the session has ended. */
 void inflight__lose_all(struct requests *requests);
 /* Forgets all commands in flight and their reservations, because their session has ended. */
@@ -124,7 +123,7 @@ void inflight__holder_killed(struct requests *requests, const struct fence_repor
  * shutdown does. The claims are withheld from others until the holders are killed and any promised
  * lease is over, or until the holders release them. */
 void inflight__take_claims(struct requests *requests, struct handle *handle,
-                           enum node_notice_type why);
+                           enum node_notice_type why, const struct initiator *by);
 /* Keeps other requesters from getting a new fcntl claim's bytes while the holder may still rely on
  * them, and orders the kill of any fenced holders. Call this when a conversion gives a new claim to
  * a handle that has already lost its claims. */

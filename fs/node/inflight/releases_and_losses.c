@@ -111,7 +111,7 @@ int inflight__flush(struct requests *requests, const struct node_request *reques
     struct handle *closed = local__handle(requests, request->handle);
     if (closed && closed->withheld_until_ms &&
         has_only_claims_of(requests, closed, request->fcntl.owner))
-        inflight__handle_lose(requests, closed, NODE_NOTICE_LEASE_RAN_OUT);
+        inflight__handle_lose(requests, closed);
     unlock_closed(requests, request, slot);
     if (request->process.pid)
         fencing_note_closer(requests->fencing, request->handle, request->process.pid);
@@ -177,7 +177,7 @@ void inflight__handle_close(struct requests *requests, struct handle *handle)
     assert(handle_is_open(handle));
     local__leave_fences_of(requests, handle);
     if (handle->withheld_until_ms || local__is_in_doubt(requests, handle))
-        inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        inflight__handle_lose(requests, handle);
     notice_short_claim(requests, handle);
     local__note_closed_claim(requests, handle);
     const bool held = local__handle_holds(handle);
@@ -206,7 +206,7 @@ void inflight__flush_all_of(struct requests *requests, const struct process *pro
 /* Marks a handle as lost, wakes the callers that poll it, logs the loss, and sends the signal that
  * was registered with LOCKFS_IOC_ON_LOSS, if any. */
 static void report_loss(struct requests *requests, struct handle *handle, enum node_notice_type why,
-                        uint64_t token, const struct process *holder)
+                        uint64_t token, const struct process *holder, const struct initiator *by)
 {
     local__wake_pollers(requests, handle);
     if (!handle_is_lost(handle))
@@ -218,9 +218,9 @@ static void report_loss(struct requests *requests, struct handle *handle, enum n
                                  .holder = *holder,
                                  .command = local__label_of(requests, handle).command};
     if (by_somebody)
-        notice.process = requests->inflight->ender;
-    if (why == NODE_NOTICE_FORCED && requests->inflight->ender_node != requests->step->config.id)
-        notice.node = requests->inflight->ender_node;
+        notice.process = by->process;
+    if (why == NODE_NOTICE_FORCED && by->node != requests->step->config.id)
+        notice.node = by->node;
     local__notice(requests, &notice, inode->lock, TREE_NAME(&requests->tree, inode));
     if (handle->on_loss.signal) {
         struct node_action signal = {
@@ -236,9 +236,9 @@ static void report_loss(struct requests *requests, struct handle *handle, enum n
 /* Notifies the holder that the lock table has ended its reported claim. It is not a loss if the
  * holder has unlinked the claim itself. */
 static void handle_lost(struct requests *requests, struct handle *handle,
-                        const struct effect *effect)
+                        const struct effect *effect, const struct initiator *by)
 {
-    if (effect->cause == CAUSE_UNLINKED && requests->inflight->ender_is_holder) {
+    if (effect->cause == CAUSE_UNLINKED && by->is_holder) {
         local__set_claims_state(handle, CLAIMS_UNLINKED);
         local__wake_pollers(requests, handle);
         return;
@@ -247,7 +247,7 @@ static void handle_lost(struct requests *requests, struct handle *handle,
                                 : effect->cause == CAUSE_FORCED ? NODE_NOTICE_FORCED
                                                                 : NODE_NOTICE_LEASE_RAN_OUT;
     const struct process shown = effect_shown_process(effect);
-    report_loss(requests, handle, why, effect->token, &shown);
+    report_loss(requests, handle, why, effect->token, &shown, by);
 }
 
 static void end_unlinked(struct requests *requests, const struct request *request)
@@ -262,11 +262,11 @@ static void end_unlinked(struct requests *requests, const struct request *reques
     struct handle *handle = local__handle(requests, claim.handle);
     const struct effect end = {
         .cause = CAUSE_UNLINKED, .token = claim.token, .process = handle->opener};
-    requests->inflight->ender = request->process;
-    requests->inflight->ender_is_holder = command.unlink.by_holder;
+    const struct initiator by = {.process = request->process,
+                                 .is_holder = command.unlink.by_holder};
     forget_claims(requests, handle);
     if (!handle_is_stale(handle))
-        handle_lost(requests, handle, &end);
+        handle_lost(requests, handle, &end, &by);
     local__handle_changed(requests, handle);
 }
 
@@ -298,23 +298,23 @@ static const struct process *holder_of(const struct handle *handle)
 }
 
 void inflight__announce_loss(struct requests *requests, struct handle *handle,
-                             enum node_notice_type why)
+                             enum node_notice_type why, const struct initiator *by)
 {
     assert(local__handle_holds(handle) && !handle->withheld_until_ms);
-    report_loss(requests, handle, why, handle->token, holder_of(handle));
+    report_loss(requests, handle, why, handle->token, holder_of(handle), by);
     local__handle_changed(requests, handle);
     inflight__cancel_all_of(requests, handle);
 }
 
-void inflight__handle_lose(struct requests *requests, struct handle *handle,
-                           enum node_notice_type why)
+void inflight__handle_lose_because(struct requests *requests, struct handle *handle,
+                                   enum node_notice_type why, const struct initiator *by)
 {
     assert(local__handle_holds(handle));
     uint64_t create_token = handle->create.token;
     uint64_t flock_token = handle->flock.token;
     local__kill_holders(requests, handle, FENCE_LOCK_LOST);
     if (!handle->withheld_until_ms)
-        report_loss(requests, handle, why, handle->token, holder_of(handle));
+        report_loss(requests, handle, why, handle->token, holder_of(handle), by);
     local__set_token(requests, handle, &handle->create.token, 0);
     local__set_token(requests, handle, &handle->flock.token, 0);
     if (create_token)
@@ -334,12 +334,17 @@ void inflight__handle_lose(struct requests *requests, struct handle *handle,
     inflight__set_run(requests, handle, 0);
 }
 
+void inflight__handle_lose(struct requests *requests, struct handle *handle)
+{
+    inflight__handle_lose_because(requests, handle, NODE_NOTICE_LEASE_RAN_OUT, INITIATOR_UNKNOWN);
+}
+
 void inflight__lose_all(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && local__handle_holds(handle))
-            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+            inflight__handle_lose(requests, handle);
     }
 }
 
@@ -375,8 +380,19 @@ static bool is_given_back(const struct effect *effect)
            (effect->cause == CAUSE_UNLINKED && effect->kind != CLAIM_CREATE);
 }
 
-void inflight__claim_ended(struct requests *requests, struct handle *handle,
-                           const struct effect *effect)
+static enum replaced_claims what_is_replaced(const struct requests *requests,
+                                             const struct handle *handle,
+                                             const struct effect *effect)
+{
+    if (effect->cause != CAUSE_CONVERTED)
+        return REPLACED_NONE;
+    const struct fcntl_record *record =
+        local__find_fcntl(requests, handle->inode, effect->owner, effect->token);
+    return !record ? REPLACED_NONE : record->fence ? REPLACED_FENCED : REPLACED_REPORTED;
+}
+
+enum replaced_claims inflight__claim_ended(struct requests *requests, struct handle *handle,
+                                           const struct effect *effect, const struct initiator *by)
 {
     assert(effect->type == EFFECT_ENDED && effect->token);
     if (handle->run.token == effect->token)
@@ -385,19 +401,13 @@ void inflight__claim_ended(struct requests *requests, struct handle *handle,
         local__is_reported(requests, handle, effect))
         local__kill_holders(requests, handle,
                             effect->cause == CAUSE_FORCED ? FENCE_LOCK_BROKEN : FENCE_LOCK_LOST);
-    const struct fcntl_record *replaced =
-        effect->cause == CAUSE_CONVERTED
-            ? local__find_fcntl(requests, handle->inode, effect->owner, effect->token)
-            : NULL;
-    if (replaced && replaced->fence)
-        requests->replaced_fenced = true;
+    const enum replaced_claims replaced = what_is_replaced(requests, handle, effect);
     if (!local__forget_claim(requests, handle, effect)) {
         local__handle_drop_ignoring(requests, handle, effect->token);
-        return;
+        return REPLACED_NONE;
     }
-    if (effect->kind == CLAIM_FCNTL && effect->cause == CAUSE_CONVERTED)
-        requests->replaced_known = true;
     if (!is_given_back(effect) && !handle_is_stale(handle))
-        handle_lost(requests, handle, effect);
+        handle_lost(requests, handle, effect, by);
     local__handle_changed(requests, handle);
+    return replaced;
 }

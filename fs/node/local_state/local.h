@@ -421,7 +421,7 @@ struct fcntl_record *local__find_fcntl(const struct requests *requests, uint32_t
 /* Whether this owner has any reported fcntl claim on the file. */
 bool local__holds_fcntl(const struct requests *requests, uint32_t inode, uint64_t owner);
 /* Whether the fcntl claim `token`, which results from a conversion, replaces all or part of a
- * reported claim. */
+ * claim that is still recorded as reported. */
 bool local__knew_replaced(const struct requests *requests, const struct handle *handle,
                           uint64_t owner, uint64_t token);
 /* Whether a struct fcntl_record is available, apart from those that unanswered requests have

@@ -676,13 +676,6 @@ struct requests {
     uint64_t seen_ms;
     struct in_flight in_flight;
 
-    /* The command that is being applied. */
-    const struct command *applying;
-    /* The command being applied has ended a reported fcntl claim in order to convert it, and the
-     * next grant replaces that claim. */
-    bool replaced_known;
-    bool replaced_fenced; /* a claim that the next grant replaces had a fence */
-
     /* The data behind the control files: metrics, events, and the state of each reader. */
     struct node_counts counts;
     struct event_ring events;

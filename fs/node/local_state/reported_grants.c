@@ -287,8 +287,8 @@ bool local__knew_replaced(const struct requests *requests, const struct handle *
                           uint64_t owner, uint64_t token)
 {
     struct claim_view view;
-    if (requests->replaced_known || !lock_table_find_token(requests->table, token, &view))
-        return requests->replaced_known;
+    if (!lock_table_find_token(requests->table, token, &view))
+        return false;
     for (uint32_t slot = 0; (slot = local__next_fcntl(requests, handle->inode, owner, slot));) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (ranges_overlap(record->start, record->end, view.range_start, view.range_end))

@@ -309,7 +309,7 @@ int operations__flock(struct requests *requests, const struct node_request *requ
     if (unlock && handle->withheld_until_ms && !handle->create.token &&
         !handle->fcntl.records.head) {
         local__leave_fences_of(requests, handle);
-        inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        inflight__handle_lose(requests, handle);
     }
     if (unlock && handle_is_stale(handle) && !handle->flock.token)
         return local__reply_unlocked(requests, request->slot);

@@ -57,7 +57,7 @@ static void give_up_flock(struct requests *requests, const struct node_request *
                                  .kind = CLAIM_FLOCK,
                                  .token = handle->flock.token};
     unlock.slot = NODE_NO_SLOT;
-    inflight__claim_ended(requests, handle, &ended);
+    inflight__claim_ended(requests, handle, &ended, INITIATOR_UNKNOWN);
     assert(!handle->flock.token && !handle->flock.fence);
     inflight__lock_file(
         requests, &unlock, handle,

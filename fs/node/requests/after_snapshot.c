@@ -69,7 +69,7 @@ static bool lose_missing_in_doubt(struct requests *requests)
         struct handle *handle = local__handle_at(requests, slot);
         if (local__losses_of(requests, handle).ended && local__is_in_doubt(requests, handle) &&
             has_lost_claim(requests, handle))
-            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+            inflight__handle_lose(requests, handle);
         is_any_left |= handle->fcntl.records.head && local__is_in_doubt(requests, handle);
     }
     return is_any_left;
@@ -95,7 +95,7 @@ static void lose_if_shrunk(struct requests *requests, uint64_t asking_handle, ui
         struct handle *handle = local__handle(requests, record->handle);
         if (local__is_in_doubt(requests, handle) && !has_kept(requests, record) &&
             !is_missing(requests, record->token) && !local__holds_all_bytes(requests, record)) {
-            inflight__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+            inflight__handle_lose(requests, handle);
             slot = 0;
         }
     }
@@ -121,12 +121,10 @@ static void lose_shrunk_in_doubt(struct requests *requests)
     }
 }
 
-/* Notifies the holders of claims that are revoked or no longer in the table. */
+/* Notifies the holders of claims that are revoked or no longer in the table. A snapshot does not
+ * record who revoked a claim. */
 static void check_handles(struct requests *requests)
 {
-    requests->inflight->ender =
-        (struct process){0}; /* a snapshot does not record who revoked a claim */
-    requests->inflight->ender_node = requests->step->config.id;
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
         const struct losses losses = local__losses_of(requests, handle);
@@ -134,16 +132,17 @@ static void check_handles(struct requests *requests)
             local__kill_holders(requests, handle, FENCE_LOCK_LOST);
         if (losses.ended || losses.revoked)
             inflight__take_claims(requests, handle,
-                                  losses.ended ? NODE_NOTICE_LEASE_RAN_OUT : NODE_NOTICE_FORCED);
+                                  losses.ended ? NODE_NOTICE_LEASE_RAN_OUT : NODE_NOTICE_FORCED,
+                                  INITIATOR_UNKNOWN);
         if (handle->state != HANDLE_FREE)
             local__handle_drop_unused(requests, handle);
     }
 }
 
-static void end(struct requests *requests, struct handle *handle, enum claim_kind kind,
-                uint64_t token, uint64_t owner, enum effect_cause cause)
+static enum replaced_claims end(struct requests *requests, struct handle *handle,
+                                enum claim_kind kind, uint64_t token, uint64_t owner,
+                                enum effect_cause cause, const struct initiator *by)
 {
-    struct claim_view view;
     struct effect effect = {.type = EFFECT_ENDED,
                             .cause = cause,
                             .kind = kind,
@@ -151,30 +150,38 @@ static void end(struct requests *requests, struct handle *handle, enum claim_kin
                             .owner = owner,
                             .handle = handle->number,
                             .process = handle->opener};
-    if (token && !lock_table_find_token(requests->table, token, &view))
-        inflight__claim_ended(requests, handle, &effect);
+    return is_missing(requests, token) ? inflight__claim_ended(requests, handle, &effect, by)
+                                       : REPLACED_NONE;
 }
 
 /* Drops an owner's reported fcntl claims that overlap a range, have a token of at least `since`,
  * and are no longer in the table. */
-static void end_ranges(struct requests *requests, uint32_t inode, uint64_t owner, uint64_t first,
-                       uint64_t last, uint64_t since, enum effect_cause cause)
+static enum replaced_claims end_ranges(struct requests *requests, uint32_t inode, uint64_t owner,
+                                       uint64_t first, uint64_t last, uint64_t since,
+                                       enum effect_cause cause)
 {
+    enum replaced_claims replaced = REPLACED_NONE;
     for (uint32_t slot = local__next_fcntl(requests, inode, owner, 0); slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         slot = local__next_fcntl(requests, inode, owner, slot);
-        if (record->token >= since && ranges_overlap(record->start, record->end, first, last))
+        if (record->token < since || !ranges_overlap(record->start, record->end, first, last))
+            continue;
+        const enum replaced_claims ended =
             end(requests, local__handle(requests, record->handle), CLAIM_FCNTL, record->token,
-                owner, cause);
+                owner, cause, INITIATOR_UNKNOWN);
+        if (ended > replaced)
+            replaced = ended;
     }
+    return replaced;
 }
 
-static void end_unlinked(struct requests *requests, uint64_t token)
+static void end_unlinked(struct requests *requests, const struct command *unlink)
 {
+    const struct initiator by = requests__initiator_of(requests, unlink);
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
-        if (handle->type == HANDLE_FILE && handle->create.token == token) {
-            end(requests, handle, CLAIM_CREATE, token, 0, CAUSE_UNLINKED);
+        if (handle->type == HANDLE_FILE && handle->create.token == unlink->token) {
+            end(requests, handle, CLAIM_CREATE, unlink->token, 0, CAUSE_UNLINKED, &by);
             return;
         }
     }
@@ -182,29 +189,23 @@ static void end_unlinked(struct requests *requests, uint64_t token)
 
 /* Drops the claims that a skipped command of this node has ended. They count as released, not as
  * lost. */
-static void end_by(struct requests *requests, const struct command *command,
-                   const struct command_result *result)
+static enum replaced_claims end_by(struct requests *requests, const struct command *command,
+                                   const struct command_result *result)
 {
     const bool unlocks = command->type == COMMAND_UNLOCK;
     const enum effect_cause cause = unlocks ? CAUSE_RELEASED : CAUSE_CONVERTED;
     struct handle *handle = command->handle ? local__handle(requests, command->handle) : NULL;
-    const struct request *request = inflight__find_by_seq(requests, command->seq);
-    requests->inflight->ender = (struct process){0};
-    requests->inflight->ender_node = requests->step->config.id;
-    requests->inflight->ender_is_holder =
-        command->type == COMMAND_UNLINK && command->unlink.by_holder;
-    if (request)
-        requests->inflight->ender = request->process;
     /* Ignore a refused UNLINK. If its claim is gone, a later command has ended it. */
     if (command->type == COMMAND_UNLINK && !result->error)
-        end_unlinked(requests, command->token);
+        end_unlinked(requests, command);
     if (!handle || !(unlocks || command->type == COMMAND_ACQUIRE))
-        return;
+        return REPLACED_NONE;
     if (command->claim.kind == CLAIM_FLOCK && (unlocks || command->claim.mode == CLAIM_EXCLUSIVE))
-        end(requests, handle, CLAIM_FLOCK, handle->flock.token, 0, cause);
-    if (command->claim.kind == CLAIM_FCNTL)
-        end_ranges(requests, handle->inode, command->claim.owner, command->claim.range_start,
-                   command->claim.range_end, 0, cause);
+        end(requests, handle, CLAIM_FLOCK, handle->flock.token, 0, cause, INITIATOR_UNKNOWN);
+    if (command->claim.kind != CLAIM_FCNTL)
+        return REPLACED_NONE;
+    return end_ranges(requests, handle->inode, command->claim.owner, command->claim.range_start,
+                      command->claim.range_end, 0, cause);
 }
 
 /* Processes this node's skipped commands in order, up to sequence number `last`, using the results
@@ -223,25 +224,27 @@ static void take_results(struct requests *requests, uint64_t last)
         }
         session_get_command(requests->session, seq, &command);
         session_command_applied(requests->session, &command);
-        end_by(requests, &command, &result);
+        const enum replaced_claims replaced = end_by(requests, &command, &result);
         /* A claim that was granted and has ended since is treated as if it had not been granted. */
         if (command.type == COMMAND_ACQUIRE && !result.error && !result.queued &&
             !result.already_held &&
             !lock_table_find_claim(requests->table, requests->step->config.id, command.handle, seq,
                                    &view))
             result.error = command.claim.kind == CLAIM_CREATE ? -ETIMEDOUT : -ESTALE;
-        requests__applied(requests, &command, &result);
+        requests__applied(requests, &command, &result, replaced);
     }
 }
 
 /* Drops the fcntl claims that a conversion has replaced. They do not count as lost, because their
  * owner has held the bytes throughout. */
-static void end_converted(struct requests *requests, const struct request *request,
-                          const struct handle *handle, const struct claim_view *claim)
+static enum replaced_claims end_converted(struct requests *requests, const struct request *request,
+                                          const struct handle *handle,
+                                          const struct claim_view *claim)
 {
-    if (claim->kind == CLAIM_FCNTL)
-        end_ranges(requests, handle->inode, claim->owner, request->range_start, request->range_end,
-                   claim->since, CAUSE_CONVERTED);
+    if (claim->kind != CLAIM_FCNTL)
+        return REPLACED_NONE;
+    return end_ranges(requests, handle->inode, claim->owner, request->range_start,
+                      request->range_end, claim->since, CAUSE_CONVERTED);
 }
 
 /* Looks up the waiting requests in the new lock table, and records the outcome in each request's
@@ -275,8 +278,8 @@ static void check_wait(struct requests *requests, struct request *request)
                                .kind = view.kind,
                                .seq = request->seq,
                                .converted = view.since < view.token};
-        end_converted(requests, request, handle, &view);
-        inflight__settle_request(requests, handle, request, &claim, 0);
+        const enum replaced_claims replaced = end_converted(requests, request, handle, &view);
+        inflight__settle_request(requests, handle, request, &claim, 0, replaced);
     } else if (token != STILL_WAITS) {
         inflight__schedule_retry(requests, request);
     }

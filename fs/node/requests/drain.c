@@ -19,7 +19,7 @@ static void lose_claims_to_drain(struct requests *requests)
     for (uint32_t slot = 1; slot <= requests->handles.touched && !requests->step->failed; slot++)
         if (!is_drained(local__handle_at(requests, slot)))
             inflight__take_claims(requests, local__handle_at(requests, slot),
-                                  NODE_NOTICE_NOT_WAITED_FOR);
+                                  NODE_NOTICE_NOT_WAITED_FOR, INITIATOR_UNKNOWN);
 }
 
 /* Whether a request is queued for a claim, or is a request for a claim that waits for a session to

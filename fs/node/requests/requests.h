@@ -43,16 +43,18 @@ void requests_take(struct requests *requests, const struct node_request *request
 
 /* Results and effects of applied commands */
 
-/* Call these before and after each command is applied. They set and clear the current command, and
- * prepare for reporting its effects in messages, metrics and inotify events. */
-void requests_begin_command(struct requests *requests, const struct command *command);
+/* Call these before and after each command is applied. The first fills in the context for the
+ * command's result and effects. Both the context and the command must stay in place until the
+ * second. */
+void requests_begin_command(struct requests *requests, const struct command *command,
+                            struct command_context *ret_context);
 void requests_end_command(struct requests *requests);
 /* requests_take_result() handles the result of an applied command, and requests_take_effect()
  * handles one effect of that command on a claim or waiter. `own` is the command as this node's
  * session proposed it, or NULL if it comes from elsewhere. */
-void requests_take_result(struct requests *requests, const struct command *command,
-                          const struct command *own, const struct command_result *result);
-void requests_take_effect(struct requests *requests, const struct effect *effect);
+void requests_take_result(struct command_context *context, const struct command *own,
+                          const struct command_result *result);
+void requests_take_effect(struct command_context *context, const struct effect *effect);
 /* Answers the requests that were waiting for the log to advance. Call it after entries were
  * applied. */
 void requests_advanced(struct requests *requests);

@@ -90,7 +90,10 @@ enum caller_fact {
 /* Handles the result of one of this node's commands, and answers its request if that is still
  * waiting. */
 void requests__applied(struct requests *requests, const struct command *command,
-                       const struct command_result *result);
+                       const struct command_result *result, enum replaced_claims replaced);
+/* Returns who has asked for a command that can end other processes' claims. */
+struct initiator requests__initiator_of(const struct requests *requests,
+                                        const struct command *command);
 /* Answers FORCE requests whose revoked claims have ended. */
 void requests__answer_forcing(struct requests *requests);
 

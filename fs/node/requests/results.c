@@ -10,7 +10,7 @@
 
 static void acquire_applied(struct requests *requests, struct handle *handle,
                             const struct command *command, const struct command_result *result,
-                            struct request *request)
+                            struct request *request, enum replaced_claims replaced)
 {
     if (result->queued) {
         if (!request)
@@ -28,7 +28,7 @@ static void acquire_applied(struct requests *requests, struct handle *handle,
                            .kind = command->claim.kind,
                            .already_held = result->already_held,
                            .converted = result->converted};
-    inflight__settle_request(requests, handle, request, &claim, result->error);
+    inflight__settle_request(requests, handle, request, &claim, result->error, replaced);
 }
 
 static void mkdir_applied(struct requests *requests, struct request *request, uint64_t lock)
@@ -134,71 +134,73 @@ void requests__answer_forcing(struct requests *requests)
             inflight__conclude(requests, request, 0);
 }
 
-/* If the command can end other processes' claims, records which process requested it, so that
- * messages and events can name that process. */
-static void find_ender(struct requests *requests, const struct command *command)
+struct initiator requests__initiator_of(const struct requests *requests,
+                                        const struct command *command)
 {
-    bool ends = command->type == COMMAND_UNLINK;
-    const struct request *request = ends && session_is_own(requests->session, command)
-                                        ? inflight__find_by_seq(requests, command->seq)
-                                        : NULL;
-    requests->inflight->ender = (struct process){0};
-    requests->inflight->ender_node = command->node;
-    requests->inflight->ender_is_holder = ends && command->unlink.by_holder;
+    struct initiator by = {.node = command->node};
     /* These commands carry the requesting process, which may be on another node. */
     if (command->type == COMMAND_FORCE || command->type == COMMAND_DECLARE_DEAD ||
         command->type == COMMAND_GIVE_BACK) {
-        requests->inflight->ender = command->process;
-        requests->inflight->ender_uid = command->uid;
+        by.process = command->process;
+        by.uid = command->uid;
     }
-    if (!request)
-        return;
-    requests->inflight->ender = request->process;
-    requests->inflight->ender_uid = request->uid;
+    if (command->type != COMMAND_UNLINK)
+        return by;
+    by.is_holder = command->unlink.by_holder;
+    const struct request *request = session_is_own(requests->session, command)
+                                        ? inflight__find_by_seq(requests, command->seq)
+                                        : NULL;
+    if (request) {
+        by.process = request->process;
+        by.uid = request->uid;
+    }
+    return by;
 }
 
 /* Called by the lock table when a name is removed or moved, to schedule inotify events. The kernel
  * sends those itself if one of its own system calls is waiting for the change. */
-static void take_name_change(void *context, enum name_change change, uint64_t id)
+static void take_name_change(void *argument, enum name_change change, uint64_t id)
 {
-    struct requests *requests = context;
-    const struct command *command = requests->applying;
+    const struct command_context *context = argument;
+    struct requests *requests = context->requests;
+    const struct command *command = context->command;
     const bool kernel_knows =
         (command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME) &&
         session_is_own(requests->session, command) && inflight__find_by_seq(requests, command->seq);
     local__note_name_gone(requests, change, id, kernel_knows);
 }
 
-void requests_begin_command(struct requests *requests, const struct command *command)
+void requests_begin_command(struct requests *requests, const struct command *command,
+                            struct command_context *ret_context)
 {
     struct session_view earlier;
-    assert(!requests->applying);
-    requests->applying = command;
+    *ret_context = (struct command_context){.requests = requests,
+                                            .command = command,
+                                            .initiator = requests__initiator_of(requests, command),
+                                            .events_start = requests->events.end};
     if (requests->announcements.files.used)
-        lock_table_report_names(requests->table, take_name_change, requests);
+        lock_table_report_names(requests->table, take_name_change, ret_context);
     if (command->type == COMMAND_INCARNATION && !requests->step->catches_up &&
         command->node == requests->step->config.id &&
         command->incarnation == session_incarnation(requests->session))
         lockfiles_note_incarnation(
             requests, !lock_table_get_session(requests->table, command->node, &earlier));
-    find_ender(requests, command);
     control__record_command(requests, command);
 }
 
 void requests_end_command(struct requests *requests)
 {
-    requests->applying = NULL;
     lock_table_report_names(requests->table, NULL, NULL);
 }
 
 void requests__applied(struct requests *requests, const struct command *command,
-                       const struct command_result *result)
+                       const struct command_result *result, enum replaced_claims replaced)
 {
     struct request *request = inflight__find_by_seq(requests, command->seq);
     assert(!request || request->state == REQUEST_COMMAND);
     struct handle *handle = inflight__count_command(requests, command, -1);
     if (command->type == COMMAND_ACQUIRE) {
-        acquire_applied(requests, handle, command, result, request);
+        acquire_applied(requests, handle, command, result, request, replaced);
     } else if (command->type == COMMAND_FORCE ||
                (command->type == COMMAND_FILE_BREAK && !result->error)) {
         force_applied(requests, request, result);
@@ -232,39 +234,61 @@ static void notice_distrusted(struct requests *requests, const struct command *c
     step_notice(requests->step, notice);
 }
 
-void requests_take_result(struct requests *requests, const struct command *command,
-                          const struct command *own, const struct command_result *result)
+/* Returns what the grant at hand replaces. A later grant of the same command inherits none of that.
+ */
+static enum replaced_claims take_replaced(struct command_context *context)
 {
-    assert(requests->applying == command);
-    control__record_result(requests, command, result);
+    const enum replaced_claims replaced = context->replaced;
+    context->replaced = REPLACED_NONE;
+    return replaced;
+}
+
+void requests_take_result(struct command_context *context, const struct command *own,
+                          const struct command_result *result)
+{
+    struct requests *requests = context->requests;
+    control__record_result(requests, context->command, result);
     if (own && result->over_quota)
         local__note_table_refusal(requests, own, result->over_quota - 1);
     if (own && result->distrusted)
         notice_distrusted(requests, own);
     if (own)
-        requests__applied(requests, own, result);
+        requests__applied(requests, own, result, take_replaced(context));
 }
 
 /* Effects */
 
 /* Handles the revocation of one of this node's claims by `lockfs break`. */
-static void revoked(struct requests *requests, struct handle *handle, const struct effect *effect)
+static void revoked(struct requests *requests, struct handle *handle, const struct effect *effect,
+                    const struct initiator *by)
 {
     inflight__revoke_pending_grants(requests, effect->token);
     if (local__is_reported(requests, handle, effect))
-        inflight__take_claims(requests, handle, NODE_NOTICE_FORCED);
+        inflight__take_claims(requests, handle, NODE_NOTICE_FORCED, by);
     /* Otherwise there is no holder to notify: the grant was never reported to the caller, or the
      * caller has already released the claim. */
 }
 
-static void own_effect(struct requests *requests, const struct effect *effect)
+static void ended(struct command_context *context, struct handle *handle,
+                  const struct effect *effect)
 {
+    if (effect->cause != CAUSE_CONVERTED)
+        inflight__end_pending_grants(context->requests, effect->token);
+    const enum replaced_claims replaced =
+        inflight__claim_ended(context->requests, handle, effect, &context->initiator);
+    if (replaced > context->replaced)
+        context->replaced = replaced;
+}
+
+static void own_effect(struct command_context *context, const struct effect *effect)
+{
+    struct requests *requests = context->requests;
     struct handle *handle = local__handle(requests, effect->handle);
     assert(handle);
     struct request *request = effect->seq ? inflight__find_by_seq(requests, effect->seq) : NULL;
     switch (effect->type) {
     case EFFECT_GRANTED:
-        inflight__settle_request(requests, handle, request, effect, 0);
+        inflight__settle_request(requests, handle, request, effect, 0, take_replaced(context));
         break;
     case EFFECT_DROPPED:
         if (request) {
@@ -273,12 +297,10 @@ static void own_effect(struct requests *requests, const struct effect *effect)
         }
         break;
     case EFFECT_ENDED:
-        if (effect->cause != CAUSE_CONVERTED)
-            inflight__end_pending_grants(requests, effect->token);
-        inflight__claim_ended(requests, handle, effect);
+        ended(context, handle, effect);
         break;
     case EFFECT_REVOKED:
-        revoked(requests, handle, effect);
+        revoked(requests, handle, effect, &context->initiator);
         break;
     case EFFECT_DEADLOCK: {
         const struct node_notice notice = {.type = NODE_NOTICE_DEADLOCK,
@@ -308,10 +330,10 @@ static void schedule_retry_of(struct requests *requests, uint64_t seq)
         inflight__schedule_retry(requests, request);
 }
 
-void requests_take_effect(struct requests *requests, const struct effect *effect)
+void requests_take_effect(struct command_context *context, const struct effect *effect)
 {
-    assert(requests->applying);
-    control__record_effect(requests, effect);
+    struct requests *requests = context->requests;
+    control__record_effect(context, effect);
     if (effect->type == EFFECT_ENDED || effect->type == EFFECT_KEPT)
         local__note_claim_gone(requests, effect);
     if (effect->node != requests->step->config.id || effect->type == EFFECT_DELAYED ||
@@ -319,8 +341,8 @@ void requests_take_effect(struct requests *requests, const struct effect *effect
         effect->incarnation != session_incarnation(requests->session) ||
         !session_has_begun(requests->session))
         return;
-    if (!ends_own_session(requests, requests->applying))
-        own_effect(requests, effect);
+    if (!ends_own_session(requests, context->command))
+        own_effect(context, effect);
     else if (effect->type == EFFECT_DROPPED)
         schedule_retry_of(requests, effect->seq); /* the waiters are retried in their queue order */
 }
