@@ -59,8 +59,7 @@ struct replica {
     struct raft_member *members; /* the recovered snapshot's members; RAFT_MEMBERS_MAX slots */
     size_t members_count;
     struct codec_peer_message *message;
-    bool message_in_flight; /* Raft is handling `message` now */
-    bool restoring;         /* a leader's snapshot is replacing the lock table */
+    bool restoring; /* a leader's snapshot is replacing the lock table */
 
     char recalled[LIMIT_COMMAND_BYTES];
     struct codec_storage storage;
