@@ -13,6 +13,7 @@
 
 #include "client-tools/control/control_file.h"
 #include "client-tools/control/mount_path.h"
+#include "client-tools/control/record_lines.h"
 #include "client-tools/subcommands.h"
 
 static const struct option_row option_rows[] = {
@@ -38,16 +39,17 @@ const struct syntax backup_syntax = {
  * affect that name (rule C12). Returns 0 or a negative errno. */
 static int catch_up(const char *mount)
 {
-    static const char stale[] = "{\"kind\":\"stale\"";
     const struct control_path path = control_file_path(mount, "jobs");
-    char start[sizeof stale] = "";
+    char start[256] = ""; /* enough for the first line of a node that has no quorum */
+    struct fields first;
 
     const int fd = open(path.text, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     if (fd < 0)
         return -errno;
     const int error = read(fd, start, sizeof start - 1) < 0 ? -errno : 0;
     close(fd);
-    return strcmp(start, stale) == 0 ? -ETIMEDOUT : error;
+    start[strcspn(start, "\n")] = '\0';
+    return record_parse(start, &first) && fields_has(&first, "kind", "stale") ? -ETIMEDOUT : error;
 }
 
 /* Like read_whole_file(), but does not time out as long as data keep arriving. */

@@ -59,6 +59,7 @@ static bool is_sound(const struct fields *fields, const struct record_kind *kind
 
 bool record_lines_next(struct record_lines *lines, struct fields *ret_fields)
 {
+    /* A damaged line is not JSON, so only its beginning can tell what it was. */
     static const char run[] = "{\"kind\":\"run\",";
 
     while (lines->rest != NULL && lines->rest[0] != '\0') {

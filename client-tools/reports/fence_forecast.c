@@ -53,9 +53,24 @@ static void set_reason(struct forecast *forecast, const char *why)
     forecast->text = reasons[i].text;
 }
 
+/* The daemon returns the text in pages. The last line of a page has the key "next" if another page
+ * follows. If so, this function returns true and stores the name of the attribute with that page.
+ */
+static bool find_next_page(const char *page, size_t length, char ret_name[XATTR_NAME_MAX])
+{
+    const char *newline = memrchr(page, '\n', length - 1);
+    char line[LIMIT_CONTROL_LINE_BYTES];
+    struct fields fields;
+
+    snprintf(line, sizeof line, "%s", newline != NULL ? newline + 1 : page);
+    const char *next = record_parse(line, &fields) ? fields_text(&fields, "next", "") : "";
+    snprintf(ret_name, XATTR_NAME_MAX, NAMES_XATTR_FENCES "%s", next);
+    return next[0] != '\0';
+}
+
 char *forecast_read(const struct lock_path *lock_path)
 {
-    char name[64] = NAMES_XATTR_FENCES "a0";
+    char name[XATTR_NAME_MAX] = NAMES_XATTR_FENCES "a0";
     char *text = NULL;
 
     for (size_t len = 0;;) {
@@ -68,11 +83,7 @@ char *forecast_read(const struct lock_path *lock_path)
         }
         text = grown;
         text[len + got] = '\0';
-        /* The daemon returns the text in pages, and "next" names the attribute with the following
-         * page. A plain string search is safe, because quotes in file names are escaped. */
-        const char *next = strstr(text + len, ",\"next\":\"");
-        if (next == NULL ||
-            sscanf(next, ",\"next\":\"%30[^\"]", name + strlen(NAMES_XATTR_FENCES)) != 1)
+        if (!find_next_page(text + len, got, name))
             return text;
         len += got;
     }
