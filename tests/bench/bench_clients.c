@@ -18,6 +18,7 @@
  *   spawn       run `flock FILE true` in the first DIR
  *   redis       SET NX and DEL of one key per client; DIR is the socket of a Redis server
  *   etcd        Lock and Unlock of one name per client over gRPC; DIR is a member's IP:PORT
+ *   etcd-queue  the same with one name, for which all clients compete as in handoff
  *
  * The output is one line of name=value pairs. Times are in microseconds of CLOCK_MONOTONIC, and
  * percentiles are exact over the cycles of all clients. `rate` is cycles per second; for handoff it
@@ -76,7 +77,7 @@ struct shared {
     atomic_int threads;
     atomic_uint arrived;
     atomic_bool go;
-    /* In the mode `handoff`, the current lock holder writes these. */
+    /* If the clients compete for one lock, the current lock holder writes these. */
     atomic_int holder;
     atomic_uint inside;
     atomic_uint_fast64_t handoffs;
@@ -137,6 +138,16 @@ struct place {
 static bool is(const struct bench *bench, const char *mode)
 {
     return strcmp(bench->mode, mode) == 0;
+}
+
+static bool is_etcd(const struct bench *bench)
+{
+    return is(bench, "etcd") || is(bench, "etcd-queue");
+}
+
+static bool is_contended(const struct bench *bench)
+{
+    return is(bench, "handoff") || is(bench, "etcd-queue");
 }
 
 static bool is_exclusive(const struct bench *bench)
@@ -253,15 +264,28 @@ static void connect_etcd(const char *member, int number, struct place *ret_place
                    FIRST_LEASE + number);
 }
 
-static int cycle_etcd(struct place *place, int number, uint64_t ret_ns[3])
+static void note_holder(struct shared *shared, int number)
+{
+    if (atomic_fetch_add(&shared->inside, 1) != 0)
+        atomic_fetch_add(&shared->overlaps, 1);
+    if (atomic_exchange(&shared->holder, number) != number)
+        atomic_fetch_add(&shared->handoffs, 1);
+    atomic_fetch_sub(&shared->inside, 1);
+}
+
+static int cycle_etcd(const struct bench *bench, struct place *place, int number,
+                      uint64_t ret_ns[3])
 {
     const int lease = FIRST_LEASE + number;
+    const int name = is_contended(bench) ? 0 : number;
     char field[32];
 
-    field[1] = (char)(snprintf(field, sizeof field, "\n_lock-%d", number) - 2);
+    field[1] = (char)(snprintf(field, sizeof field, "\n_lock-%d", name) - 2);
     int error = ask_etcd(place, "/v3lockpb.Lock/Lock", field, lease);
     ret_ns[1] = now_ns();
-    field[1] = (char)(snprintf(field, sizeof field, "\n_lock-%d/%x", number, lease) - 2);
+    if (!error && is_contended(bench))
+        note_holder(bench->shared, number);
+    field[1] = (char)(snprintf(field, sizeof field, "\n_lock-%d/%x", name, lease) - 2);
     error = error ? error : ask_etcd(place, "/v3lockpb.Lock/Unlock", field, 0);
     ret_ns[2] = now_ns();
     return error;
@@ -290,10 +314,10 @@ static void settle_in(const struct bench *bench, int number, struct place *ret_p
 {
     bool has_directory = is_exclusive(bench) || is(bench, "flock-dirs");
     const char *dir = bench->dirs[number % bench->dirs_count];
-    int who = is(bench, "handoff") ? 0 : number;
+    int who = is_contended(bench) ? 0 : number;
 
     ret_place->fd = is(bench, "redis") ? connect_redis(dir) : -1;
-    if (is(bench, "etcd"))
+    if (is_etcd(bench))
         connect_etcd(dir, number, ret_place);
     if (ret_place->fd != -1)
         return;
@@ -310,15 +334,6 @@ static void settle_in(const struct bench *bench, int number, struct place *ret_p
         if (ret_place->fd < 0)
             die(ret_place->path);
     }
-}
-
-static void note_holder(struct shared *shared, int number)
-{
-    if (atomic_fetch_add(&shared->inside, 1) != 0)
-        atomic_fetch_add(&shared->overlaps, 1);
-    if (atomic_exchange(&shared->holder, number) != number)
-        atomic_fetch_add(&shared->handoffs, 1);
-    atomic_fetch_sub(&shared->inside, 1);
 }
 
 static void set_new_name(struct place *place)
@@ -341,8 +356,8 @@ static int cycle(const struct bench *bench, struct place *place, int number, uin
     ret_ns[0] = now_ns();
     if (is(bench, "lockfile"))
         return cycle_lockfile(place->path, ret_ns);
-    if (is(bench, "etcd"))
-        return cycle_etcd(place, number, ret_ns);
+    if (is_etcd(bench))
+        return cycle_etcd(bench, place, number, ret_ns);
     if (is(bench, "redis")) {
         error = ask_redis(fd, "SET", number, " 1 NX PX 10000", "+OK\r\n");
         ret_ns[1] = now_ns();
@@ -359,7 +374,7 @@ static int cycle(const struct bench *bench, struct place *place, int number, uin
     if (!excl && flock(fd, LOCK_EX) != 0)
         error = errno;
     ret_ns[1] = now_ns();
-    if (!error && is(bench, "handoff"))
+    if (!error && is_contended(bench))
         note_holder(bench->shared, number);
     if (!kept)
         close(fd);
@@ -382,7 +397,7 @@ static void run_client(const struct bench *bench, int number)
     struct place place;
 
     settle_in(bench, number, &place);
-    if (!is(bench, "handoff")) /* warm up, unless the clients would wait for each other */
+    if (!is_contended(bench)) /* warm up, unless the clients would wait for each other */
         for (int i = 0; i < CYCLES_WARM && !bench->cycles; i++)
             (void)cycle(bench, &place, number, ns);
     atomic_fetch_add(&bench->shared->arrived, 1);
@@ -528,7 +543,7 @@ static void run_clients(struct bench *bench)
         if (client->elapsed_ns)
             rate += (double)client->cycles * 1e9 / (double)client->elapsed_ns;
     }
-    if (is(bench, "handoff")) {
+    if (is_contended(bench)) {
         uint64_t handoffs = atomic_load(&shared->handoffs);
         rate = longest_ns ? (double)handoffs * 1e9 / (double)longest_ns : 0;
         printf("handoffs=%" PRIu64 " overlaps=%u ", handoffs, atomic_load(&shared->overlaps));
@@ -650,7 +665,7 @@ int main(int argc, char **argv)
 {
     static const char *const modes[] = {"flock-kept", "flock-open", "flock-dirs", "excl",
                                         "excl-new",   "handoff",    "kill",       "spawn",
-                                        "redis",      "lockfile",   "etcd"};
+                                        "redis",      "lockfile",   "etcd",       "etcd-queue"};
     struct bench bench = {0};
     bool known = false;
 
